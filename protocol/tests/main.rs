@@ -12,6 +12,7 @@ mod notification;
 mod options;
 mod policy;
 mod quota;
+mod released_json;
 mod s3;
 mod share;
 mod trash;

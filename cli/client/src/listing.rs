@@ -3,10 +3,9 @@
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, segment};
-use protocol_api::oidc::SignedInBrowsers;
 use protocol_api::{
-    AccountList, AuditLog, BucketReportList, FileGrantList, Listing, ObjectInfoList, RestorePlan,
-    ShareList, TokenList, TrashList, VersionInfoList, Versions as VersionsPage,
+    AuditLog, BrowserSessions, Buckets, FileGrantList, Listing, RestorePlan, ShareList, Tokens,
+    TrashList, Users, Versions,
 };
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
@@ -67,19 +66,17 @@ macro_rules! impl_page {
 }
 
 impl_page! {
-    AccountList => users;
+    Users => users;
     AuditLog => entries;
-    BucketReportList => buckets;
+    Buckets => buckets;
     FileGrantList => grants;
     Listing => objects, prefixes;
-    ObjectInfoList => objects, prefixes;
     RestorePlan => steps;
     ShareList => shares;
-    SignedInBrowsers => sessions;
-    TokenList => tokens;
+    BrowserSessions => sessions;
+    Tokens => tokens;
     TrashList => objects, prefixes;
-    VersionInfoList => versions;
-    VersionsPage => versions;
+    Versions => versions;
 }
 
 /// Fetches the pages of a listing, up to an optional number of rows.

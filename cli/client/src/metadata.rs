@@ -2,7 +2,7 @@
 
 use cli_base::target::{Name, segment};
 use cli_base::value::Match;
-use protocol_api::{BucketInfo, BucketReport, Object, ObjectInfo};
+use protocol_api::{Bucket, Object};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::endpoint::Endpoints;
@@ -29,11 +29,11 @@ pub async fn read_downloadable(
     name: &Name,
     version: Option<&str>,
 ) -> Result<Object, Fault> {
-    let info: ObjectInfo = ApiRequest::object_metadata(name, version).send(endpoints).await?;
+    let info: Object = ApiRequest::object_metadata(name, version).send(endpoints).await?;
     if info.status.customer_key {
         return Err(customer_key_fault("download", name));
     }
-    Ok(info.details.object)
+    Ok(info)
 }
 
 /// Returns the error for an action that needs the content of an object with a customer key.
@@ -89,12 +89,7 @@ pub fn cid_of(name: &Name, object: &Object) -> Result<Cid, Fault> {
 }
 
 /// Fetches the settings and usage of a bucket.
-pub async fn read_bucket(endpoints: &Endpoints, name: &str) -> Result<BucketInfo, Fault> {
-    Ok(read_bucket_report(endpoints, name).await?.info)
-}
-
-/// Like [`read_bucket`], and includes whether the bucket's contents are indexed.
-pub async fn read_bucket_report(endpoints: &Endpoints, name: &str) -> Result<BucketReport, Fault> {
+pub async fn read_bucket(endpoints: &Endpoints, name: &str) -> Result<Bucket, Fault> {
     let path = format!("buckets/{}", segment(name));
     ApiRequest::get(path, format!("read bucket {name}")).send(endpoints).await
 }

@@ -1,11 +1,9 @@
 //! Fetches the cluster status, including from peers that predate `GET /api/v1/status`.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol_api::{
-    ClassStatus, Cluster, ClusterEncryption, DetailedStatus, Health, MemberEncryption, PeerDetails,
-    PeerStatus, RepairStatus, Safety, Status, StatusReport,
+    Cluster, ClusterEncryption, Health, MemberEncryption, PeerStatus, RepairStatus, Status,
 };
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind};
@@ -26,18 +24,13 @@ const DEFAULT_REPLICAS: u8 = 3;
 pub struct Snapshot {
     pub endpoint: String,
     pub status: Status,
-    pub classes: ClassStatus,
     /// Whether the peer is too old to report statistics and its replication factor.
     pub is_legacy: bool,
-    /// The details of each member that responded, by peer id.
-    pub details: BTreeMap<String, PeerDetails>,
-    /// Absent if the peer is too old to report it.
-    pub safety: Option<Safety>,
 }
 
 impl Snapshot {
     pub fn has_single_copies(&self) -> bool {
-        self.safety.as_ref().is_some_and(|safety| safety.single_copies)
+        self.status.safety.as_ref().is_some_and(|safety| safety.single_copies)
     }
 }
 
@@ -52,23 +45,13 @@ pub async fn fetch(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
 
 /// Returns the snapshot of one endpoint.
 pub async fn fetch_from(endpoints: &Endpoints, peer: &Endpoint) -> Result<Snapshot, EndpointError> {
-    let endpoint = peer.to_string();
-    let detailed: DetailedStatus = match get(endpoints, peer, "status").await {
+    let (status, is_legacy) = match get(endpoints, peer, "status").await {
         Err(EndpointError::Response(fault)) if fault.kind == Kind::NotFound => {
-            let status = assemble(endpoints, peer).await?;
-            return Ok(Snapshot { endpoint, status, is_legacy: true, ..Snapshot::default() });
+            (assemble(endpoints, peer).await?, true)
         }
-        detailed => detailed?,
+        status => (status?, false),
     };
-    let StatusReport { status, classes } = detailed.report;
-    Ok(Snapshot {
-        endpoint,
-        status,
-        classes,
-        is_legacy: false,
-        details: detailed.peer_details,
-        safety: detailed.safety,
-    })
+    Ok(Snapshot { endpoint: peer.to_string(), status, is_legacy })
 }
 
 /// Returns whether each member encrypts its data, or no members if the peer predates encryption.

@@ -8,8 +8,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::{
-    Account, AccountList, NewToken, NewUser, SecretDetails, SetQuota, SetUser, Token, TokenDetails,
-    TokenList, UserDetails,
+    Account, NewToken, NewUser, Secret, SetQuota, SetUser, Token, Tokens, User, Users,
 };
 use reqwest::Method;
 use serde_json::json;
@@ -46,15 +45,15 @@ pub(crate) async fn users(
         UserCommand::Ls => {
             let request = ApiRequest::get("users", "list users");
             let mut pages = Pages::new(endpoints, request, None, None);
-            let mut users = AccountList { users: Vec::new(), next: None };
-            while let Some(page) = pages.next::<AccountList>().await? {
+            let mut users = Users { users: Vec::new(), next: None };
+            while let Some(page) = pages.next::<Users>().await? {
                 users.users.extend(page.users);
             }
             if json {
                 return output::json(&users);
             }
-            let row = |Account { details, .. }: &Account| {
-                [&details.user.name, role(details), &details.user.created].map(str::to_owned)
+            let row = |Account { user, .. }: &Account| {
+                [&user.name, role(user), &user.created].map(str::to_owned)
             };
             let rows: Vec<_> = users.users.iter().map(row).collect();
             output::table(["USER", "ROLE", "CREATED"], &rows)
@@ -75,14 +74,14 @@ pub(crate) async fn users(
     }
 }
 
-pub(super) fn role(details: &UserDetails) -> &str {
-    if details.restricted { "restricted" } else { &details.user.role }
+pub(super) fn role(user: &User) -> &str {
+    if user.restricted { "restricted" } else { &user.role }
 }
 
 /// Also warns about how much a new or changed user can reach.
-fn show_changed(user: &UserDetails, json: bool) -> Result<(), Failure> {
+fn show_changed(user: &User, json: bool) -> Result<(), Failure> {
     show(user, json)?;
-    let name = &user.user.name;
+    let name = &user.name;
     match role(user) {
         "admin" => output::warning(&format!(
             "{name} can read and delete every file, and manage users and peers"
@@ -96,11 +95,11 @@ fn show_changed(user: &UserDetails, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn show(user: &UserDetails, json: bool) -> Result<(), Failure> {
+fn show(user: &User, json: bool) -> Result<(), Failure> {
     if json {
         return output::json(user);
     }
-    output::line(&output::plain(&format!("user {}  role {}", user.user.name, role(user))))
+    output::line(&output::plain(&format!("user {}  role {}", user.name, role(user))))
 }
 
 /// Runs a `shoal key` subcommand.
@@ -120,18 +119,18 @@ pub(crate) async fn keys(
                 return super::s3_key::create(endpoints, &body, json).await;
             }
             let request = ApiRequest::write(Method::POST, "tokens", "create a token");
-            let secret: SecretDetails = request.json(&body).send(endpoints).await?;
+            let secret: Secret = request.json(&body).send(endpoints).await?;
             if json {
                 return output::json(&secret);
             }
             // Print only the token, so that a script can capture it.
-            output::line(&output::plain(&secret.secret.token))
+            output::line(&output::plain(&secret.token))
         }
         KeyCommand::Ls => {
             let request = ApiRequest::get("tokens", "list tokens");
             let mut pages = Pages::new(endpoints, request, None, None);
-            let mut tokens = TokenList { tokens: Vec::new(), next: None };
-            while let Some(page) = pages.next::<TokenList>().await? {
+            let mut tokens = Tokens { tokens: Vec::new(), next: None };
+            while let Some(page) = pages.next::<Tokens>().await? {
                 tokens.tokens.extend(page.tokens);
             }
             if json {
@@ -153,13 +152,13 @@ pub(crate) async fn keys(
 
 /// The expiry and access key columns appear only if they are needed, so that existing scripts keep
 /// their columns.
-fn token_table(tokens: Vec<TokenDetails>) -> Result<(), Failure> {
+fn token_table(tokens: Vec<Token>) -> Result<(), Failure> {
     let has_expiry = tokens.iter().any(|token| token.expires.is_some());
     let has_s3_key = tokens.iter().any(|token| token.access_key.is_some());
-    let rows = tokens.into_iter().map(|details| {
-        let Token { id, user, created, label } = details.token;
-        let expires = if details.expired { Some("expired".to_owned()) } else { details.expires };
-        let access_key = details.access_key.unwrap_or_else(|| "-".to_owned());
+    let rows = tokens.into_iter().map(|token| {
+        let Token { id, user, created, label, expires, expired, access_key } = token;
+        let expires = if expired { Some("expired".to_owned()) } else { expires };
+        let access_key = access_key.unwrap_or_else(|| "-".to_owned());
         [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), access_key, label]
     });
     if has_s3_key {

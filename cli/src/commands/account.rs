@@ -9,9 +9,9 @@ use cli_client::discovery::{base_text, link_base};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::{ApiRequest, millis};
-use protocol_api::oidc::{SignedInBrowser, SignedInBrowsers};
 use protocol_api::{
-    Account, BrowserSession, InvitationLink, NewInvitation, SecretText, SetPassword, User,
+    Account, BrowserSession, BrowserSessions, InvitationLink, NewInvitation, SecretText,
+    SetPassword, User,
 };
 use protocol_base::Fault;
 use reqwest::Method;
@@ -78,9 +78,9 @@ fn show(account: &Account, json: bool) -> Result<(), Failure> {
     };
     let groups = account.groups.join(", ");
     output::fields(&[
-        ("user", account.details.user.name.clone()),
-        ("role", role(&account.details).to_owned()),
-        ("created", account.details.user.created.clone()),
+        ("user", account.user.name.clone()),
+        ("role", role(&account.user).to_owned()),
+        ("created", account.user.created.clone()),
         ("password", or_none("set ", account.password_changed.as_ref())),
         ("invitation", or_none("expires ", account.invitation_expires.as_ref())),
         ("groups", or_none("", Some(&groups).filter(|groups| !groups.is_empty()))),
@@ -170,15 +170,16 @@ async fn list_sessions(
 ) -> Result<(), Failure> {
     let request = ApiRequest::get("sessions", "list sessions").parameter_if("user", user);
     let mut pages = Pages::new(endpoints, request, None, None);
-    let mut all = SignedInBrowsers { sessions: Vec::new(), next: None };
-    while let Some(page) = pages.next::<SignedInBrowsers>().await? {
+    let mut all = BrowserSessions { sessions: Vec::new(), next: None };
+    while let Some(page) = pages.next::<BrowserSessions>().await? {
         all.sessions.extend(page.sessions);
     }
     if json {
         return output::json(&all);
     }
-    let row = |SignedInBrowser { session, oidc }: SignedInBrowser| {
-        let BrowserSession { id, user, token, created, expires, address, client, .. } = session;
+    let row = |session: BrowserSession| {
+        let BrowserSession { id, user, token, created, expires, address, client, oidc, .. } =
+            session;
         let without_token = if oidc { "oidc" } else { "password" };
         let method = token.map_or(without_token.to_owned(), |id| format!("token:{id}"));
         [id, user, method, created, expires, address.unwrap_or_else(|| "-".to_owned()), client]

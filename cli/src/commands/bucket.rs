@@ -4,9 +4,9 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
-use cli_client::metadata::read_bucket_report;
+use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
-use protocol_api::{BucketInfo, BucketReport, BucketUpdate, Indexing, LifecycleRuleInfo};
+use protocol_api::{Bucket, BucketUpdate, Indexing, LifecycleRuleInfo};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
@@ -66,22 +66,21 @@ async fn apply(
         Some(class) => Some(class::preview(endpoints, class).await?),
         None => None,
     };
-    let sent = request.json(&body_of(settings)).send::<BucketReport>(endpoints).await;
-    let report =
+    let sent = request.json(&body_of(settings)).send::<Bucket>(endpoints).await;
+    let bucket =
         sent.map_err(|fault| contents::explain_old_peer(fault, "unknown field `index_contents`"))?;
-    show(&report, settings, json)?;
-    let info = &report.info;
+    show(&bucket, settings, json)?;
     let Some(preview) = preview else { return Ok(()) };
     if json {
         output::warning(&preview.summary);
         return Ok(());
     }
     output::line(&output::plain(&preview.summary))?;
-    let Some(conversion) = &info.conversion else { return Ok(()) };
+    let Some(conversion) = &bucket.conversion else { return Ok(()) };
     output::line(&output::plain(&format!(
         "Converting in the background: {}. Follow it with `shoal bucket wait {}`.",
         class::describe(conversion),
-        info.details.bucket.name
+        bucket.name
     )))
 }
 
@@ -97,23 +96,21 @@ fn body_of(settings: &BucketSettings) -> BucketUpdate {
     }
 }
 
-fn show(report: &BucketReport, changed: &BucketSettings, json: bool) -> Result<(), Failure> {
+fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Failure> {
     if json {
-        return output::json(report);
+        return output::json(bucket);
     }
-    let info = &report.info;
-    let bucket = &info.details.bucket;
     let mut line = format!(
         "bucket {}  owner {}  keep-versions {}  quota {}  quota-objects {}",
         bucket.name,
         bucket.owner,
-        versions_kept(info),
+        versions_kept(bucket),
         or_none(bucket.quota_bytes.map(output::bytes_text)),
         or_none(bucket.quota_objects.map(|count| count.to_string())),
     );
-    line.extend(info.keep_deleted_ms.map(|millis| format!("  keep-deleted {}", period(millis))));
+    line.extend(bucket.keep_deleted_ms.map(|millis| format!("  keep-deleted {}", period(millis))));
     if changed.index_contents.is_some() {
-        line += &format!("  index-contents {}", report.index_contents);
+        line += &format!("  index-contents {}", bucket.index_contents);
     }
     output::line(&output::plain(&line))
 }
@@ -122,32 +119,31 @@ async fn show_details(endpoints: &Endpoints, name: &str, json: bool) -> Result<(
     #[derive(Serialize)]
     struct Details {
         #[serde(flatten)]
-        report: BucketReport,
+        bucket: Bucket,
         #[serde(skip_serializing_if = "Option::is_none")]
         indexing: Option<Indexing>,
     }
 
-    let report = read_bucket_report(endpoints, name).await?;
-    let indexing = match report.index_contents {
+    let bucket = read_bucket(endpoints, name).await?;
+    let indexing = match bucket.index_contents {
         true => contents::indexing(endpoints, Some(name)).await,
         false => None,
     };
     if json {
-        return output::json(&Details { report, indexing });
+        return output::json(&Details { bucket, indexing });
     }
-    let state = if report.index_contents { "indexed" } else { "not indexed" };
+    let state = if bucket.index_contents { "indexed" } else { "not indexed" };
     let indexing = indexing.map_or_else(|| state.to_owned(), contents::describe_indexing);
     let settings = bucket_settings::summary(endpoints, &name.to_owned()).await?;
-    describe(&report.info, settings, indexing)
+    describe(&bucket, settings, indexing)
 }
 
 fn describe(
-    info: &BucketInfo,
+    bucket: &Bucket,
     settings: Vec<(&'static str, String)>,
     indexing: String,
 ) -> Result<(), Failure> {
-    let bucket = &info.details.bucket;
-    let mode = match info.versioning.as_str() {
+    let mode = match bucket.versioning.as_str() {
         "native" => "native: a write keeps older versions; a delete moves all of them to the trash",
         "unversioned" => "unversioned: a write or a delete cannot be undone",
         "enabled" => "enabled: a write keeps older versions, and so does a delete",
@@ -160,7 +156,7 @@ fn describe(
     let yes_no = |applies: bool, detail: &str| {
         if applies { format!("yes: {detail}") } else { "no".to_owned() }
     };
-    let lock = match &info.default_retention {
+    let lock = match &bucket.default_retention {
         Some(period) => format!("default retention {}, days {}", period.mode, period.days),
         None => "no default retention".to_owned(),
     };
@@ -174,26 +170,26 @@ fn describe(
         ("quota", or_none(bucket.quota_bytes.map(output::bytes_text))),
         ("object quota", or_none(bucket.quota_objects.map(|count| count.to_string()))),
         ("versioning", mode.to_owned()),
-        ("versions kept", versions_kept(info)),
-        ("published", yes_no(info.details.public, "anyone can download every object")),
-        ("public-read", yes_no(info.public_read, "anyone can list the bucket over S3")),
+        ("versions kept", versions_kept(bucket)),
+        ("published", yes_no(bucket.public, "anyone can download every object")),
+        ("public-read", yes_no(bucket.public_read, "anyone can list the bucket over S3")),
         (
             "public access",
             yes_no(
-                info.public_access,
+                bucket.public_access,
                 "its policy or ACL gives access to everyone or to all users",
             ),
         ),
-        ("object lock", yes_no(info.object_lock, &lock)),
+        ("object lock", yes_no(bucket.object_lock, &lock)),
     ];
-    fields.extend(info.trash_period_ms.map(|millis| {
-        let source = if info.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
+    fields.extend(bucket.trash_period_ms.map(|millis| {
+        let source = if bucket.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
         ("deleted kept", format!("{}{source}", period(millis)))
     }));
     fields.extend(settings);
-    fields.extend((!info.class.is_empty()).then(|| ("class", info.class.clone())));
-    fields.extend(info.conversion.as_ref().map(|it| ("conversion", class::describe(it))));
-    fields.extend(info.lifecycle.iter().map(|rule| ("lifecycle rule", rule_text(rule))));
+    fields.extend((!bucket.class.is_empty()).then(|| ("class", bucket.class.clone())));
+    fields.extend(bucket.conversion.as_ref().map(|it| ("conversion", class::describe(it))));
+    fields.extend(bucket.lifecycle.iter().map(|rule| ("lifecycle rule", rule_text(rule))));
     fields.push(("contents", indexing));
     output::fields(&fields)
 }
@@ -203,8 +199,8 @@ fn rule_text(LifecycleRuleInfo { id, enabled, scope, actions }: &LifecycleRuleIn
     format!("{id}{state}: for {scope}, {}", actions.join("; "))
 }
 
-fn versions_kept(info: &BucketInfo) -> String {
-    match (info.versioning.as_str(), info.details.bucket.keep_versions) {
+fn versions_kept(bucket: &Bucket) -> String {
+    match (bucket.versioning.as_str(), bucket.keep_versions) {
         ("unversioned", _) => "1".to_owned(),
         ("suspended", _) => "suspended".to_owned(),
         (_, Some(count)) => count.to_string(),

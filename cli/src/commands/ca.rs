@@ -51,7 +51,7 @@ async fn https_base(endpoints: &Endpoints) -> Option<Url> {
     if is_https(&base) {
         return Some(base);
     }
-    let details = status::fetch(endpoints).await.ok()?.details;
+    let details = status::fetch(endpoints).await.ok()?.status.peer_details;
     details.into_values().filter_map(|peer| Url::parse(&peer.endpoint?).ok()).find(is_https)
 }
 
@@ -78,6 +78,6 @@ pub(super) async fn trust_page(endpoints: &Endpoints, base: &Url) -> Option<Stri
             && peer.acme_domain.as_deref() != Some(host)
             && (!is_public_name(host) || peer.tls_names.iter().any(covers))
     };
-    let details = status::fetch(endpoints).await.ok()?.details;
+    let details = status::fetch(endpoints).await.ok()?.status.peer_details;
     details.values().any(uses_own_ca).then(|| format!("http://{host}:{port}/trust"))
 }

@@ -8,7 +8,7 @@ use cli_base::output::{self, Progress};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
-use protocol_api::{BucketInfo, ClassList, ClassPreview, Conversion};
+use protocol_api::{Bucket, ClassList, ClassPreview, Conversion};
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
 
@@ -104,7 +104,7 @@ pub(crate) async fn wait(
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     progress.finish();
-    let info: BucketInfo = outcome?;
+    let info: Bucket = outcome?;
     if json {
         return output::json(&info);
     }

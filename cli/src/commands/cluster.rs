@@ -4,7 +4,6 @@
     reason = "the client is not simulated: it waits in real time for a peer to be drained"
 )]
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cli_base::failure::Failure;
@@ -14,8 +13,8 @@ use cli_client::endpoint::{Endpoints, REQUEST_TIMEOUT};
 use cli_client::request::{ApiRequest, millis};
 use cli_client::status;
 use protocol_api::{
-    Capacity, CapacityState, Cluster, CreateInvite, DetailedStatus, Indexing, Invited, Invites,
-    Peer, PeerDetails, SetClusterOptions, SetClusterSettings, SetPeer, Status,
+    Capacity, CapacityState, Cluster, CreateInvite, Indexing, Invited, Invites, Peer,
+    SetClusterOptions, SetClusterSettings, SetPeer, Status,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::{Method, StatusCode};
@@ -41,15 +40,9 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     match subcommand {
         ClusterCommand::Status if !json && output::is_terminal() => {
-            let snapshot = status::fetch(endpoints).await?;
-            render::status::print(
-                &snapshot.status,
-                &snapshot.classes,
-                &snapshot.details,
-                snapshot.safety.as_ref(),
-            )?;
-            let Some(backlog) = indexing(endpoints, &snapshot.status, &snapshot.details).await
-            else {
+            let status = status::fetch(endpoints).await?.status;
+            render::status::print(&status)?;
+            let Some(backlog) = indexing(endpoints, &status).await else {
                 return Ok(());
             };
             output::line(&format!("\nContents of files: {}.", contents::describe_indexing(backlog)))
@@ -57,10 +50,9 @@ pub(crate) async fn run(
         ClusterCommand::Status => {
             let cluster = read(endpoints).await?;
             let detailed = detailed_status(endpoints).await.unwrap_or_default();
-            let sizes = render::status::block_sizes(&detailed.report.status);
-            let backlog =
-                indexing(endpoints, &detailed.report.status, &detailed.peer_details).await;
-            let capacity = detailed.report.status.capacity;
+            let sizes = render::status::block_sizes(&detailed);
+            let backlog = indexing(endpoints, &detailed).await;
+            let capacity = detailed.capacity;
             let details = detailed.peer_details;
             let is_witness = |peer: &&Peer| details.get(&peer.peer_id).is_some_and(|it| it.witness);
             let witnesses: Vec<&Peer> = cluster.peers.iter().filter(is_witness).collect();
@@ -172,18 +164,14 @@ async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
 }
 
 /// Returns the status for its figures on space and safety, unless the endpoint is too old or too slow.
-async fn detailed_status(endpoints: &Endpoints) -> Option<DetailedStatus> {
+async fn detailed_status(endpoints: &Endpoints) -> Option<Status> {
     let request = ApiRequest::get("status", "read the usable space").timeout(CAPACITY_TIMEOUT);
-    request.no_unavailable_retries().send::<DetailedStatus>(endpoints).await.ok()
+    request.no_unavailable_retries().send::<Status>(endpoints).await.ok()
 }
 
 /// Returns the progress of content indexing, if there is anything to index.
-async fn indexing(
-    endpoints: &Endpoints,
-    status: &Status,
-    details: &BTreeMap<String, PeerDetails>,
-) -> Option<Indexing> {
-    let is_witness = details.get(&status.peer_id).is_some_and(|it| it.witness);
+async fn indexing(endpoints: &Endpoints, status: &Status) -> Option<Indexing> {
+    let is_witness = status.peer_details.get(&status.peer_id).is_some_and(|it| it.witness);
     // A witness has no index, and checking the caller's rights needs a quorum.
     if is_witness || !status.health.quorum {
         return None;

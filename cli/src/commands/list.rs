@@ -10,13 +10,10 @@ use cli_client::home::check_spelling;
 use cli_client::listing::{Pages, list_request, public_versions};
 use cli_client::request::ApiRequest;
 use cli_client::shared::{SharedPath, is_folder, received};
-use protocol_api::{
-    Bucket, BucketInfo, BucketReport, BucketReportList, ObjectInfo, ObjectInfoList, SharedItem,
-    VersionInfoList,
-};
+use protocol_api::{Bucket, Buckets, Listing, Object, SharedItem, Versions};
 use protocol_base::{Fault, Kind};
 
-use crate::args::{List, Versions};
+use crate::args::{self, List};
 use crate::commands::{home, share_people, trash};
 use crate::render::visibility;
 
@@ -50,8 +47,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
     }
     // A shared file allows no listing, which would also match longer names.
     let name = Name { bucket: share.bucket.clone(), key: share.key.clone() };
-    let info: ObjectInfo = ApiRequest::object_metadata(&name, None).send(endpoints).await?;
-    let page = ObjectInfoList { objects: vec![info], prefixes: Vec::new(), next: None };
+    let info: Object = ApiRequest::object_metadata(&name, None).send(endpoints).await?;
+    let page = Listing { objects: vec![info], prefixes: Vec::new(), next: None };
     if json {
         return output::json(&page);
     }
@@ -59,10 +56,10 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
 }
 
 /// Replaces the keys of a page with their paths in `Shared`, if the page is from a share.
-fn as_shared(mut page: ObjectInfoList, share: Option<&SharedItem>) -> ObjectInfoList {
+fn as_shared(mut page: Listing, share: Option<&SharedItem>) -> Listing {
     let Some(share) = share else { return page };
     let root = share.key.strip_suffix('/').unwrap_or(&share.key);
-    let keys = page.objects.iter_mut().filter_map(|info| info.details.object.key.as_mut());
+    let keys = page.objects.iter_mut().filter_map(|info| info.key.as_mut());
     for key in keys.chain(&mut page.prefixes).filter(|key| key.starts_with(root)) {
         key.replace_range(..root.len(), &share.name);
     }
@@ -103,14 +100,14 @@ async fn list(
     let mut rows = json.then(|| JsonRows::open("objects"));
     // Piped output ends each line with the name.
     let with_labels = args.public || output::is_terminal();
-    let mut print = |page: ObjectInfoList| match &mut rows {
+    let mut print = |page: Listing| match &mut rows {
         Some(rows) => {
             prefixes.extend(page.prefixes);
             rows.rows(&page.objects)
         }
         None => output::text(&page_text(&as_shared(page, share), has_bucket, with_labels)),
     };
-    while let Some(mut page) = pages.next::<ObjectInfoList>().await? {
+    while let Some(mut page) = pages.next::<Listing>().await? {
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
         print(page)?;
     }
@@ -118,10 +115,10 @@ async fn list(
     if let Some(location) = place.filter(|_| args.public && pages.cursor().is_null())
         && let Some(mut older) = public_versions(endpoints, location).await?
     {
-        while let Some(VersionInfoList { versions: mut objects, .. }) = older.next().await? {
+        while let Some(Versions { versions: mut objects, .. }) = older.next().await? {
             let owner = args.owner.as_ref();
-            objects.retain(|info| owner.is_none_or(|owner| info.details.object.owner == *owner));
-            print(ObjectInfoList { objects, prefixes: Vec::new(), next: None })?;
+            objects.retain(|info| owner.is_none_or(|owner| info.owner == *owner));
+            print(Listing { objects, prefixes: Vec::new(), next: None })?;
         }
     }
     match rows {
@@ -141,7 +138,7 @@ pub(crate) async fn buckets(
     let mut pages = Pages::new(endpoints, request, limit, after);
     let mut rows = json.then(|| JsonRows::open("buckets"));
     let mut table = Vec::new();
-    while let Some(page) = pages.next::<BucketReportList>().await? {
+    while let Some(page) = pages.next::<Buckets>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.buckets)?,
             None => table.extend(page.buckets),
@@ -158,7 +155,7 @@ pub(crate) async fn buckets(
 }
 
 /// The columns after `CREATED` appear only when needed, so that other output keeps its columns.
-fn bucket_table(buckets: &[BucketReport]) -> Result<(), Failure> {
+fn bucket_table(buckets: &[Bucket]) -> Result<(), Failure> {
     const HEADINGS: [&str; 10] = [
         "BUCKET",
         "OWNER",
@@ -171,13 +168,13 @@ fn bucket_table(buckets: &[BucketReport]) -> Result<(), Failure> {
         "CLASS",
         "TO-CONVERT",
     ];
-    let any = |test: fn(&BucketInfo) -> bool| buckets.iter().any(|bucket| test(&bucket.info));
+    let any = |test: fn(&Bucket) -> bool| buckets.iter().any(test);
     let is_coded = any(|info| !matches!(info.class.as_str(), "" | "replicated"));
     let columns = if is_coded || any(|info| info.conversion.is_some()) {
         10
     } else if any(|info| !matches!(info.versioning.as_str(), "" | "native")) {
         8
-    } else if any(|info| info.details.public || info.public_read || info.public_access) {
+    } else if any(|info| info.public || info.public_read || info.public_access) {
         7
     } else {
         6
@@ -185,17 +182,17 @@ fn bucket_table(buckets: &[BucketReport]) -> Result<(), Failure> {
     let shows_contents = buckets.iter().any(|bucket| bucket.index_contents);
     let mut headings = HEADINGS[..columns].to_vec();
     headings.extend(shows_contents.then_some("CONTENTS"));
-    let row = |bucket: &BucketReport| {
+    let row = |bucket: &Bucket| {
         let contents = if bucket.index_contents { "indexed" } else { "-" };
-        let mut cells = bucket_row(&bucket.info)[..columns].to_vec();
+        let mut cells = bucket_row(bucket)[..columns].to_vec();
         cells.extend(shows_contents.then(|| contents.to_owned()));
         cells
     };
     output::variable_table(&headings, &buckets.iter().map(row).collect::<Vec<_>>())
 }
 
-fn bucket_row(info: &BucketInfo) -> [String; 10] {
-    let Bucket { name, owner, objects, versions, bytes, created, .. } = info.details.bucket.clone();
+fn bucket_row(info: &Bucket) -> [String; 10] {
+    let Bucket { name, owner, objects, versions, bytes, created, .. } = info.clone();
     let (objects, versions) = (objects.to_string(), versions.to_string());
     let (size, public) = (output::bytes_text(bytes), visibility::bucket_label(info));
     let left = info.conversion.as_ref().map_or("-".to_owned(), |conversion| {
@@ -213,14 +210,14 @@ fn bucket_row(info: &BucketInfo) -> [String; 10] {
 /// Lists the versions of an object. Errors as [`run()`].
 pub(crate) async fn versions(
     endpoints: &Endpoints,
-    args: &Versions,
+    args: &args::Versions,
     json: bool,
 ) -> Result<(), Failure> {
     let operation = format!("list the versions of {}", args.name);
     let request = ApiRequest::get(args.name.path("versions"), operation);
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let mut rows = json.then(|| JsonRows::open("versions"));
-    while let Some(page) = pages.next::<VersionInfoList>().await? {
+    while let Some(page) = pages.next::<Versions>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.versions)?,
             None => output::text(&page.versions.iter().map(version_text).collect::<String>())?,
@@ -232,8 +229,7 @@ pub(crate) async fn versions(
     }
 }
 
-fn version_text(info: &ObjectInfo) -> String {
-    let object = &info.details.object;
+fn version_text(object: &Object) -> String {
     let version = object.version.as_deref().unwrap_or("-");
     let content = object.cid.as_deref().unwrap_or("deleted");
     let current = if object.current { "  current" } else { "" };
@@ -242,23 +238,22 @@ fn version_text(info: &ObjectInfo) -> String {
         "{version:>12}  {size:>11}  {:<30}  {:<12}  {content}{current}{}",
         object.modified,
         object.owner,
-        labels_text(info)
+        labels_text(object)
     );
     output::plain(&line) + "\n"
 }
 
-fn labels_text(info: &ObjectInfo) -> String {
+fn labels_text(info: &Object) -> String {
     let labels = visibility::labels(info);
     if labels.is_empty() { String::new() } else { format!("  [{}]", labels.join(", ")) }
 }
 
-fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> String {
+fn page_text(page: &Listing, has_bucket: bool, with_labels: bool) -> String {
     let row = |size: &str, modified: &str, name: &str| {
         output::plain(&format!("{size:>11}  {modified:<30}  {name}")) + "\n"
     };
     let mut lines: Vec<(&str, String)> = Vec::new();
-    for info in &page.objects {
-        let object = &info.details.object;
+    for object in &page.objects {
         let key = object.key.as_deref().unwrap_or_default();
         let name = match (&object.bucket, &object.cid) {
             (Some(_), _) if has_bucket => key.to_owned(),
@@ -269,7 +264,7 @@ fn page_text(page: &ObjectInfoList, has_bucket: bool, with_labels: bool) -> Stri
             Some(version) => format!("{name}  (version {version})"),
             None => name,
         };
-        let name = if with_labels { name + &labels_text(info) } else { name };
+        let name = if with_labels { name + &labels_text(object) } else { name };
         lines.push((key, row(&output::bytes_text(object.size), &object.modified, &name)));
     }
     lines.extend(page.prefixes.iter().map(|prefix| (prefix.as_str(), row("-", "", prefix))));

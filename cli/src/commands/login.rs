@@ -10,7 +10,7 @@ use cli_client::profile::{self, Profile, Profiles};
 use cli_client::request::ApiRequest;
 use cli_client::token::Token;
 use cli_client::trust::{Trust, link_fingerprint};
-use protocol_api::{Login, SecretDetails, SecretText, User};
+use protocol_api::{Login, Secret, SecretText, User};
 use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
@@ -126,12 +126,11 @@ async fn exchange_password(endpoints: &Endpoints, user: &str) -> Result<String, 
     let label = format!("shoal login on {}", platform::host_name());
     let body = Login { user: user.to_owned(), password, label, expires_in_ms: None };
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");
-    let created: Result<SecretDetails, Fault> =
-        request.with_password().json(&body).send(endpoints).await;
+    let created: Result<Secret, Fault> = request.with_password().json(&body).send(endpoints).await;
     // The client's usual advice after a 401 response is about tokens.
     let advice = format!("; {}", Token::None.rejection(&endpoints.last_used().url_of("")));
     created
-        .map(|created| created.secret.token)
+        .map(|created| created.token)
         .map_err(|fault| Fault { detail: fault.detail.replace(&advice, ""), ..fault })
 }
 

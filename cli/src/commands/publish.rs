@@ -15,9 +15,7 @@ use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{
-    BucketInfo, Listing, Object, ObjectInfo, ObjectOp, SetContent, VersionInfoList,
-};
+use protocol_api::{Bucket, Listing, Object, ObjectOp, SetContent, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
 use reqwest::{Method, Url};
@@ -78,8 +76,8 @@ struct Row {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Subject {
-    Object(Box<ObjectInfo>),
-    Bucket(Box<BucketInfo>),
+    Object(Box<Object>),
+    Bucket(Box<Bucket>),
 }
 
 impl PublishCommand<'_> {
@@ -94,8 +92,8 @@ impl PublishCommand<'_> {
             let method = if self.is_public { Method::PUT } else { Method::DELETE };
             let path = format!("buckets/{}/public", segment(name));
             let request = ApiRequest::write(method, path, format!("{verb} bucket {name}"));
-            let info: BucketInfo = request.send(self.endpoints).await?;
-            let (is_scanning, versions) = (info.details.scanning, info.details.bucket.versions);
+            let info: Bucket = request.send(self.endpoints).await?;
+            let (is_scanning, versions) = (info.scanning, info.versions);
             if info.public_access && !self.is_public {
                 self.report.warn(&format!(
                     "the policy of bucket {name} still gives anonymous clients access; see `shoal bucket policy show {name}`"
@@ -129,7 +127,7 @@ impl PublishCommand<'_> {
                 Target::Name(name) => set_object(self.endpoints, name, self.is_public).await?,
                 Target::Content(cid) => set_pin(self.endpoints, *cid, self.is_public).await?,
             };
-            let (cid, is_still_public) = (info.details.object.cid.clone(), info.status.public_cid);
+            let (cid, is_still_public) = (info.cid.clone(), info.status.public_cid);
             self.add_object(info);
             if let Some(cid) = cid.filter(|_| is_still_public && !self.is_public) {
                 self.report.warn(&format!(
@@ -182,8 +180,8 @@ impl PublishCommand<'_> {
         }
         // The versions that are still public now belong to deleted objects.
         if !is_public && let Some(mut pages) = public_versions(endpoints, &below).await? {
-            while let Some(page) = pages.next::<VersionInfoList>().await? {
-                let keys = page.versions.into_iter().filter_map(|info| info.details.object.key);
+            while let Some(page) = pages.next::<Versions>().await? {
+                let keys = page.versions.into_iter().filter_map(|info| info.key);
                 found += self.keys(location, keys.collect::<BTreeSet<_>>()).await?;
             }
         }
@@ -218,8 +216,8 @@ impl PublishCommand<'_> {
         Ok(count)
     }
 
-    fn add_object(&mut self, info: ObjectInfo) {
-        let Object { bucket, key, cid, content_type, .. } = info.details.object.clone();
+    fn add_object(&mut self, info: Object) {
+        let Object { bucket, key, cid, content_type, .. } = info.clone();
         let cid = cid.unwrap_or_else(|| "-".to_owned());
         let name = bucket.zip(key).map(|(bucket, key)| Name { bucket, key });
         if let Some(Name { bucket, key }) = name.clone()
@@ -275,12 +273,12 @@ impl PublishCommand<'_> {
     }
 }
 
-async fn set_object(endpoints: &Endpoints, name: &Name, public: bool) -> Result<ObjectInfo, Fault> {
+async fn set_object(endpoints: &Endpoints, name: &Name, public: bool) -> Result<Object, Fault> {
     let op = ObjectOp::Set { tags: None, content_type: None, public: Some(public) };
     ApiRequest::on_object(name, &op, format!("{} {name}", verb(public))).send(endpoints).await
 }
 
-async fn set_pin(endpoints: &Endpoints, cid: Cid, public: bool) -> Result<ObjectInfo, Fault> {
+async fn set_pin(endpoints: &Endpoints, cid: Cid, public: bool) -> Result<Object, Fault> {
     let operation = format!("{} {cid}", verb(public));
     let request = ApiRequest::write(Method::PATCH, format!("content/{cid}"), operation);
     request.json(&SetContent { public }).send(endpoints).await

@@ -5,7 +5,7 @@ use cli_base::output::{self, bytes_text};
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{QuotaReport, SetQuota, UserDetails};
+use protocol_api::{QuotaReport, SetQuota, User};
 use reqwest::Method;
 
 /// Applies `change`, if it has any field, and prints the quota of `user` or of the caller.
@@ -19,8 +19,8 @@ pub(super) async fn run(
         Some(name) => name.to_owned(),
         None => {
             let request = ApiRequest::get("whoami", "identify the current user");
-            let caller: UserDetails = request.send(endpoints).await?;
-            caller.user.name
+            let caller: User = request.send(endpoints).await?;
+            caller.name
         }
     };
     let path = format!("users/{}/quota", segment(&name));

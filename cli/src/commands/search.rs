@@ -4,9 +4,7 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{
-    ContentCoverage, Hit, Marked, SearchHit, SearchPage, SearchState, Searched, Snippet,
-};
+use protocol_api::{ContentCoverage, Hit, Marked, SearchPage, SearchState, Searched, Snippet};
 use protocol_base::limits::SEARCH_HITS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
@@ -67,9 +65,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     let highlighter = Highlighter::for_stdout(args.no_color.as_deref());
     // Scripts expect one line per hit.
     let shows_snippets = args.contents || output::is_terminal();
-    for SearchHit { hit, snippet } in &all.hits {
+    for hit in &all.hits {
         output::line(&row(hit, &cluster(hit, &all), highlighter))?;
-        if shows_snippets && let Some(snippet) = snippet {
+        if shows_snippets && let Some(snippet) = &hit.snippet {
             output::line(&snippet_line(snippet, highlighter))?;
         }
     }
@@ -104,7 +102,7 @@ fn query(args: &Search) -> Result<String, Fault> {
 fn cluster(hit: &Hit, found: &SearchPage) -> String {
     let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
     let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
-        || found.hits.iter().any(|other| is_other(&other.hit.cluster_id, &other.hit.cluster));
+        || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
     let id = hit.cluster_id.get(..ID_PREFIX_LENGTH).unwrap_or(&hit.cluster_id);
     if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
 }
@@ -269,7 +267,7 @@ fn no_results_message(found: &SearchPage) -> String {
 
 #[cfg(test)]
 mod tests {
-    use protocol_api::{Hit, Mark, Marked, SearchHit, SearchPage, SearchState, Searched};
+    use protocol_api::{Hit, Mark, Marked, SearchPage, SearchState, Searched};
 
     use super::{cluster, query, row, warnings};
     use crate::args::Search;
@@ -310,6 +308,7 @@ mod tests {
             tags: [("place".to_owned(), "Oslo".to_owned())].into(),
             modified: "2024-01-01T00:00:00Z".to_owned(),
             score: 1.0,
+            snippet: None,
             age_ms: Some(0),
             marks: vec![
                 Mark { part: Marked::Key, tag: None, start: 0, end: 4 },
@@ -328,7 +327,7 @@ mod tests {
         let of =
             |age_ms, state| Searched { id: String::new(), name: "home".to_owned(), age_ms, state };
         let found = SearchPage {
-            hits: vec![SearchHit { hit, snippet: None }],
+            hits: vec![hit],
             clusters: vec![
                 of(Some(70_000), SearchState::Searched),
                 of(None, SearchState::Building),
@@ -364,7 +363,7 @@ mod tests {
             "{messages:?}"
         );
         let [own, other] = ["00", "5d1f01f354c2"]
-            .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].hit.clone() });
+            .map(|id| Hit { cluster_id: id.to_owned(), ..found.hits[0].clone() });
         assert_eq!(cluster(&own, &SearchPage { clusters: Vec::new(), ..found.clone() }), "home");
         assert_eq!(cluster(&other, &found), "home (5d1f01f3)");
         let clusters = vec![

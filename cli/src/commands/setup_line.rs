@@ -8,7 +8,11 @@ const DEFAULT_PORT: u16 = 4780;
 
 /// Returns the line that joins a new machine. The cluster's local name needs one port on all peers.
 pub(super) fn join(ticket: &str, snapshot: &Snapshot) -> String {
-    let urls = snapshot.details.values().filter_map(|it| Url::parse(it.endpoint.as_ref()?).ok());
+    let urls = snapshot
+        .status
+        .peer_details
+        .values()
+        .filter_map(|it| Url::parse(it.endpoint.as_ref()?).ok());
     // An endpoint with a domain was configured, and may have a proxy's port.
     let port =
         urls.filter(|url| url.domain().is_none()).find_map(|url| url.port_or_known_default());

@@ -14,7 +14,7 @@ use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_transfer::dag::{dag_fault, links_of};
-use protocol_api::{ContentInfo, Object, ObjectInfo, Versions};
+use protocol_api::{ContentInfo, Object, Versions};
 use protocol_base::dag::{Content, DagError, LeafStep, Leaves};
 use protocol_base::{Cid, Fault, Kind};
 
@@ -40,16 +40,16 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
             row
         }
         Target::Name(name) => {
-            let ObjectInfo { details, mut status } =
-                ApiRequest::object_metadata(name, version).send(endpoints).await?;
+            let object: Object = ApiRequest::object_metadata(name, version).send(endpoints).await?;
+            let mut status = object.status.clone();
             // Older peers report this only for the bucket.
             status.public_bucket |=
-                details.object.current && is_bucket_public(endpoints, &name.bucket).await?;
-            let text = match details.object.current && details.object.cid.is_some() {
+                object.current && is_bucket_public(endpoints, &name.bucket).await?;
+            let text = match object.current && object.cid.is_some() {
                 true => contents::text_info(endpoints, name).await.map(Box::new),
                 false => None,
             };
-            ObjectRow { status, text, ..describe_object(endpoints, name, details.object).await? }
+            ObjectRow { status, text, ..describe_object(endpoints, name, object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
@@ -58,7 +58,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
 async fn is_bucket_public(endpoints: &Endpoints, name: &str) -> Result<bool, Fault> {
     match read_bucket(endpoints, name).await {
         Err(fault) if fault.kind == Kind::NotFound => Ok(false),
-        info => Ok(info?.details.public),
+        info => Ok(info?.public),
     }
 }
 

@@ -1,23 +1,14 @@
 //! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
 
-use std::collections::BTreeMap;
-
 use cli_base::failure::Failure;
 use cli_base::output;
-use protocol_api::{
-    ClassStatus, DiskStatus, Peer, PeerDetails, PeerStats, PeerStatus, Safety, Status,
-};
+use protocol_api::{ClassStatus, DiskStatus, Peer, PeerStats, PeerStatus, Status};
 use protocol_base::byte_count;
 
 use super::layout::{elide, prose_width, wrap};
 
 /// Prints the safety and health sentences and tables of peers and disks, within 100 columns.
-pub(crate) fn print(
-    status: &Status,
-    classes: &ClassStatus,
-    details: &BTreeMap<String, PeerDetails>,
-    safety: Option<&Safety>,
-) -> Result<(), Failure> {
+pub(crate) fn print(status: &Status) -> Result<(), Failure> {
     let mut cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
     if status.feature_level > 0 {
         cluster += &format!(", feature level {}", status.feature_level);
@@ -32,9 +23,9 @@ pub(crate) fn print(
         let [logical, stored] = sizes.map(byte_count::format);
         format!("Blocks on the reachable peers: {logical} logical, {stored} stored.")
     });
-    let conversion = conversion(classes);
+    let conversion = conversion(&status.classes);
     let paragraphs = [
-        safety.map(|safety| &safety.summary),
+        status.safety.as_ref().map(|safety| &safety.summary),
         Some(&status.health.summary),
         space,
         sizes.as_ref(),
@@ -46,7 +37,7 @@ pub(crate) fn print(
     }
     let rows = status.peers.iter().map(|member| {
         let peer = &member.peer;
-        let is_witness = details.get(&peer.peer_id).is_some_and(|it| it.witness);
+        let is_witness = status.peer_details.get(&peer.peer_id).is_some_and(|it| it.witness);
         [
             elide(name(peer), 18),
             // A prefix, so that commands accept it as PEER.

@@ -1,10 +1,10 @@
 //! Labels for the public access and object lock of versions and buckets.
 
-use protocol_api::{BucketInfo, ObjectInfo};
+use protocol_api::{Bucket, Object};
 
 /// Returns a short label for each way in which a version is public.
-pub(crate) fn public_labels(info: &ObjectInfo) -> Vec<&'static str> {
-    let (object, status) = (&info.details.object, &info.status);
+pub(crate) fn public_labels(object: &Object) -> Vec<&'static str> {
+    let status = &object.status;
     // An older version keeps its `public` field, but is no longer served.
     let is_published = object.public && object.current;
     let labels = [
@@ -18,7 +18,7 @@ pub(crate) fn public_labels(info: &ObjectInfo) -> Vec<&'static str> {
 }
 
 /// Returns the labels of a version's visibility, object lock and encryption.
-pub(crate) fn labels(info: &ObjectInfo) -> Vec<String> {
+pub(crate) fn labels(info: &Object) -> Vec<String> {
     let mut labels: Vec<_> = public_labels(info).into_iter().map(str::to_owned).collect();
     let retention = info.status.retention.as_ref();
     labels.extend(retention.map(|period| format!("{}-until={}", period.mode, period.until)));
@@ -28,13 +28,10 @@ pub(crate) fn labels(info: &ObjectInfo) -> Vec<String> {
 }
 
 /// Returns the `PUBLIC` column of a bucket.
-pub(crate) fn bucket_label(info: &BucketInfo) -> String {
-    let published = if info.details.scanning { "scanning" } else { "yes" };
-    let labels = [
-        (info.details.public, published),
-        (info.public_read, "listing"),
-        (info.public_access, "access"),
-    ];
+pub(crate) fn bucket_label(info: &Bucket) -> String {
+    let published = if info.scanning { "scanning" } else { "yes" };
+    let labels =
+        [(info.public, published), (info.public_read, "listing"), (info.public_access, "access")];
     let labels: Vec<_> =
         labels.into_iter().filter_map(|(applies, it)| applies.then_some(it)).collect();
     if labels.is_empty() { "no".to_owned() } else { labels.join(",") }

@@ -41,7 +41,7 @@ impl Locations<'_> {
         let mut bucket_created = None;
         if let Some((endpoints, folder)) = self.source {
             match read_bucket(endpoints, &folder.location().bucket).await {
-                Ok(info) => bucket_created = Some(info.details.bucket.created),
+                Ok(info) => bucket_created = Some(info.created),
                 Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => {}
                 Err(fault) => return Err(fault),
             }

@@ -102,10 +102,9 @@ async fn read_history(
     old_bytes: u64,
     new_bytes: u64,
 ) -> Result<History, Fault> {
-    let info = read_bucket(endpoints, &name.bucket).await?;
-    let bucket = info.details.bucket;
+    let bucket = read_bucket(endpoints, &name.bucket).await?;
     let limit = bucket.keep_versions.map(u64::from);
-    if limit == Some(1) || matches!(info.versioning.as_str(), "unversioned" | "suspended") {
+    if limit == Some(1) || matches!(bucket.versioning.as_str(), "unversioned" | "suspended") {
         return Ok(History::NotKept);
     }
     let needed = bucket.bytes.saturating_add(new_bytes);

@@ -225,8 +225,8 @@ fn load(from: Place<'_>, to: Place<'_>) -> SourceRecord {
 async fn identify(side: Side<'_>, cluster: Option<&str>) -> Result<Option<String>, Fault> {
     match Box::pin(read_bucket(side.endpoints, &side.folder.location().bucket)).await {
         Ok(info) => Ok(Some(match cluster {
-            Some(cluster) => format!("{cluster} {}", info.details.bucket.created),
-            None => info.details.bucket.created,
+            Some(cluster) => format!("{cluster} {}", info.created),
+            None => info.created,
         })),
         Err(fault) if matches!(fault.kind, Kind::Denied | Kind::NotFound) => Ok(None),
         Err(fault) => Err(fault),

@@ -9,7 +9,7 @@ use cli_transfer::remote::{Folder, RemoteFile, RemoteFiles};
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
 use cli_transfer::scope::Scope;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{FileAttributes, ObjectInfo, ObjectInfoList};
+use protocol_api::{FileAttributes, Listing};
 use protocol_base::Fault;
 
 use super::SyncContext;
@@ -48,16 +48,16 @@ async fn list_path(sync: SyncContext<'_>, path: &str) -> Result<RemoteFiles, Fau
         list_request(&location, false).parameter_if("metadata", sync.preserve.then_some(true));
     let mut pages = Pages::new(sync.endpoints, request, Some(1), None);
     let mut first = None;
-    while let Some(page) = pages.next::<ObjectInfoList>().await? {
+    while let Some(page) = pages.next::<Listing>().await? {
         first = first.or(page.objects.into_iter().next());
     }
     let mut files = RemoteFiles::new();
-    let Some(ObjectInfo { details, status }) = first else { return Ok(files) };
-    if details.object.key.as_ref() == Some(&name.key) {
+    let Some(object) = first else { return Ok(files) };
+    if object.key.as_ref() == Some(&name.key) {
         let file = RemoteFile {
-            attributes: FileAttributes::parse(&details.metadata).map_err(Box::new),
-            customer_key: status.customer_key,
-            ..RemoteFile::of(&name, &details.object)?
+            attributes: FileAttributes::parse(&object.metadata).map_err(Box::new),
+            customer_key: object.status.customer_key,
+            ..RemoteFile::of(&name, &object)?
         };
         files.insert(path.to_owned(), file);
     }

@@ -10,7 +10,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::metadata::cid_of;
 use cli_client::request::ApiRequest;
 use protocol_api::{
-    ClusterSettings, FileAttributes, InvalidAttribute, ObjectDetails, ObjectOp, ObjectRequest,
+    ClusterSettings, FileAttributes, InvalidAttribute, Object, ObjectOp, ObjectRequest,
 };
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::FeatureLevel;
@@ -48,20 +48,19 @@ pub async fn of_object(
     name: &Name,
     version: Option<&str>,
 ) -> Result<FileAttributes, Fault> {
-    let found = ApiRequest::object_metadata(name, version).send::<ObjectDetails>(endpoints).await;
-    let details = match found {
+    let found = ApiRequest::object_metadata(name, version).send::<Object>(endpoints).await;
+    let object = match found {
         // A read-only share gives the current version, but none by its number.
         Err(fault) if fault.kind == Kind::Denied => {
-            let current: ObjectDetails =
-                ApiRequest::object_metadata(name, None).send(endpoints).await?;
-            if current.object.version.as_deref() != version {
+            let current: Object = ApiRequest::object_metadata(name, None).send(endpoints).await?;
+            if current.version.as_deref() != version {
                 return Err(fault);
             }
             current
         }
         found => found?,
     };
-    FileAttributes::parse(&details.metadata).map_err(|error| invalid(name, &error))
+    FileAttributes::parse(&object.metadata).map_err(|error| invalid(name, &error))
 }
 
 pub fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
@@ -85,13 +84,13 @@ pub async fn update_object(
     cid: Cid,
     attributes: FileAttributes,
 ) -> Result<(), Fault> {
-    let ObjectDetails { object, mut metadata } =
-        ApiRequest::object_metadata(name, None).send(endpoints).await?;
+    let object: Object = ApiRequest::object_metadata(name, None).send(endpoints).await?;
     if cid_of(name, &object)? != cid {
         let detail =
             format!("cannot update {name}: it was modified during the sync; run the command again");
         return Err(Fault::new(Kind::Precondition, detail));
     }
+    let mut metadata = object.metadata;
     metadata.extend(attributes.to_metadata());
     let op = ObjectOp::Set { tags: None, content_type: None, public: None };
     let request = ApiRequest::write(Method::POST, name.path("objects"), format!("update {name}"))

@@ -11,7 +11,7 @@ use cli_client::listing::{Pages, list_request};
 use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
 use cli_client::shared::SharedPath;
-use protocol_api::{FileAttributes, InvalidAttribute, Object, ObjectInfo, ObjectInfoList};
+use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -140,10 +140,10 @@ impl Folder {
         filter: &Filter,
         with_attributes: bool,
     ) -> Result<Option<RemoteFiles>, Fault> {
-        let file = |name: Name, ObjectInfo { details, status }: ObjectInfo| {
-            let attributes = FileAttributes::parse(&details.metadata).map_err(Box::new);
-            let file = RemoteFile::of(&name, &details.object)?;
-            Ok(RemoteFile { attributes, customer_key: status.customer_key, ..file })
+        let file = |name: Name, object: Object| {
+            let attributes = FileAttributes::parse(&object.metadata).map_err(Box::new);
+            let file = RemoteFile::of(&name, &object)?;
+            Ok(RemoteFile { attributes, customer_key: object.status.customer_key, ..file })
         };
         self.list_as(endpoints, filter, with_attributes, file).await
     }
@@ -154,15 +154,15 @@ impl Folder {
         endpoints: &Endpoints,
         filter: &Filter,
         with_metadata: bool,
-        convert: impl Fn(Name, ObjectInfo) -> Result<T, Fault>,
+        convert: impl Fn(Name, Object) -> Result<T, Fault>,
     ) -> Result<Option<BTreeMap<String, T>>, Fault> {
         let mut files: Option<BTreeMap<String, T>> = None;
         let request = list_request(&self.location, false)
             .parameter_if("metadata", with_metadata.then_some(true));
         let mut pages = Pages::new(endpoints, request, None, None);
-        while let Some(page) = pages.next::<ObjectInfoList>().await? {
+        while let Some(page) = pages.next::<Listing>().await? {
             for mut info in page.objects {
-                let key = info.details.object.key.take().unwrap_or_default();
+                let key = info.key.take().unwrap_or_default();
                 let name = Name { bucket: self.location.bucket.clone(), key };
                 let Some(relative) =
                     name.key.strip_prefix(&self.location.prefix).map(str::to_owned)
@@ -184,10 +184,7 @@ impl Folder {
 
     /// Returns when the bucket was created, if that can be read.
     pub async fn bucket_created(&self, endpoints: &Endpoints) -> Option<String> {
-        read_bucket(endpoints, &self.location.bucket)
-            .await
-            .ok()
-            .map(|info| info.details.bucket.created)
+        read_bucket(endpoints, &self.location.bucket).await.ok().map(|info| info.created)
     }
 
     /// Fails unless the bucket can be listed.

@@ -5,7 +5,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::UserDetails;
+use super::User;
 
 /// Precedes a group's name wherever a grant names a user. No user name can contain it.
 pub const GROUP_PREFIX: char = '@';
@@ -56,7 +56,7 @@ pub struct Login {
 pub struct Account {
     /// Name, role, creation time and restriction.
     #[serde(flatten)]
-    pub details: UserDetails,
+    pub user: User,
     /// When the password was set (RFC 3339); null if the user has none.
     #[serde(default)]
     pub password_changed: Option<String>,
@@ -66,16 +66,6 @@ pub struct Account {
     /// The groups that the user is a member of.
     #[serde(default)]
     pub groups: Vec<String>,
-}
-
-/// A page of users. Response to `GET users`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct AccountList {
-    /// Users, sorted by name.
-    pub users: Vec<Account>,
-    /// Value of `after` for the next page; null on the last page.
-    #[serde(default)]
-    pub next: Option<String>,
 }
 
 /// Body of `PUT users/{name}/password`.
@@ -139,6 +129,7 @@ pub struct AcceptInvitation {
 
 /// A signed-in browser.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = SignedInBrowser)]
 pub struct BrowserSession {
     /// Id for revoking the session.
     pub id: String,
@@ -156,10 +147,14 @@ pub struct BrowserSession {
     pub client: String,
     /// Whether this request used the session.
     pub current: bool,
+    /// True if the provider opened it, instead of a token or a password. Otherwise it is omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub oidc: bool,
 }
 
 /// A page of sessions. Response to `GET sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = SignedInBrowsers)]
 pub struct BrowserSessions {
     /// Sessions that have not expired, oldest first.
     pub sessions: Vec<BrowserSession>,

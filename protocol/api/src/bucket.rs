@@ -1,9 +1,9 @@
-//! The current HTTP API types for buckets. They add fields to released types, which cannot change.
+//! HTTP API types for buckets.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::BucketInfo;
+use super::Conversion;
 
 /// Body of `PUT` and `PATCH buckets/{name}`. Omitted fields are unchanged; 0 removes a limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -32,12 +32,76 @@ pub struct BucketUpdate {
     pub index_contents: Option<bool>,
 }
 
-/// A bucket with all its settings. Response to `GET buckets/{name}`.
+/// A bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct BucketReport {
-    /// Usage, storage class, mode and visibility.
-    #[serde(flatten)]
-    pub info: BucketInfo,
+#[schema(as = BucketReport)]
+pub struct Bucket {
+    /// Bucket name.
+    pub name: String,
+    /// User who can write to the bucket.
+    pub owner: String,
+    /// Creation time (RFC 3339).
+    pub created: String,
+    /// Number of objects.
+    pub objects: u64,
+    /// Number of versions, including delete markers.
+    pub versions: u64,
+    /// Total size of all versions in bytes, before deduplication.
+    pub bytes: u64,
+    /// Versions kept per object; null if unlimited.
+    pub keep_versions: Option<u32>,
+    /// Limit on the total size of all versions in bytes; null if unlimited.
+    pub quota_bytes: Option<u64>,
+    /// Limit on the number of objects; null if unlimited.
+    pub quota_objects: Option<u64>,
+    /// `read`, `write`, or `manage` for the owner and administrators.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub access: String,
+    /// Whether every object in the bucket is public.
+    #[serde(default)]
+    pub public: bool,
+    /// Whether the catalog is still being updated after a change of `public`.
+    #[serde(default)]
+    pub scanning: bool,
+    /// `replicated` or `K+M`. Older peers omit it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub class: String,
+    /// Omitted once every version is in the bucket's class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<Conversion>,
+    /// `native`, `unversioned`, `enabled` or `suspended`. Older peers omit it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub versioning: String,
+    /// The bucket's own period for deleted objects in milliseconds. Omitted if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_deleted_ms: Option<u64>,
+    /// That period, or else the cluster's grace period. Omitted unless the bucket is native.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trash_period_ms: Option<u64>,
+    /// Whether anonymous S3 requests can list the bucket (the `public-read` ACL).
+    #[serde(default)]
+    pub public_read: bool,
+    /// Whether the bucket has a policy.
+    #[serde(default)]
+    pub policy: bool,
+    /// Whether its policy or ACL gives anonymous clients or all users access beyond `public_read`.
+    #[serde(default)]
+    pub public_access: bool,
+    /// Whether it has website settings.
+    #[serde(default)]
+    pub website: bool,
+    /// Whether versions can have a retention period or a legal hold.
+    #[serde(default)]
+    pub object_lock: bool,
+    /// The retention of new versions; null if there is none.
+    #[serde(default)]
+    pub default_retention: Option<DefaultRetentionInfo>,
+    /// Number of enabled lifecycle rules.
+    #[serde(default)]
+    pub active_lifecycle_rules: u64,
+    /// All lifecycle rules. Omitted if there are none, and in `GET buckets`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lifecycle: Vec<LifecycleRuleInfo>,
     /// Whether search covers the text inside its documents. Older peers omit it.
     #[serde(default)]
     pub index_contents: bool,
@@ -45,10 +109,33 @@ pub struct BucketReport {
 
 /// A page of buckets. Response to `GET buckets`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct BucketReportList {
+#[schema(as = BucketReportList)]
+pub struct Buckets {
     /// The buckets that the caller can see, sorted by name.
-    pub buckets: Vec<BucketReport>,
+    pub buckets: Vec<Bucket>,
     /// Value of `after` for the next page; null on the last page.
     #[serde(default)]
     pub next: Option<String>,
+}
+
+/// The retention period that new versions get.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DefaultRetentionInfo {
+    /// `governance` or `compliance`.
+    pub mode: String,
+    /// Length of the period in days.
+    pub days: u64,
+}
+
+/// A lifecycle rule in words. `GET buckets/{name}/lifecycle` returns its exact form.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LifecycleRuleInfo {
+    /// The rule's name.
+    pub id: String,
+    /// Whether the rule is in force.
+    pub enabled: bool,
+    /// The objects that the rule applies to.
+    pub scope: String,
+    /// What it does to them.
+    pub actions: Vec<String>,
 }

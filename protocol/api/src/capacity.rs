@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use super::class_status::stores;
 use super::health::list;
-use super::{ClassStatus, PeerStatus, Status};
+use super::{PeerStatus, Status};
 
 /// Space that may not hold one more block counts as none.
 const SPACE_BYTES_MIN: u64 = BLOCK_BYTES_MAX as u64;
@@ -146,11 +146,7 @@ impl Capacity {
     /// Peers do not report their bytes by class, so the data must fit in each class that is in use.
     #[doc(hidden)]
     #[must_use]
-    pub fn shortage_without(
-        status: &Status,
-        classes: &ClassStatus,
-        leaving: &str,
-    ) -> Option<String> {
+    pub fn shortage_without(status: &Status, leaving: &str) -> Option<String> {
         let holders = || status.peers.iter().filter(|member| stores(&member.peer));
         let name = &holders().find(|member| member.peer.peer_id == leaving)?.peer.name;
         let staying: Vec<_> = holders().filter(|member| member.peer.peer_id != leaving).collect();
@@ -162,7 +158,7 @@ impl Capacity {
         let replica_bytes = holders().map(stored_bytes).fold(total / replicas as u64, u64::max);
         let mut layouts = vec![(replicas.min(staying.len()), replica_bytes)];
         let codings = Coding::all()
-            .filter(|coding| classes.coded.iter().any(|it| it.class == coding.to_string()));
+            .filter(|coding| status.classes.coded.iter().any(|it| it.class == coding.to_string()));
         layouts.extend(codings.map(|coding| (coding.holders(), total / coding.holders() as u64)));
         // Too few peers are not a lack of space.
         layouts.retain(|(width, _)| (1..=staying.len()).contains(width));
@@ -266,8 +262,7 @@ mod tests {
         let shortage = |mut peers: Vec<PeerStatus>, replicas, classes: &ClassStatus| {
             peers[0].peer.peer_id = "old".into();
             Capacity::shortage_without(
-                &Status { peers, replicas, ..Status::default() },
-                classes,
+                &Status { peers, replicas, classes: classes.clone(), ..Status::default() },
                 "old",
             )
         };

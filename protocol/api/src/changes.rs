@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::ObjectInfo;
+use super::ObjectSchema;
 
 /// The changes after a cursor. Response to `GET changes/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,7 +22,7 @@ pub struct ObjectChange {
     /// The full key.
     pub key: String,
     /// The current version at the time of the response; null if the key has none.
-    pub object: Option<ObjectInfo>,
+    pub object: Option<ObjectSchema>,
 }
 
 /// Why the feed cannot continue from a cursor. These are fields of the problem document that comes

@@ -1,33 +1,8 @@
-//! HTTP API types that choose a bucket's storage class and describe what each class would give.
+//! HTTP API types that describe conversions, and what each storage class would give.
 
 use protocol_base::erasure::{Layout, StorageClass};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-/// Body of `PUT` and `PATCH buckets/{name}`, without `index_contents`. Omitted fields are unchanged;
-/// 0 removes a limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct BucketRequest {
-    /// User who can write to the bucket.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-    /// Versions kept per object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keep_versions: Option<u32>,
-    /// Milliseconds for which a native bucket keeps deleted objects; 0 selects the grace period.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keep_deleted_ms: Option<u64>,
-    /// Limit on the total size of all versions in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_bytes: Option<u64>,
-    /// Limit on the number of objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_objects: Option<u64>,
-    /// Storage class: `replicated`, or `K+M` such as `2+1`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub class: Option<String>,
-}
 
 /// The object versions that are not in their bucket's class yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -8,18 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::health::{list, spare_holders};
-use super::{Peer, PeerStatus, RepairStatus, Status};
-
-/// A [`Status`] with the storage classes. Returned by `GET status` and streamed by `GET events`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct StatusReport {
-    /// Health and load.
-    #[serde(flatten)]
-    pub status: Status,
-    /// Erasure coding and conversions.
-    #[serde(default)]
-    pub classes: ClassStatus,
-}
+use super::{Peer, PeerStatus, RepairStatus};
 
 /// The coded classes in use, and the conversions of all buckets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -3,42 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Hit, Searched};
-
 /// Present on a response to `GET text/{bucket}/{key}` if the document has more text than was kept.
 pub const TRUNCATED_HEADER: &str = "x-shoal-truncated";
-
-/// A page of search results. Response to `GET search`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct SearchPage {
-    /// Hits, best first.
-    pub hits: Vec<SearchHit>,
-    /// Up to 100 searched clusters. Those that had hits or were queried remotely take priority.
-    pub clusters: Vec<Searched>,
-    /// Number of clusters in scope.
-    #[serde(default)]
-    pub clusters_total: u64,
-    /// Number of hits on all pages.
-    pub total: u64,
-    /// Value of `after` for the next page; null on the last page and after 10,000 hits.
-    pub next: Option<String>,
-    /// Search duration in milliseconds.
-    pub took_ms: u64,
-    /// Which contents the search covered. Omitted with `contents=false`, and by older peers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub contents: Option<ContentCoverage>,
-}
-
-/// A search result with an excerpt of its text.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct SearchHit {
-    /// The object, and the matches in its name and tags.
-    #[serde(flatten)]
-    pub hit: Hit,
-    /// The best match in the document's text. Omitted if there is none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub snippet: Option<Snippet>,
-}
 
 /// An excerpt of a document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

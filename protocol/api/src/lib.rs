@@ -1,6 +1,9 @@
 //! Request and response types of the HTTP API.
 //!
-//! Fields are never renamed or removed, because clients of other versions read them.
+//! Fields are never renamed or removed, because clients of other versions read them. A new
+//! field needs a default, and a request omits it while it has that value, so that older peers accept
+//! the request. Before a type that `protocol` exports gains a field, copy it to `released` there.
+//! `#[schema(as = ..)]` keeps the name that a type has in `/openapi.json`.
 //!
 //! This crate is internal; programs depend on `protocol`.
 
@@ -28,7 +31,6 @@ mod file_grant;
 mod fsck;
 pub mod gateway;
 mod health;
-mod info;
 mod listeners;
 mod lock;
 mod object;
@@ -48,7 +50,6 @@ mod share;
 mod status;
 mod trash;
 mod upload_parts;
-mod user_metadata;
 mod webhook;
 
 use core::time::Duration;
@@ -57,27 +58,22 @@ use protocol_base::error::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-pub use access::{
-    CreateSession, CreateToken, CreateUser, Secret, Session, Token, Tokens, User, Users,
-};
+pub use access::{NewToken, NewUser, Secret, Session, SetUser, Token, Tokens, User, Users};
 pub use accounts::{
-    AcceptInvitation, Account, AccountList, BrowserSession, BrowserSessions, CheckInvitation,
-    GROUP_PREFIX, Group, GroupDetails, Groups, Invitation, InvitationLink, Login, NewGroup,
-    NewInvitation, SecretText, SetPassword, SignIn,
+    AcceptInvitation, Account, BrowserSession, BrowserSessions, CheckInvitation, GROUP_PREFIX,
+    Group, GroupDetails, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation,
+    SecretText, SetPassword, SignIn,
 };
 pub use block_lookup::{BlockLookup, HeldBlocks};
-pub use bucket::{BucketReport, BucketReportList, BucketUpdate};
+pub use bucket::{Bucket, BucketUpdate, Buckets, DefaultRetentionInfo, LifecycleRuleInfo};
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
 pub use changes::{ChangeList, FeedReset, ObjectChange};
-pub use class::{BucketRequest, ClassList, ClassPreview, Conversion};
-pub use class_status::{ClassFacts, ClassStatus, CodedClass, StatusReport};
+pub use class::{ClassList, ClassPreview, Conversion};
+pub use class_status::{ClassFacts, ClassStatus, CodedClass};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use cluster_options::{ClusterOptions, SetClusterOptions};
-pub use contents::{
-    ContentCoverage, Indexing, SearchHit, SearchPage, Snippet, SnippetMark, TRUNCATED_HEADER,
-    TextInfo,
-};
+pub use contents::{ContentCoverage, Indexing, Snippet, SnippetMark, TRUNCATED_HEADER, TextInfo};
 pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use disk::{DiskState, DiskStatus};
@@ -93,21 +89,16 @@ pub use file_grant::{
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, clock_error, quorum_error};
-pub use info::{
-    BucketInfo, BucketInfoList, ContentInfo, DefaultRetentionInfo, LifecycleRuleInfo, ObjectInfo,
-    ObjectInfoList, ObjectStatus, RetentionInfo, VersionInfoList,
-};
 pub use listeners::{Listener, Listeners};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
-    Bucket, Buckets, Deleted, Listing, Object, ObjectOp, SetBucket, SetContent, Source,
-    UploadBegun, Versions,
+    ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
+    RetentionInfo, SetContent, Source, UploadBegun, Versions,
 };
-pub use peer_details::{DetailedStatus, PeerDetails, PeerReport};
+pub use peer_details::{PeerDetails, PeerReport};
 pub use permissions::{
-    AuditLog, AuditRecord, BUCKET_HEADER, BucketDetails, BucketList, Grant, GrantAccess,
-    GrantDetails, Grants, NewToken, NewUser, OBJECT_HEADER, SecretDetails, SessionDetails,
-    SetGrant, SetUser, TokenDetails, TokenList, UserDetails, UserList, VERSION_HEADER,
+    AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, GrantDetails, Grants, OBJECT_HEADER,
+    SetGrant, VERSION_HEADER,
 };
 pub use photos::{Photo, PhotoList, PhotoMonth, PhotoMonths};
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};
@@ -116,7 +107,7 @@ pub use quota::{QuotaReport, SetQuota};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};
-pub use search::{Found, Hit, Mark, Marked, SearchState, Searched};
+pub use search::{Hit, Mark, Marked, SearchPage, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{
     CreateShare, DropLimits, DropUsage, MovedFolder, ShareInfo, ShareList, ZipSummary,
@@ -127,7 +118,6 @@ pub use trash::{
     TrashRequest,
 };
 pub use upload_parts::{JoinParts, UploadedPart};
-pub use user_metadata::{ObjectDetails, ObjectList, ObjectRequest};
 pub use webhook::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList, WebhookStatus};
 
 /// An error, as a problem document (RFC 9457).

@@ -1,4 +1,4 @@
-//! HTTP API types for objects, versions, buckets and uploads.
+//! HTTP API types for objects, versions and uploads.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// One version of an object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ObjectInfo)]
 pub struct Object {
     /// Bucket; null for unnamed content.
     pub bucket: Option<String>,
@@ -35,24 +36,74 @@ pub struct Object {
     /// Whether this version is a delete marker.
     #[serde(default)]
     pub deleted: bool,
+    /// User metadata; omitted if there is none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata: BTreeMap<String, String>,
+    /// Visibility and object lock. The client prints these fields as a group.
+    #[serde(flatten)]
+    pub status: ObjectStatus,
 }
 
-/// A page of objects. Response to `GET objects/{bucket}`.
+/// The name for [`Object`] in schemas and routes, where utoipa takes `Object` for any JSON object.
+pub type ObjectSchema = Object;
+
+/// Who can read a version, in addition to its `public` field, and what prevents its removal. Fields
+/// that are false or null are omitted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct ObjectStatus {
+    /// Whether this is the current version of an object in a published bucket.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub public_bucket: bool,
+    /// Whether anonymous S3 requests can download this version (the `public-read` ACL).
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub public_read: bool,
+    /// Whether the bucket's policy lets anonymous S3 requests download this version, perhaps only
+    /// under its conditions.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub public_policy: bool,
+    /// Whether the content is encrypted with a customer key (SSE-C). Only S3 can then read it.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub customer_key: bool,
+    /// Whether anyone can download the content by its CID, because this or another object or pin
+    /// with the same content is published.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub public_cid: bool,
+    /// The retention period, which may have ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<RetentionInfo>,
+    /// Whether a legal hold prevents the version's removal.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub legal_hold: bool,
+}
+
+/// A period during which a version cannot be removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RetentionInfo {
+    /// `governance`, which the bucket's owner can lift, or `compliance`.
+    pub mode: String,
+    /// End of the period (RFC 3339).
+    pub until: String,
+}
+
+/// A page of objects or pins. Response to `GET objects/{bucket}`, `GET objects` and `GET content`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ObjectInfoList)]
 pub struct Listing {
-    /// Objects, sorted by key.
-    pub objects: Vec<Object>,
+    /// Objects, sorted by key. They include user metadata if the request has `metadata=true`.
+    pub objects: Vec<ObjectSchema>,
     /// Sorted common prefixes (folders), if the request has a delimiter.
     pub prefixes: Vec<String>,
     /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
 
-/// A page of an object's versions. Response to `GET versions/{bucket}/{key}`.
+/// A page of versions. Response to `GET versions/{bucket}/{key}` and `GET public-versions/{bucket}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = VersionInfoList)]
 pub struct Versions {
-    /// Versions, newest first, including delete markers.
-    pub versions: Vec<Object>,
+    /// Versions, newest first within a key. Those of one object include delete markers.
+    pub versions: Vec<ObjectSchema>,
     /// Value of `after` for the next page; null on the last page.
     pub next: Option<String>,
 }
@@ -127,6 +178,17 @@ pub enum ObjectOp {
     },
 }
 
+/// Body of `POST objects/{bucket}/{key}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ObjectRequest {
+    /// The operation.
+    #[serde(flatten)]
+    pub op: ObjectOp,
+    /// Replaces all user metadata. Only for `name` and `set`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<BTreeMap<String, String>>,
+}
+
 /// Response to `DELETE objects/{bucket}/{key}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Deleted {
@@ -140,54 +202,13 @@ pub struct Deleted {
     pub existed: bool,
 }
 
-/// A bucket.
+/// The visibility of a CID. Response to `GET content/{cid}?meta`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Bucket {
-    /// Bucket name.
-    pub name: String,
-    /// User who can write to the bucket.
-    pub owner: String,
-    /// Creation time (RFC 3339).
-    pub created: String,
-    /// Number of objects.
-    pub objects: u64,
-    /// Number of versions, including delete markers.
-    pub versions: u64,
-    /// Total size of all versions in bytes, before deduplication.
-    pub bytes: u64,
-    /// Versions kept per object; null if unlimited.
-    pub keep_versions: Option<u32>,
-    /// Limit on the total size of all versions in bytes; null if unlimited.
-    pub quota_bytes: Option<u64>,
-    /// Limit on the number of objects; null if unlimited.
-    pub quota_objects: Option<u64>,
-}
-
-/// A page of buckets. Response to `GET buckets`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Buckets {
-    /// Buckets, sorted by name.
-    pub buckets: Vec<Bucket>,
-    /// Value of `after` for the next page; null on the last page.
-    pub next: Option<String>,
-}
-
-/// A [`super::BucketRequest`] without a class. Omitted fields are unchanged; 0 removes a limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SetBucket {
-    /// User who can write to the bucket.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-    /// Versions kept per object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub keep_versions: Option<u32>,
-    /// Limit on the total size of all versions in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_bytes: Option<u64>,
-    /// Limit on the number of objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_objects: Option<u64>,
+pub struct ContentInfo {
+    /// Root CID.
+    pub cid: String,
+    /// Whether a published object or pin has this root, so that anyone can download it.
+    pub public_cid: bool,
 }
 
 /// Body of `PATCH content/{cid}`.

@@ -1,11 +1,11 @@
-//! The extensible part of a status snapshot.
+//! What each member contributes to a status snapshot.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{CertificateStatus, CopyReport, PeerStats, Safety, StatusReport};
+use super::{CertificateStatus, CopyReport, PeerStats};
 
 /// What a member reports about itself in addition to its statistics.
 // `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
@@ -50,19 +50,6 @@ pub struct PeerReport {
     pub stats: PeerStats,
     #[serde(default)]
     pub details: PeerDetails,
-}
-
-/// A status snapshot with each member's details.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct DetailedStatus {
-    #[serde(flatten)]
-    pub report: StatusReport,
-    /// The details of each member that responded, by peer id.
-    #[serde(default)]
-    pub peer_details: BTreeMap<String, PeerDetails>,
-    /// Whether the files are safe. Older daemons omit it.
-    #[serde(default)]
-    pub safety: Option<Safety>,
 }
 
 #[cfg(test)]

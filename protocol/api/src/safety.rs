@@ -11,7 +11,7 @@ use super::class_status::stores;
 use super::health::{list, names, offline_holders};
 use super::{
     CapacityState, ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
-    StatusReport,
+    Status,
 };
 
 /// The response header, with the value 1, of a write that may have only one copy for now.
@@ -113,16 +113,15 @@ impl SafetyFacts {
 impl Safety {
     /// Assesses a status report.
     #[must_use]
-    pub fn assess(report: &StatusReport, facts: &SafetyFacts) -> Self {
-        let status = &report.status;
+    pub fn assess(status: &Status, facts: &SafetyFacts) -> Self {
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         // Repair counts the blocks of a failed disk only after its next round.
         let refilling = status.peers.iter().filter(|member| is_refilling(member)).count() as u64;
         let by_disks = facts
-            .losses_tolerated(&peers, &report.classes, &RepairStatus::default())
+            .losses_tolerated(&peers, &status.classes, &RepairStatus::default())
             .saturating_sub(refilling);
         let by_repair =
-            facts.losses_tolerated(&peers, &report.classes, &status.repair).min(by_disks);
+            facts.losses_tolerated(&peers, &status.classes, &status.repair).min(by_disks);
         let counted = facts.counted.as_ref().filter(|_| status.health.lost_objects == 0);
         let margin = counted.map_or_else(Margin::default, |counted| counted.margin);
         let margin = margin.and(Margin::new(by_repair, by_repair));
@@ -141,7 +140,7 @@ impl Safety {
             && counted.is_some_and(|counted| !counted.has_unreadable)
             && status.repair.copies_given_up == 0
             && status.peers.iter().all(is_working);
-        let assessment = Assessment { report, facts, peers, tolerated, is_copying, settled };
+        let assessment = Assessment { status, facts, peers, tolerated, is_copying, settled };
         let (state, summary) = assessment.describe();
         Self {
             state: state.to_owned(),
@@ -169,7 +168,7 @@ fn has_disk(member: &PeerStatus, matches: fn(DiskState) -> bool) -> bool {
 
 /// The findings from which the sentence is built.
 struct Assessment<'a> {
-    report: &'a StatusReport,
+    status: &'a Status,
     facts: &'a SafetyFacts,
     peers: Vec<Peer>,
     tolerated: u64,
@@ -181,7 +180,7 @@ struct Assessment<'a> {
 impl Assessment<'_> {
     /// Returns the state and the sentence.
     fn describe(&self) -> (&'static str, String) {
-        let health = &self.report.status.health;
+        let health = &self.status.health;
         if (health.lost_objects > 0 || self.has_unreadable())
             && let Some(disks) = self.disks(DiskState::is_absent)
         {
@@ -252,7 +251,7 @@ impl Assessment<'_> {
     /// Names the disks in a matching state, each with its machine.
     fn disks(&self, matches: fn(DiskState) -> bool) -> Option<String> {
         let mut found = Vec::new();
-        for member in &self.report.status.peers {
+        for member in &self.status.peers {
             let disks = member.stats.iter().flat_map(|stats| &stats.disks);
             let matching = disks.filter(|disk| matches(disk.state));
             found.extend(matching.map(|disk| format!("{} in {}", disk.path, member.peer.name)));
@@ -261,9 +260,9 @@ impl Assessment<'_> {
     }
 
     fn outage(&self) -> Option<&'static str> {
-        let health = &self.report.status.health;
+        let health = &self.status.health;
         let spare =
-            self.report.classes.losses_tolerated(&[], self.facts.copies, &RepairStatus::default());
+            self.status.classes.losses_tolerated(&[], self.facts.copies, &RepairStatus::default());
         let hides_files = |peer: &Peer| !peer.is_online() && self.facts.is_sole_holder(peer);
         if !health.quorum {
             Some("Your files cannot be reached right now")
@@ -280,7 +279,7 @@ impl Assessment<'_> {
 
     fn margin(&self) -> String {
         let more = if self.peers.iter().all(Peer::is_online) { "" } else { " more" };
-        let may_stop = !more.is_empty() && self.report.status.health.failures_tolerated == 0;
+        let may_stop = !more.is_empty() && self.status.health.failures_tolerated == 0;
         let caveat = if may_stop { ", but the next failure would interrupt service" } else { "" };
         if !self.facts.sole_holders.is_empty() {
             return "Recent files have only one copy, so one failure could lose them".to_owned();
@@ -314,7 +313,7 @@ impl Assessment<'_> {
 
     /// Returns what the operator must do about the most urgent problem.
     fn remedy(&self) -> Option<String> {
-        let status = &self.report.status;
+        let status = self.status;
         let named = |filter: &dyn Fn(&Peer) -> bool| {
             Some(names(&self.peers, filter, "and")).filter(|names| !names.is_empty())
         };
@@ -338,7 +337,7 @@ impl Assessment<'_> {
         if status.repair.copies_given_up > 0 {
             return Some("some copies could not be repaired, so run `shoal doctor`".to_owned());
         }
-        if let Some(coded) = self.report.classes.coded.iter().find(|it| it.unmet.is_some()) {
+        if let Some(coded) = self.status.classes.coded.iter().find(|it| it.unmet.is_some()) {
             return Some(format!("add a machine or zone for storage class {}", coded.class));
         }
         if !self.peers.iter().any(stores) {
@@ -353,7 +352,7 @@ impl Assessment<'_> {
 
     /// Returns how a cluster without problems could take more failures.
     fn improvement(&self) -> &'static str {
-        let health = &self.report.status.health;
+        let health = &self.status.health;
         let storage_peers = self.peers.iter().filter(|peer| stores(peer)).count();
         if storage_peers == 1 {
             "add a second machine that has storage"

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::{ContentCoverage, Snippet};
+
 /// A page of search results. Response to `GET search`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct Found {
+pub struct SearchPage {
     /// Hits, best first.
     pub hits: Vec<Hit>,
     /// Up to 100 searched clusters. Those that had hits or were queried remotely take priority.
@@ -21,10 +23,14 @@ pub struct Found {
     pub next: Option<String>,
     /// Search duration in milliseconds.
     pub took_ms: u64,
+    /// Which contents the search covered. Omitted with `contents=false`, and by older peers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<ContentCoverage>,
 }
 
 /// A search result.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = SearchHit)]
 pub struct Hit {
     /// Cluster name.
     pub cluster: String,
@@ -53,6 +59,9 @@ pub struct Hit {
     /// Up to 64 matches to highlight, in order and not overlapping.
     #[serde(default)]
     pub marks: Vec<Mark>,
+    /// The best match in the document's text. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snippet: Option<Snippet>,
 }
 
 /// A span of a hit that matches the query, exactly or approximately.

@@ -1,12 +1,15 @@
 //! HTTP API types for a snapshot of the cluster's health and load.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Capacity, DiskStatus, Health, Peer, RepairStatus};
+use super::{Capacity, ClassStatus, DiskStatus, Health, Peer, PeerDetails, RepairStatus, Safety};
 
 /// The cluster as the responding peer sees it. Returned by `GET status` and streamed by `GET events`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[schema(as = DetailedStatus)]
 pub struct Status {
     /// Time of the snapshot, in Unix milliseconds.
     pub time_ms: u64,
@@ -38,6 +41,15 @@ pub struct Status {
     pub repair: RepairStatus,
     /// All members, sorted by name.
     pub peers: Vec<PeerStatus>,
+    /// Erasure coding and conversions.
+    #[serde(default)]
+    pub classes: ClassStatus,
+    /// The details of each member that responded, by peer id.
+    #[serde(default)]
+    pub peer_details: BTreeMap<String, PeerDetails>,
+    /// Whether the files are safe. Older daemons omit it.
+    #[serde(default)]
+    pub safety: Option<Safety>,
 }
 
 /// A member and its current load.

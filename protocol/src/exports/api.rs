@@ -1,35 +1,45 @@
 //! The public items of `protocol-api`. A hidden alias is the earlier name of a renamed item.
 
-/// Request and response types of the HTTP API.
+/// Request and response types of the HTTP API. A daemon's `/openapi.json` describes every field.
 pub mod api {
     #[doc(hidden)]
     pub use protocol_api::RangeHeader as Asked;
     pub use protocol_api::{
-        AcceptInvitation, Account, AccountList, AuditLog, AuditRecord, BlockLookup, BrowserSession,
-        BrowserSessions, Bucket, BucketDetails, BucketInfo, BucketInfoList, BucketList,
-        BucketRequest, Buckets, Capacity, CapacityState, ChangeList, CheckInvitation, ClassFacts,
-        ClassList, ClassPreview, ClassStatus, Cluster, ClusterEncryption, ClusterSettings,
-        Clusters, CodedCapacity, CodedClass, ContentInfo, Conversion, CreateInvite, CreateSession,
-        CreateShare, CreateToken, CreateUser, DeadLetter, DefaultRetentionInfo, Deleted,
+        AcceptInvitation, AuditLog, AuditRecord, BlockLookup, Capacity, CapacityState,
+        CheckInvitation, ClassFacts, ClassList, ClassPreview, ClassStatus, Cluster,
+        ClusterEncryption, ClusterSettings, Clusters, CodedCapacity, CodedClass, ContentInfo,
+        Conversion, CreateInvite, CreateShare, DeadLetter, DefaultRetentionInfo, Deleted,
         DigestAlgorithm, DigestError, DiskState, DiskStatus, DropLimits, DropUsage, FeedReset,
-        FileAttributes, Found, FsckPage, FsckProblem, FsckState, GROUP_PREFIX, Grant, GrantAccess,
-        GrantDetails, Grants, Group, GroupDetails, Groups, Health, HealthState, HeldBlocks, Hit,
+        FileAttributes, FsckPage, FsckProblem, FsckState, GROUP_PREFIX, Grant, GrantAccess,
+        GrantDetails, Grants, Group, GroupDetails, Groups, Health, HealthState, HeldBlocks,
         Imported, InvalidAttribute, Invitation, InvitationLink, Invite, Invited, Invites,
-        JoinParts, KnownCluster, LifecycleRuleInfo, Link, Listener, Listeners, Listing, Lock,
-        LockAnswer, LockOp, LockRequest, LockState, Locks, Login, Mark, Marked, MemberEncryption,
+        JoinParts, KnownCluster, LifecycleRuleInfo, Link, Listener, Listeners, Lock, LockAnswer,
+        LockOp, LockRequest, LockState, Locks, Login, Mark, Marked, MemberEncryption,
         MemberVersion, Moved, NewGroup, NewInvitation, NewToken, NewUser, NewWebhook,
-        OBJECT_HEADER, Object, ObjectChange, ObjectDetails, ObjectInfo, ObjectInfoList, ObjectList,
-        ObjectOp, ObjectRequest, ObjectStatus, OwnCatalog, Part, Peer, PeerStats, PeerStatus,
-        Problem, Queue, QuotaReport, RangeHeader, RepairReport, RepairStatus, RestorePlan,
-        RestoreStep, RetentionInfo, S3_REGION, S3KeySecret, STALE_HEADER, SavedWebhook,
-        ScrubProgress, SearchState, Searched, Secret, SecretDetails, SecretText, Session,
-        SessionDetails, SetBucket, SetClusterSettings, SetContent, SetEncryption, SetGc, SetGrant,
-        SetPassword, SetPeer, SetQuota, SetUser, SetWebhook, ShareInfo, ShareList, SignIn, Source,
-        Status, StatusReport, Stored, Token, TokenDetails, TokenList, Tokens, TrashEntry,
-        TrashList, TrashRequest, UploadBegun, UploadedPart, User, UserDetails, UserList, Users,
-        VERSION_HEADER, VersionInfoList, Versions, WebhookInfo, WebhookList, WebhookStatus,
-        ZipSummary, clock_error, parse_digests, quorum_error,
+        OBJECT_HEADER, ObjectOp, ObjectRequest, ObjectStatus, OwnCatalog, Part, Peer, PeerStats,
+        PeerStatus, Problem, Queue, QuotaReport, RangeHeader, RepairReport, RepairStatus,
+        RestorePlan, RestoreStep, RetentionInfo, S3_REGION, S3KeySecret, STALE_HEADER,
+        SavedWebhook, ScrubProgress, SearchState, Searched, SecretText, SetClusterSettings,
+        SetContent, SetEncryption, SetGc, SetGrant, SetPassword, SetPeer, SetQuota, SetUser,
+        SetWebhook, ShareInfo, ShareList, SignIn, Source, Stored, TrashEntry, TrashList,
+        TrashRequest, UploadBegun, UploadedPart, VERSION_HEADER, WebhookInfo, WebhookList,
+        WebhookStatus, ZipSummary, clock_error, parse_digests, quorum_error,
     };
+
+    pub use crate::released::accounts::{
+        Account, AccountList, BrowserSession, BrowserSessions, CreateSession, CreateToken,
+        CreateUser, Secret, SecretDetails, Session, SessionDetails, Token, TokenDetails, TokenList,
+        Tokens, User, UserDetails, UserList, Users,
+    };
+    pub use crate::released::buckets::{
+        Bucket, BucketDetails, BucketInfo, BucketInfoList, BucketList, BucketRequest, Buckets,
+        SetBucket,
+    };
+    pub use crate::released::objects::{
+        ChangeList, Found, Hit, Listing, Object, ObjectChange, ObjectDetails, ObjectInfo,
+        ObjectInfoList, ObjectList, VersionInfoList, Versions,
+    };
+    pub use crate::released::status::{Status, StatusReport};
 
     /// Parsers for WebDAV (RFC 4918), and the forms in which its properties and locks are stored.
     pub mod dav {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol_api::{Found, SearchState};
+use protocol_api::{SearchPage, SearchState};
 use reqwest::Method;
 
 use super::catalogs::{counts, known_cluster, put, search};
@@ -112,11 +112,11 @@ async fn page(ctx: &Ctx, url: &str, after: usize) -> anyhow::Result<Vec<String>>
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
     let (after, limit) = (after.to_string(), PAGE.to_string());
     let request = request.query(&[("q", "buoy"), ("after", &after), ("limit", &limit)]);
-    let found: Found = call(request).await.done()?.document()?;
+    let found: SearchPage = call(request).await.done()?.document()?;
     Ok(found.hits.into_iter().map(|hit| hit.key).collect())
 }
 
-fn state(found: &Found, name: &str) -> anyhow::Result<SearchState> {
+fn state(found: &SearchPage, name: &str) -> anyhow::Result<SearchState> {
     let part = found.clusters.iter().find(|part| part.name == name);
     Ok(part.context("the cluster is missing from the search response")?.state)
 }

@@ -3,7 +3,7 @@
 //! Private objects are never visible to the other cluster, and unpublished objects disappear.
 
 use anyhow::{Context, ensure};
-use protocol_api::{Clusters, Found, Hit, KnownCluster, Object, SearchState};
+use protocol_api::{Clusters, Hit, KnownCluster, Object, SearchPage, SearchState};
 use protocol_base::Cid;
 use reqwest::Method;
 
@@ -116,7 +116,7 @@ fn content_url(url: &str, cid: Cid) -> String {
     format!("{url}/api/v1/content/{cid}")
 }
 
-pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<Found> {
+pub(super) async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<SearchPage> {
     let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
     call(request.query(&[("q", query)])).await.done()?.document()
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use protocol_api::{BucketDetails, Cluster};
+use protocol_api::{Bucket, Cluster};
 use protocol_base::limits::{BLOCK_PATH_LENGTH_MAX, BUCKET_SCAN_STEP};
 use protocol_base::{Cid, Codec};
 use reqwest::Method;
@@ -67,8 +67,7 @@ async fn bucket(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     command(cluster, survivor, "publish --bucket atlas").await?;
     cluster.net().kill(&leader)?;
     counts(ctx, &b0, "bucket:atlas", OBJECTS).await?;
-    let details: BucketDetails =
-        ctx.http.resource(&cluster.url(survivor)?, "buckets/atlas").await?;
+    let details: Bucket = ctx.http.resource(&cluster.url(survivor)?, "buckets/atlas").await?;
     ensure!(details.public && !details.scanning, "{details:?}");
     cluster.net().restart(&leader).await?;
     let listed = command(cluster, survivor, "bucket ls").await?.out;

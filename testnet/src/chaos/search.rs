@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, TryStreamExt};
-use protocol_api::{Found, Object, SearchState};
+use protocol_api::{Object, SearchPage, SearchState};
 use reqwest::Method;
 
 use super::catalogs::search;
@@ -121,7 +121,7 @@ async fn through_cli(folder: &Path, url: &str) -> anyhow::Result<()> {
     let found = found.expect(0)?.out;
     ensure!(found.contains("photos/2024/Holiday-Oslo.jpg"), "{found}");
     let found = shoal(folder, &[url], &["search", "--tag", "place=\u{c5}lesund", "--json"]).await?;
-    let found: Found = serde_json::from_str(&found.expect(0)?.out)?;
+    let found: SearchPage = serde_json::from_str(&found.expect(0)?.out)?;
     ensure!(found.hits.len() == 1 && found.total == 1, "{found:?}");
     let more = shoal(folder, &[url], &["search", "noise", "--limit", "120"]).await?.expect(0)?;
     ensure!(more.out.lines().count() == 120 && more.err.contains("120 of 300"), "{}", more.err);

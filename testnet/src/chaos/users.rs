@@ -494,7 +494,7 @@ async fn pages(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
         let query = format!("limit=2{}", from.unwrap_or_default());
         let asked = ctx.http.request(Method::GET, &format!("{url}/api/v1/users?{query}"));
         let page: Users = send(asked).await?.expect(200)?.document()?;
-        users.extend(page.users.into_iter().map(|user| user.name));
+        users.extend(page.users.into_iter().map(|account| account.user.name));
         let Some(next) = page.next else { break };
         after = Some(next);
     }

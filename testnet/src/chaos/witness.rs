@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol_api::{COPIES_HEADER, DetailedStatus, HealthState};
+use protocol_api::{COPIES_HEADER, HealthState, Status};
 use reqwest::Method;
 use serde_json::json;
 
@@ -76,7 +76,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     read_all(ctx, &cluster.url("a1")?, &files).await
 }
 
-async fn status(ctx: &Ctx, url: &str) -> anyhow::Result<DetailedStatus> {
+async fn status(ctx: &Ctx, url: &str) -> anyhow::Result<Status> {
     ctx.http.resource(url, "status").await
 }
 
@@ -144,7 +144,7 @@ async fn kill_under_load(
     ensure!(!files.borrow()[first].has_one_copy, "one copy was reported before the kill");
     ensure!(files.borrow()[count() - 1].has_one_copy == is_degraded, "wrong {COPIES_HEADER}");
     eventually(async || {
-        let health = status(ctx, url).await?.report.status.health;
+        let health = status(ctx, url).await?.health;
         ensure!(health.state == HealthState::Degraded, "{health:?}");
         ensure!(health.summary.contains("have one copy") == is_degraded, "{health:?}");
         Ok(())
@@ -167,7 +167,7 @@ async fn swap_storage_peers(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Res
     eventually(async || {
         let status = status(ctx, &url).await?;
         let safety = status.safety.context("the status has no safety")?;
-        ensure!(status.report.status.health.quorum, "there is no quorum");
+        ensure!(status.health.quorum, "there is no quorum");
         ensure!(safety.state == "unavailable" && safety.single_copies, "{safety:?}");
         Ok(())
     })

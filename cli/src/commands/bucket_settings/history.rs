@@ -6,7 +6,7 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{Account, BucketInfo, GrantAccess, NewUser, SetGrant};
+use protocol_api::{Account, Bucket, GrantAccess, NewUser, SetGrant};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ pub(in crate::commands) async fn keep_history(
     let bucket = &bucket.to_owned();
     let setting = |name| Setting { endpoints, name, bucket, json: false };
     let path = format!("buckets/{}", segment(bucket));
-    let info: BucketInfo =
+    let info: Bucket =
         ApiRequest::get(path.clone(), format!("read bucket {bucket}")).send(endpoints).await?;
     let lifecycle = setting(LIFECYCLE).read().await?;
     // Fails before any change if the caller cannot manage the policy, or the statement's name is taken.
@@ -54,13 +54,13 @@ pub(in crate::commands) async fn keep_history(
         ));
     }
     // The user could fill the limit, and anyone else's next write would evict the earlier versions.
-    if let Some(limit) = info.details.bucket.keep_versions {
+    if let Some(limit) = info.keep_versions {
         let request = ApiRequest::write(Method::PATCH, path, format!("change bucket {bucket}"));
         request.json(&json!({ "keep_versions": 0 })).execute(endpoints).await?;
         output::warning(&format!("removed the limit of {limit} versions from bucket {bucket}"));
     }
     setting(POLICY).update(|policy| denial(bucket, user).add_to(policy)).await?;
-    if info.details.bucket.owner != user {
+    if info.owner != user {
         let path = format!("grants/{}/{}", segment(bucket), segment(user));
         let request =
             ApiRequest::write(Method::PUT, path, format!("grant {user} access to {bucket}"));
@@ -81,7 +81,7 @@ pub(in crate::commands) async fn keep_history(
 async fn prepare_user(endpoints: &Endpoints, user: &str) -> Result<(), Fault> {
     let request = ApiRequest::get(format!("users/{}", segment(user)), format!("read user {user}"));
     match request.send::<Account>(endpoints).await {
-        Ok(account) if account.details.user.role == "admin" => Err(Fault::new(
+        Ok(account) if account.user.role == "admin" => Err(Fault::new(
             Kind::Conflict,
             format!(
                 "{user} is an administrator and could remove the protection; give --user a new name"

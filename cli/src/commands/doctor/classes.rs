@@ -6,7 +6,8 @@ use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
 use crate::render::status::conversion;
 
-pub(super) fn check(Snapshot { status, classes, .. }: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
+    let classes = &status.classes;
     let mut check = Check::new("classes");
     let peers = status.peers.iter().map(|member| &member.peer);
     let holders = peers.filter(|peer| !peer.drained && (peer.capacity > 0 || peer.used > 0));
@@ -50,7 +51,7 @@ mod tests {
         let mut snapshot = Snapshot::default();
         let peer = Peer { capacity: 1, state: "dead".into(), ..Peer::default() };
         snapshot.status.peers = vec![PeerStatus { peer, ..PeerStatus::default() }; offline];
-        snapshot.classes.coded =
+        snapshot.status.classes.coded =
             vec![CodedClass { class: "2+1".into(), peers_tolerated: 1, unmet: None }];
         change(&mut snapshot);
         check(&snapshot).into_iter().map(|found| (found.severity, found.message)).collect()
@@ -58,7 +59,7 @@ mod tests {
 
     #[test]
     fn offline_peers_are_weighed_against_the_class() {
-        assert_eq!(findings(0, |it| it.classes.coded.clear()), []);
+        assert_eq!(findings(0, |it| it.status.classes.coded.clear()), []);
         for (offline, severity, message) in [
             (0, Severity::Ok, "class 2+1 tolerates the loss of 1 peer"),
             (1, Warning, "class 2+1 may not survive another loss"),
@@ -70,12 +71,13 @@ mod tests {
 
     #[test]
     fn an_unmet_class_and_a_waiting_conversion_are_reported() {
-        let unmet = findings(0, |it| it.classes.coded[0].unmet = Some("too few zones".into()));
+        let unmet =
+            findings(0, |it| it.status.classes.coded[0].unmet = Some("too few zones".into()));
         assert_eq!(unmet, [(Warning, "too few zones".to_owned())]);
-        assert_eq!(findings(0, |it| it.classes.pending_versions = 2)[0].0, Severity::Ok);
+        assert_eq!(findings(0, |it| it.status.classes.pending_versions = 2)[0].0, Severity::Ok);
         let waiting = findings(0, |it| {
-            it.classes.pending_versions = 2;
-            it.classes.waiting_for = Some("free space on peer a".into());
+            it.status.classes.pending_versions = 2;
+            it.status.classes.waiting_for = Some("free space on peer a".into());
         });
         assert_eq!(waiting[0].0, Warning);
         assert!(waiting[0].1.ends_with("waiting for free space on peer a."), "{waiting:?}");

@@ -28,7 +28,7 @@ pub(super) async fn two_machines(endpoints: &Endpoints, snapshot: &Snapshot) -> 
         let remedy = "Add a small third machine with `sudo shoald setup --join TICKET --witness`, then run `shoal cluster config --degraded-writes true`.";
         check.report(Warning, "two machines cannot take over from each other", remedy);
     } else if status.replicas > 1
-        && snapshot.details.values().any(|peer| peer.witness)
+        && snapshot.status.peer_details.values().any(|peer| peer.witness)
         && matches!(discovery::options(endpoints).await, Ok(Some(it)) if !it.degraded_writes)
     {
         let remedy = "Add a storage peer, or accept one copy during an outage with `shoal cluster config --degraded-writes true`.";

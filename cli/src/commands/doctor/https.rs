@@ -50,7 +50,7 @@ pub(super) fn local_name(snapshot: &Snapshot) -> Vec<Finding> {
 
 pub(super) fn reports(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &PeerDetails)> {
     let peers = snapshot.status.peers.iter().map(|member| &member.peer);
-    peers.filter_map(|peer| Some((name(peer), snapshot.details.get(&peer.peer_id)?)))
+    peers.filter_map(|peer| Some((name(peer), snapshot.status.peer_details.get(&peer.peer_id)?)))
 }
 
 /// Returns what to call a certificate, and how to renew it.

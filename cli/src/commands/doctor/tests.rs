@@ -259,7 +259,7 @@ fn two_peers_with(details: &PeerDetails) -> Snapshot {
     for id in ["a", "b"] {
         let peer = Peer { peer_id: id.into(), ..Peer::default() };
         snapshot.status.peers.push(PeerStatus { peer, ..PeerStatus::default() });
-        snapshot.details.insert(id.into(), details.clone());
+        snapshot.status.peer_details.insert(id.into(), details.clone());
     }
     snapshot
 }

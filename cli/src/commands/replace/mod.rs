@@ -103,7 +103,7 @@ async fn observe(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
             Err(EndpointError::Response(Fault::new(Kind::Unavailable, detail)))
         })
         .await?;
-    if snapshot.safety.is_none() {
+    if snapshot.status.safety.is_none() {
         let detail = format!(
             "{} runs an older version; upgrade it, or use `shoal cluster invite`, `drain` and `remove`",
             snapshot.endpoint
@@ -134,7 +134,7 @@ impl ReplaceCommand {
             self.announce(&step, &snapshot).await?;
             self.announced = Some(step.clone());
         }
-        let safety = snapshot.safety.unwrap_or_default();
+        let safety = snapshot.status.safety.unwrap_or_default();
         if matches!(step, Step::Drain | Step::Repair | Step::Done) {
             if safety.summary != self.safety.summary {
                 self.say(&format!("  {}", safety.summary));

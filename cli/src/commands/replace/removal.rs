@@ -13,9 +13,7 @@ use crate::commands::fsck::PAGE_TIMEOUT;
 
 /// Refuses to take the old machine out if the others cannot hold the data.
 pub(super) fn check_room(snapshot: &Snapshot, plan: &Replacement) -> Result<(), Fault> {
-    let Some(shortage) =
-        Capacity::shortage_without(&snapshot.status, &snapshot.classes, &plan.old_id)
-    else {
+    let Some(shortage) = Capacity::shortage_without(&snapshot.status, &plan.old_id) else {
         return Ok(());
     };
     let detail = format!(

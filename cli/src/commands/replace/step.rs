@@ -148,7 +148,12 @@ impl Replacement {
         match pending {
             Some(step) => step,
             None if snapshot.status.health.lost_objects > 0 => Step::DataLost,
-            None if snapshot.safety.as_ref().is_some_and(|it| it.settled && !it.single_copies) => {
+            None if snapshot
+                .status
+                .safety
+                .as_ref()
+                .is_some_and(|it| it.settled && !it.single_copies) =>
+            {
                 Step::Done
             }
             None => Step::Repair,
@@ -216,7 +221,7 @@ impl Replacement {
             return Err(Step::Choose(joined.iter().copied().map(label).collect()));
         }
         // An offline peer reports no details.
-        let details = snapshot.details.get(&old.peer_id);
+        let details = snapshot.status.peer_details.get(&old.peer_id);
         let is_witness = details.map_or(old.capacity == 0, |it| it.witness);
         Err(Step::Join { zone: old.zone.clone(), is_witness })
     }

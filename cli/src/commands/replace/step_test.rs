@@ -22,7 +22,8 @@ fn machine(id: &str, name: &str) -> PeerStatus {
 }
 
 fn cluster() -> Snapshot {
-    let mut snapshot = Snapshot { safety: Some(Safety::default()), ..Snapshot::default() };
+    let mut snapshot = Snapshot::default();
+    snapshot.status.safety = Some(Safety::default());
     snapshot.status.health.quorum = true;
     snapshot.status.peers =
         vec![machine("old", "attic"), machine("b", "barn"), machine("c", "cellar")];
@@ -30,7 +31,7 @@ fn cluster() -> Snapshot {
 }
 
 fn safety(snapshot: &mut Snapshot) -> &mut Safety {
-    snapshot.safety.as_mut().unwrap()
+    snapshot.status.safety.as_mut().unwrap()
 }
 
 fn start(selection: Selection<'_>, snapshot: &Snapshot) -> Replacement {
@@ -166,7 +167,7 @@ fn is_allowed(step: &Step, snapshot: &Snapshot) -> bool {
     let old = member(snapshot, "old");
     let new = member(snapshot, "new");
     let may_act = snapshot.status.health.quorum && new.is_some_and(|it| it.reachable);
-    let safety = snapshot.safety.as_ref().unwrap();
+    let safety = snapshot.status.safety.as_ref().unwrap();
     match step {
         Step::Join { .. } => new.is_none(),
         Step::Drain => may_act && old.is_some_and(|it| it.reachable),

@@ -13,7 +13,6 @@ use cli_base::failure::Failure;
 use cli_base::{output, platform};
 use cli_client::endpoint::Endpoints;
 use cli_client::status;
-use protocol_api::StatusReport;
 use protocol_base::{Fault, Kind};
 use ratatui::crossterm::event;
 use tokio::time::sleep;
@@ -38,9 +37,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Top, json: bool) -> Result
         if index > 0 {
             sleep(args.interval).await;
         }
-        let status::Snapshot { status, classes, .. } = status::fetch(endpoints).await?;
+        let status = status::fetch(endpoints).await?.status;
         if json {
-            output::json_line(&StatusReport { status, classes })?;
+            output::json_line(&status)?;
         } else {
             let gap = if index > 0 { "\n" } else { "" };
             output::line(&format!("{gap}{}", output::plain(&status.health.summary)))?;

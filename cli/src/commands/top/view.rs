@@ -98,7 +98,7 @@ impl View {
     }
 
     fn header(&self, width: usize) -> Text<'static> {
-        let Snapshot { endpoint, status, classes, .. } = &self.snapshot;
+        let Snapshot { endpoint, status, .. } = &self.snapshot;
         let summary = status.health.summary.clone();
         let (health, color) = match (&self.error, status.health.state) {
             (Some(error), _) => {
@@ -123,7 +123,7 @@ impl View {
                     .map_or(String::new(), |left| format!(", {} remaining", duration_text(left))),
             ),
         });
-        if let Some(conversion) = crate::render::status::conversion(classes) {
+        if let Some(conversion) = crate::render::status::conversion(&status.classes) {
             text.extend(wrap(&conversion, width).into_iter().map(Line::from));
         }
         let scrub = &repair.scrub;

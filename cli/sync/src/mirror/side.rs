@@ -10,7 +10,7 @@ use cli_client::request::ApiRequest;
 use cli_plan::one_way::{Condition, Difference, Listed};
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
-use protocol_api::{ObjectInfo, ObjectInfoList};
+use protocol_api::{Listing, Object};
 use protocol_base::{Cid, Codec, Fault, Kind};
 
 /// A folder and the cluster that holds it.
@@ -56,16 +56,19 @@ pub(super) struct Entry {
 pub(super) type Entries = BTreeMap<String, Entry>;
 
 impl StoredObject {
-    fn of(name: Name, info: ObjectInfo) -> Result<Self, Fault> {
-        let (object, metadata) = (info.details.object, info.details.metadata);
+    fn of(name: Name, object: Object) -> Result<Self, Fault> {
         Ok(Self {
             cid: cid_of(&name, &object)?,
             name,
             size: object.size,
             version: object.version.unwrap_or_default(),
-            labels: ObjectLabels { content_type: object.content_type, tags: object.tags, metadata },
+            labels: ObjectLabels {
+                content_type: object.content_type,
+                tags: object.tags,
+                metadata: object.metadata,
+            },
             public: object.public,
-            customer_key: info.status.customer_key,
+            customer_key: object.status.customer_key,
         })
     }
 }
@@ -121,8 +124,8 @@ impl Side<'_> {
     /// Returns whether the first page of the folder has anything but folder markers.
     pub(crate) async fn has_files(self) -> Result<bool, Fault> {
         let request = list_request(self.folder.location(), false);
-        let page: ObjectInfoList = request.send(self.endpoints).await?;
-        Ok(page.objects.iter().any(|info| info.details.object.key.as_deref().is_some_and(is_file)))
+        let page: Listing = request.send(self.endpoints).await?;
+        Ok(page.objects.iter().any(|info| info.key.as_deref().is_some_and(is_file)))
     }
 }
 

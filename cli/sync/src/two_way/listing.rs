@@ -13,7 +13,7 @@ use cli_plan::one_way::Uncopyable;
 use cli_plan::two_way::base::RemoteObject;
 use cli_transfer::filter::Filter;
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
-use protocol_api::{BucketRequest, FileAttributes, ObjectChange, ObjectInfo};
+use protocol_api::{BucketUpdate, FileAttributes, Object, ObjectChange};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 use reqwest::Method;
@@ -167,10 +167,8 @@ impl<'a> LiveListing<'a> {
         if self.is_dry_run {
             return Ok(false);
         }
-        let settings = BucketRequest {
-            keep_deleted_ms: Some(millis(TRASH_PERIOD)),
-            ..BucketRequest::default()
-        };
+        let settings =
+            BucketUpdate { keep_deleted_ms: Some(millis(TRASH_PERIOD)), ..BucketUpdate::default() };
         let request = ApiRequest::write(
             Method::PUT,
             format!("buckets/{}", segment(name)),
@@ -243,17 +241,16 @@ impl<'a> LiveListing<'a> {
     }
 }
 
-fn object_of(name: &Name, info: &ObjectInfo) -> Result<Box<RemoteObject>, Fault> {
-    let object = &info.details.object;
+fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
     // Other programs give these names other formats, which is no reason to leave out the file.
     let attribute = |entry: &str| {
-        let value = info.details.metadata.get(entry)?;
+        let value = object.metadata.get(entry)?;
         FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
     };
     let written = chrono::DateTime::parse_from_rfc3339(&object.modified).ok();
     let version = object.version.as_deref().and_then(|text| text.parse().ok());
     let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
-    let obstacle = info
+    let obstacle = object
         .status
         .customer_key
         .then_some(Uncopyable::CustomerKey)

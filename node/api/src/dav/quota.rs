@@ -15,8 +15,8 @@ pub(super) struct Space {
 
 /// Returns the data that still fits in the cluster with all its replicas.
 pub(super) async fn cluster_free(call: &Call) -> Option<u64> {
-    let report = &call.services.monitor.status().await.ok()?.report;
-    report.status.capacity.as_ref().map(|capacity| capacity.free_bytes)
+    let status = call.services.monitor.status().await.ok()?;
+    status.capacity.as_ref().map(|capacity| capacity.free_bytes)
 }
 
 impl DavView<'_> {

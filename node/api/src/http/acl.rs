@@ -71,7 +71,7 @@ pub(super) async fn revoke_deleted(
     caller: &Caller,
     name: &ObjectName,
     headers: &HeaderMap,
-) -> Result<Option<api::ObjectInfo>, Failure> {
+) -> Result<Option<api::Object>, Failure> {
     let wanted = name.clone();
     let principal = caller.principal.clone();
     let read = move |state: &dyn Source| {

@@ -7,7 +7,6 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use protocol_api as api;
-use protocol_api::oidc::{SignedInBrowser, SignedInBrowsers};
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{self, LoginOp, LoginSession};
 use protocol_metadata::metadata::{Label, Op, Refusal, Source, UserName, query};
@@ -50,12 +49,12 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 /// Only an administrator can name another `user`. Sessions that only one peer knows are not listed.
 #[utoipa::path(get, path = "/api/v1/sessions",
     params(("user" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = SignedInBrowsers)))]
+    responses((status = 200, body = api::BrowserSessions)))]
 async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<SignedInBrowsers>, Failure> {
+) -> Result<Json<api::BrowserSessions>, Failure> {
     let mut params = Params::new(query);
     let own = (!caller.is_admin()).then(|| caller.user().name.clone());
     let of = named_user(&caller, &mut params)?.or(own);
@@ -80,13 +79,8 @@ async fn list(
     let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last.id.to_string());
     let now = api.node.env().wall();
     let open = found.iter().filter(|(session, _)| now < session.expires);
-    let sessions = open
-        .map(|(session, is_oidc)| SignedInBrowser {
-            session: document(session, &caller),
-            oidc: *is_oidc,
-        })
-        .collect();
-    Ok(Json(SignedInBrowsers { sessions, next }))
+    let sessions = open.map(|(session, is_oidc)| document(session, *is_oidc, &caller)).collect();
+    Ok(Json(api::BrowserSessions { sessions, next }))
 }
 
 /// Ends all sessions of the caller, or of another `user` for an administrator.
@@ -127,7 +121,7 @@ fn named_user(caller: &Caller, params: &mut Params) -> Result<Option<UserName>, 
     Ok(Some(user))
 }
 
-fn document(session: &LoginSession, caller: &Caller) -> api::BrowserSession {
+fn document(session: &LoginSession, oidc: bool, caller: &Caller) -> api::BrowserSession {
     api::BrowserSession {
         id: session.id.to_string(),
         user: session.user.to_string(),
@@ -137,6 +131,7 @@ fn document(session: &LoginSession, caller: &Caller) -> api::BrowserSession {
         address: session.address.map(|address| address.to_string()),
         client: session.client.to_string(),
         current: session.id == caller.credential_id(),
+        oidc,
     }
 }
 

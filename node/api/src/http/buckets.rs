@@ -22,14 +22,14 @@ use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 
 /// Lists the buckets that the caller can see, sorted by name.
-#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::BucketReportList)),
+#[utoipa::path(get, path = "/api/v1/buckets", responses((status = 200, body = api::Buckets)),
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::BucketReportList>, Failure> {
+) -> Result<Json<api::Buckets>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
@@ -39,22 +39,19 @@ pub(super) async fn list(
     };
     let mut found = api.node.meta().read(GUARDED, read).await?;
     classes::explain_waits(&api, &services, &mut found).await?;
-    let next = found
-        .last()
-        .filter(|_| found.len() == limit)
-        .map(|last| last.info.details.bucket.name.clone());
+    let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.clone());
     debug_assert!(limit <= PAGE_MAX);
-    Ok(Json(api::BucketReportList { buckets: found, next }))
+    Ok(Json(api::Buckets { buckets: found, next }))
 }
 
 /// Returns a bucket's settings, usage and conversion progress.
-#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::BucketReport)))]
+#[utoipa::path(get, path = "/api/v1/buckets/{name}", responses((status = 200, body = api::Bucket)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
-) -> Result<Json<api::BucketReport>, Failure> {
+) -> Result<Json<api::Bucket>, Failure> {
     bucket(&api, &services, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
@@ -62,7 +59,7 @@ pub(super) async fn show(
 ///
 /// If the class or another setting is refused, no bucket is created.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
-    responses((status = 201, body = api::BucketReport)))]
+    responses((status = 201, body = api::Bucket)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
@@ -70,7 +67,7 @@ pub(super) async fn create(
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Option<Json<api::BucketUpdate>>,
-) -> Result<(StatusCode, Json<api::BucketReport>), Failure> {
+) -> Result<(StatusCode, Json<api::Bucket>), Failure> {
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
@@ -117,7 +114,7 @@ async fn checked(
 /// A new class converts the existing data in the background. If the class or another setting is
 /// refused, nothing changes.
 #[utoipa::path(patch, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
-    responses((status = 200, body = api::BucketReport)))]
+    responses((status = 200, body = api::Bucket)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
@@ -125,7 +122,7 @@ pub(super) async fn set(
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(set): Json<api::BucketUpdate>,
-) -> Result<Json<api::BucketReport>, Failure> {
+) -> Result<Json<api::Bucket>, Failure> {
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     for op in checked(&api, &caller, request, setting_ops(&name, set)?).await? {
@@ -151,14 +148,14 @@ pub(super) async fn remove(
 ///
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
-#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketReport)))]
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::Bucket)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketReport>, Failure> {
+) -> Result<Json<api::Bucket>, Failure> {
     set_public(&api, &services, caller, &name, &headers, true).await
 }
 
@@ -166,14 +163,14 @@ pub(super) async fn publish(
 ///
 /// Also removes the bucket's `public-read` ACL. Objects that are public individually stay public.
 /// Requires the bucket's owner or an administrator.
-#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::BucketReport)))]
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::Bucket)))]
 pub(super) async fn unpublish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
-) -> Result<Json<api::BucketReport>, Failure> {
+) -> Result<Json<api::Bucket>, Failure> {
     set_public(&api, &services, caller, &name, &headers, false).await
 }
 
@@ -184,7 +181,7 @@ async fn set_public(
     name: &str,
     headers: &HeaderMap,
     public: bool,
-) -> Result<Json<api::BucketReport>, Failure> {
+) -> Result<Json<api::Bucket>, Failure> {
     let name = named(BucketName::new(name))?;
     let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
     proposed(api, &caller, headers, op).await?;
@@ -228,7 +225,7 @@ async fn bucket(
     services: &Services,
     caller: Caller,
     name: BucketName,
-) -> Result<api::BucketReport, Failure> {
+) -> Result<api::Bucket, Failure> {
     let read = |state: &dyn Source, rights: &Rights| Ok(info::bucket(state, rights, true)?);
     let mut found = access::in_bucket(api, &caller, &name, Freshness::Latest, read).await?;
     classes::explain_waits(api, services, std::slice::from_mut(&mut found)).await?;

@@ -39,22 +39,22 @@ pub(super) async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::ClassL
 pub(super) async fn explain_waits(
     api: &Api,
     services: &Services,
-    buckets: &mut [api::BucketReport],
+    buckets: &mut [api::Bucket],
 ) -> Result<(), Fault> {
-    if buckets.iter().all(|bucket| bucket.info.conversion.is_none()) {
+    if buckets.iter().all(|bucket| bucket.conversion.is_none()) {
         return Ok(());
     }
     let facts = api.node.meta().read(Freshness::Local, ClassFacts::read).await?;
     // Only the members themselves know whether they are full.
-    let report = &services.monitor.status().await?.report;
+    let status = services.monitor.status().await?;
     let shortage = api.node.conversion_shortage().await;
     for bucket in buckets {
-        if let Some(conversion) = &mut bucket.info.conversion
+        if let Some(conversion) = &mut bucket.conversion
             && conversion.pending_versions > 0
-            && let Ok(class) = bucket.info.class.parse()
+            && let Ok(class) = bucket.class.parse()
         {
             conversion.waiting_for =
-                facts.waiting_for(class, &report.status.peers).or_else(|| shortage.clone());
+                facts.waiting_for(class, &status.peers).or_else(|| shortage.clone());
         }
     }
     Ok(())

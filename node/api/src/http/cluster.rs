@@ -181,9 +181,8 @@ pub(super) async fn drain(
 
 /// Refuses a drain that would fill the other peers and then stall, because it cannot be cancelled.
 async fn check_room(services: &Services, leaving: PeerId) -> Result<(), Fault> {
-    let api::StatusReport { status, classes } = &services.monitor.fresh_status().await?.report;
-    let Some(shortage) = api::Capacity::shortage_without(status, classes, &leaving.to_string())
-    else {
+    let status = services.monitor.fresh_status().await?;
+    let Some(shortage) = api::Capacity::shortage_without(&status, &leaving.to_string()) else {
         return Ok(());
     };
     let detail = format!(

@@ -163,12 +163,12 @@ pub(super) async fn import(
 /// Lists pinned content. A restricted user sees only their own pins.
 #[utoipa::path(get, path = "/api/v1/content",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::ObjectInfoList)))]
+    responses((status = 200, body = api::Listing)))]
 pub(super) async fn pins(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::ObjectInfoList>, Failure> {
+) -> Result<Json<api::Listing>, Failure> {
     let mut params = Params::new(query);
     let after = match params.take("after")? {
         Some(text) => Some(pin_after(&text)?),
@@ -181,7 +181,7 @@ pub(super) async fn pins(
         let next = found.last().filter(|_| found.len() == limit).map(|(last, _)| last);
         let next = next.map(|last| format!("{}/{}", last.root, last.user));
         let objects = found.iter().map(|pin| info::pin(state, pin)).collect::<Result<_, _>>()?;
-        Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next })
+        Ok(api::Listing { objects, prefixes: Vec::new(), next })
     };
     Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
@@ -231,14 +231,14 @@ pub(super) async fn read(
 /// Other clusters can read a published file or directory tree by its CID. It is not listed in the
 /// catalog.
 #[utoipa::path(patch, path = "/api/v1/content/{cid}", request_body = api::SetContent,
-    responses((status = 200, body = api::ObjectInfo), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectSchema), (status = 404, body = api::Problem)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     cid: CidPath,
     headers: HeaderMap,
     Json(set): Json<api::SetContent>,
-) -> Result<Json<api::ObjectInfo>, Failure> {
+) -> Result<Json<api::Object>, Failure> {
     let root = parse_cid(cid)?;
     proposed(&api, &caller, &headers, Op::SetPin { root, public: set.public }).await?;
     let user = caller.user().name.clone();

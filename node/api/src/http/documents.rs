@@ -4,8 +4,7 @@ use node_peer::objects::Description;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::{
-    Access, Bucket, ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Source,
-    SourceError, Ticket, Token, User, Written, query,
+    ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Ticket, Token, User, Written,
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -46,6 +45,7 @@ pub(super) fn object(name: &ObjectName, version: &ObjectVersion, current: bool) 
         public: version.public,
         current,
         deleted: version.is_delete_marker(),
+        ..api::Object::default()
     }
 }
 
@@ -68,58 +68,36 @@ pub(super) fn written(
         modified: time_text(written.modified),
         public: description.public,
         current: true,
-        deleted: false,
+        ..api::Object::default()
     }
 }
 
 /// Describes a pin.
 pub(super) fn pin((pin, is_public): &(Pin, bool)) -> api::Object {
     api::Object {
-        bucket: None,
-        key: None,
         cid: Some(pin.root.to_string()),
         size: pin.size,
-        version: None,
         content_type: "application/octet-stream".to_owned(),
         owner: pin.user.to_string(),
-        tags: std::collections::BTreeMap::new(),
         modified: time_text(pin.created),
         public: *is_public,
         current: true,
-        deleted: false,
+        ..api::Object::default()
     }
 }
 
-/// Returns a bucket and the caller's access to it.
-pub(super) fn bucket(
-    state: &dyn Source,
-    (bucket, access): &(Bucket, Access),
-) -> Result<api::BucketDetails, SourceError> {
-    let public = query::is_bucket_public(state, &bucket.name)?;
-    let scanning = query::is_scanning(state, &bucket.name)?;
-    let bucket = api::Bucket {
-        name: bucket.name.to_string(),
-        owner: bucket.owner.to_string(),
-        created: time_text(bucket.created),
-        objects: bucket.objects,
-        versions: bucket.versions,
-        bytes: bucket.bytes,
-        keep_versions: bucket.keep_versions,
-        quota_bytes: bucket.quota_bytes,
-        quota_objects: bucket.quota_objects,
-    };
-    Ok(api::BucketDetails { bucket, access: access.to_string(), public, scanning })
-}
-
-pub(super) fn user(principal: &Principal) -> api::UserDetails {
+pub(super) fn user(principal: &Principal) -> api::User {
     let User { name, role, created, .. } = principal.user();
     let role = match role {
         Role::Admin => "admin",
         Role::User => "user",
     };
-    let user =
-        api::User { name: name.to_string(), role: role.to_owned(), created: time_text(*created) };
-    api::UserDetails { user, restricted: principal.is_restricted() }
+    api::User {
+        name: name.to_string(),
+        role: role.to_owned(),
+        created: time_text(*created),
+        restricted: principal.is_restricted(),
+    }
 }
 
 /// Returns a token without its secret.
@@ -128,15 +106,12 @@ pub(super) fn token(
     expires: Option<WallTime>,
     access_key: Option<S3AccessKey>,
     now: WallTime,
-) -> api::TokenDetails {
-    let token = api::Token {
+) -> api::Token {
+    api::Token {
         id: token.id.to_string(),
         user: token.user.to_string(),
         label: token.label.to_string(),
         created: time_text(token.created),
-    };
-    api::TokenDetails {
-        token,
         expires: expires.map(time_text),
         expired: expires.is_some_and(|expires| now >= expires),
         access_key: access_key.map(|key| key.to_string()),

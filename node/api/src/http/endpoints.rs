@@ -27,7 +27,7 @@ pub(super) async fn show(
     endpoints.url = url;
     endpoints.local_name = api.node.peers().stats().details().local_name;
     endpoints.ca_fingerprint = authority.map(|it| api::certificate_fingerprint(&it.certificate));
-    for api::PeerStatus { peer, .. } in &snapshot.report.status.peers {
+    for api::PeerStatus { peer, .. } in &snapshot.peers {
         let mut endpoint = api::PeerEndpoint::default();
         endpoint.peer_id.clone_from(&peer.peer_id);
         endpoint.name.clone_from(&peer.name);

@@ -21,7 +21,7 @@ pub(super) fn object(
     name: &ObjectName,
     version: &ObjectVersion,
     is_current: bool,
-) -> Result<api::ObjectInfo, SourceError> {
+) -> Result<api::Object, SourceError> {
     let stored = s3::query::with_attributes(state, &name.bucket, &name.key, version.clone())?;
     let public_read = s3::is_public_read(state, &name.bucket, &name.key, &stored)?;
     let attributes = stored.attributes;
@@ -47,15 +47,15 @@ pub(super) fn object(
         legal_hold: attributes.legal_hold && is_shown(Action::GetObjectLegalHold),
     };
     let object = documents::object(name, version, is_current);
-    let mut details = api::ObjectDetails { object, metadata: attributes.metadata.into() };
+    let mut object = api::Object { metadata: attributes.metadata.into(), status, ..object };
     let is_readable = rights.allows(&on(Action::GetObject));
     if !is_readable {
-        details.metadata.clear();
+        object.metadata.clear();
     }
     if !(is_readable && is_shown(Action::GetObjectTagging)) {
-        details.object.tags.clear();
+        object.tags.clear();
     }
-    Ok(api::ObjectInfo { details, status })
+    Ok(object)
 }
 
 /// Describes a current version in a listing.
@@ -64,24 +64,19 @@ pub(super) fn listed(
     rights: &Rights,
     found: &NamedObject,
     with_metadata: bool,
-) -> Result<api::ObjectInfo, SourceError> {
+) -> Result<api::Object, SourceError> {
     let mut info = object(state, rights, &found.name, &found.object, true)?;
     if !with_metadata {
-        info.details.metadata.clear();
+        info.metadata.clear();
     }
     Ok(info)
 }
 
 /// Describes a pin, given with whether it is published.
-pub(super) fn pin(state: &dyn Source, pin: &(Pin, bool)) -> Result<api::ObjectInfo, SourceError> {
-    let mut info = without_status(documents::pin(pin));
+pub(super) fn pin(state: &dyn Source, pin: &(Pin, bool)) -> Result<api::Object, SourceError> {
+    let mut info = documents::pin(pin);
     info.status.public_cid = query::is_public(state, &pin.0.root)?;
     Ok(info)
-}
-
-pub(super) fn without_status(object: api::Object) -> api::ObjectInfo {
-    let details = api::ObjectDetails { object, metadata: std::collections::BTreeMap::new() };
-    api::ObjectInfo { details, status: api::ObjectStatus::default() }
 }
 
 /// Describes a bucket. Listings leave out the rules, because a bucket can have many. A user who
@@ -90,7 +85,7 @@ pub(super) fn bucket(
     state: &dyn Source,
     rights: &Rights,
     with_rules: bool,
-) -> Result<api::BucketReport, SourceError> {
+) -> Result<api::Bucket, SourceError> {
     let mut record = rights.bucket().clone();
     let name = &rights.bucket().name;
     let config = s3::query::config(state, name)?;
@@ -125,15 +120,19 @@ pub(super) fn bucket(
         true => (trash::own_period(state, name)?, Some(trash::period(state, name)?)),
         false => (None, None),
     };
-    let mut details = documents::bucket(state, &(record, rights.highest_access()))?;
-    // A public policy opens the bucket's objects, and says nothing about its owner.
-    if !rights.is_listed() {
-        details.bucket.owner.clear();
-        details.bucket.quota_bytes = None;
-        details.bucket.quota_objects = None;
-    }
-    let mut info = api::BucketInfo {
-        details,
+    let mut info = api::Bucket {
+        name: name.to_string(),
+        owner: record.owner.to_string(),
+        created: time_text(record.created),
+        objects: record.objects,
+        versions: record.versions,
+        bytes: record.bytes,
+        keep_versions: record.keep_versions,
+        quota_bytes: record.quota_bytes,
+        quota_objects: record.quota_objects,
+        access: rights.highest_access().to_string(),
+        public: query::is_bucket_public(state, name)?,
+        scanning: query::is_scanning(state, name)?,
         class: stored.class.to_string(),
         conversion: (conversion.pending_versions > 0 || conversion.scanning).then_some(conversion),
         versioning: versioning.to_owned(),
@@ -148,17 +147,24 @@ pub(super) fn bucket(
         default_retention,
         active_lifecycle_rules: rules.iter().filter(|rule| rule.enabled).count() as u64,
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
+        index_contents: query::indexes_contents(state, name)?,
     };
+    // A public policy opens the bucket's objects, and says nothing about its owner.
+    if !rights.is_listed() {
+        info.owner.clear();
+        info.quota_bytes = None;
+        info.quota_objects = None;
+    }
     if rights.has_shares() && !rights.is_listed() {
         conceal_settings(&mut info);
     }
-    Ok(api::BucketReport { info, index_contents: query::indexes_contents(state, name)? })
+    Ok(info)
 }
 
 /// Leaves the recipient of a share only what says how the shared files are stored and kept, and
 /// whether they are published.
-fn conceal_settings(info: &mut api::BucketInfo) {
-    info.details.scanning = false;
+fn conceal_settings(info: &mut api::Bucket) {
+    info.scanning = false;
     info.conversion = None;
     info.keep_deleted_ms = None;
     info.public_read = false;

@@ -94,7 +94,7 @@ async fn check(
 /// Uses an invitation: sets the user's password and signs them in.
 #[utoipa::path(post, path = "/api/v1/invitation/accept", request_body = api::AcceptInvitation,
     security(()), params(("X-Shoal-CSRF" = String, Header)),
-    responses((status = 200, body = api::UserDetails), (status = 403, body = api::Problem)))]
+    responses((status = 200, body = api::User), (status = 403, body = api::Problem)))]
 async fn accept(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,

@@ -26,13 +26,13 @@ use crate::common::problem::Failure;
         ("after" = Option<String>, Query), ("limit" = Option<usize>, Query),
         ("owner" = Option<String>, Query),
         ("metadata" = Option<bool>, Query, description = "Include each object's user metadata")),
-    responses((status = 200, body = api::ObjectInfoList)))]
+    responses((status = 200, body = api::Listing)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::ObjectInfoList>, Failure> {
+) -> Result<Json<api::Listing>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let list = ListQuery {
@@ -52,13 +52,13 @@ pub(super) async fn list(
                     && list.owner.as_ref().is_none_or(|owner| *owner == file.object.owner);
                 let listed = info::listed(state, rights, &file, with_metadata)?;
                 let objects = Vec::from_iter(is_selected.then_some(listed));
-                return Ok(api::ObjectInfoList { objects, prefixes: Vec::new(), next: None });
+                return Ok(api::Listing { objects, prefixes: Vec::new(), next: None });
             }
             let prefixes = rights.folders_towards(&list.prefix);
             let is_on_the_way = list.delimiter.as_deref() == Some("/")
                 && !prefixes.is_empty()
                 && list.after.is_none();
-            let page = api::ObjectInfoList { objects: Vec::new(), prefixes, next: None };
+            let page = api::Listing { objects: Vec::new(), prefixes, next: None };
             return if is_on_the_way { Ok(page) } else { Err(denied) };
         }
         let list = ListQuery { limit: rights.page_rows(list.limit), ..list.clone() };
@@ -66,7 +66,7 @@ pub(super) async fn list(
         let objects =
             found.objects.iter().map(|found| info::listed(state, rights, found, with_metadata));
         let objects = objects.collect::<Result<_, _>>()?;
-        Ok(api::ObjectInfoList { objects, prefixes: found.prefixes, next: found.next })
+        Ok(api::Listing { objects, prefixes: found.prefixes, next: found.next })
     };
     access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
@@ -91,13 +91,13 @@ fn shared_file(
 /// `limit` bounds the versions that are examined, so a page can be empty and still have `next`.
 #[utoipa::path(get, path = "/api/v1/public-versions/{bucket}",
     params(("prefix" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::VersionInfoList), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::Versions), (status = 404, body = api::Problem)))]
 pub(super) async fn public_versions(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::VersionInfoList>, Failure> {
+) -> Result<Json<api::Versions>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let prefix = params.take("prefix")?.unwrap_or_default();
@@ -124,7 +124,7 @@ fn public_page(
     rights: &Rights,
     page: &PageQuery,
     after: Option<VersionId>,
-) -> Result<api::VersionInfoList, SourceError> {
+) -> Result<api::Versions, SourceError> {
     let bucket = &rights.bucket().name;
     let found = s3::query::versions(state, bucket, page, after)?;
     let last = found.rows.last().filter(|_| found.next.is_some());
@@ -136,18 +136,18 @@ fn public_page(
             versions.push(info::object(state, rights, &name, &version.object, false)?);
         }
     }
-    Ok(api::VersionInfoList { versions, next })
+    Ok(api::Versions { versions, next })
 }
 
 /// Lists one user's objects across all buckets that the caller can see.
 #[utoipa::path(get, path = "/api/v1/objects",
     params(("owner" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::ObjectInfoList)))]
+    responses((status = 200, body = api::Listing)))]
 pub(super) async fn owned(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::ObjectInfoList>, Failure> {
+) -> Result<Json<api::Listing>, Failure> {
     let mut params = Params::new(query);
     let owner = match params.take("owner")? {
         Some(text) => named(UserName::new(&text))?,
@@ -163,7 +163,7 @@ pub(super) async fn owned(
         None => None,
     };
     let limit = limit_of(&mut params)?;
-    let mut page = api::ObjectInfoList { objects: Vec::new(), prefixes: Vec::new(), next: None };
+    let mut page = api::Listing { objects: Vec::new(), prefixes: Vec::new(), next: None };
     // Any number of objects may be hidden. Several short reads let other requests take turns.
     loop {
         let principal = caller.principal.clone();
@@ -186,7 +186,7 @@ pub(super) async fn owned(
         let (objects, next, resume) = api.node.meta().read(GUARDED, read).await?;
         page.objects.extend(objects);
         if resume.is_none() {
-            return Ok(Json(api::ObjectInfoList { next, ..page }));
+            return Ok(Json(api::Listing { next, ..page }));
         }
         after = resume;
     }
@@ -195,13 +195,13 @@ pub(super) async fn owned(
 /// Lists an object's versions, newest first.
 #[utoipa::path(get, path = "/api/v1/versions/{bucket}/{*key}",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::VersionInfoList), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::Versions), (status = 404, body = api::Problem)))]
 pub(super) async fn versions(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::VersionInfoList>, Failure> {
+) -> Result<Json<api::Versions>, Failure> {
     let name = name_of(&bucket, &key)?;
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| version_of(&text)).transpose()?;
@@ -226,6 +226,6 @@ pub(super) async fn versions(
         return Err(missing::object(&api, &caller, &name, None).await);
     }
     let last = versions.last().filter(|_| versions.len() == limit);
-    let next = last.and_then(|last| last.details.object.version.clone());
-    Ok(Json(api::VersionInfoList { versions, next }))
+    let next = last.and_then(|last| last.version.clone());
+    Ok(Json(api::Versions { versions, next }))
 }

@@ -70,7 +70,7 @@ fn change_of(
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
         ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query),
         ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
-    responses((status = 200, body = api::ObjectDetails), (status = 201, body = api::ObjectDetails),
+    responses((status = 200, body = api::ObjectSchema), (status = 201, body = api::ObjectSchema),
         (status = 412, body = api::Problem)))]
 pub(super) async fn put(
     State(api): State<Arc<Api>>,
@@ -105,9 +105,8 @@ pub(super) async fn put(
     .await?;
     let status = if written.replaced.is_some() { StatusCode::OK } else { StatusCode::CREATED };
     let object = documents::written(&name, &written, &description, caller.user());
-    let details = api::ObjectDetails { object, metadata: metadata.into() };
     // Reading the status would make every upload wait until this peer has applied the write.
-    Ok(object_response(status, api::ObjectInfo { details, status: api::ObjectStatus::default() }))
+    Ok(object_response(status, api::Object { metadata: metadata.into(), ..object }))
 }
 
 /// Overwrites part of an object or appends to it.
@@ -116,7 +115,7 @@ pub(super) async fn put(
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
         ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query)),
-    responses((status = 200, body = api::ObjectInfo), (status = 412, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectSchema), (status = 412, body = api::Problem)))]
 pub(super) async fn patch(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -184,7 +183,7 @@ pub(super) async fn read(
         return Err(Fault::from(Refusal::from(SettingRefusal::CustomerKey)).into());
     }
     let mut entity = Entity::object(&name, content, found.modified);
-    (entity.validators, entity.headers) = (validators, headers_of(&info.details.object));
+    (entity.validators, entity.headers) = (validators, headers_of(&info));
     let entity = entity.with_download_name(&mut params)?.with_preview_type(&mut params)?;
     entity.serve(&api, &method, &headers).await
 }
@@ -242,7 +241,7 @@ pub(super) async fn delete(
 /// `X-Shoal-Object` names it as percent-encoded `BUCKET/KEY`, and `X-Shoal-Version` an older version.
 #[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = api::ObjectRequest,
     params(("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
-    responses((status = 200, body = api::ObjectInfo), (status = 412, body = api::Problem)))]
+    responses((status = 200, body = api::ObjectSchema), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
     State(api): State<Arc<Api>>,
     caller: Caller,
@@ -354,7 +353,7 @@ pub(super) async fn find_version(
     name: &ObjectName,
     version: Option<u64>,
     freshness: Freshness,
-) -> Result<Option<(ObjectVersion, api::ObjectInfo)>, Failure> {
+) -> Result<Option<(ObjectVersion, api::Object)>, Failure> {
     let wanted = name.clone();
     let read = move |state: &dyn Source, rights: &Rights| {
         let current = query::object(state, &wanted.bucket, &wanted.key)?;
@@ -417,7 +416,7 @@ async fn object_at(
                 object.size = 0;
             }
             let current = matches!(unreadable, Err(Failure(fault)) if fault.kind == Kind::Denied);
-            info::without_status(api::Object { current, ..object })
+            api::Object { current, ..object }
         }
     };
     Ok(object_response(StatusCode::OK, object))
@@ -441,11 +440,10 @@ fn description_of(op: &Op) -> Description {
     }
 }
 
-fn object_response(status: StatusCode, info: api::ObjectInfo) -> Response {
-    let object = &info.details.object;
+fn object_response(status: StatusCode, object: api::Object) -> Response {
     let etag = object.cid.as_ref().map(|cid| format!("\"{cid}\""));
     let version = object.version.clone();
-    let mut response = (status, Json(info)).into_response();
+    let mut response = (status, Json(object)).into_response();
     for (name, value) in [(header::ETAG, etag), (VERSION_HEADER, version)] {
         if let Some(value) = value {
             headers::insert(&mut response, name, &value);

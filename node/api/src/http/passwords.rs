@@ -108,7 +108,7 @@ async fn remove(
 /// Creates a token for a user who presents their password. The secret appears only in this response.
 #[utoipa::path(post, path = "/api/v1/login", request_body = api::Login, security(()),
     params(("X-Shoal-CSRF" = String, Header)),
-    responses((status = 201, body = api::SecretDetails), (status = 401, body = api::Problem),
+    responses((status = 201, body = api::Secret), (status = 401, body = api::Problem),
         (status = 429, body = api::Problem)))]
 async fn login(
     State(api): State<Arc<Api>>,

@@ -29,7 +29,7 @@ pub(super) async fn show(
     } else {
         let (status, cluster) =
             tokio::join!(api.node.repair_status_of_all(), services.monitor.status());
-        (status?, cluster?.report.status.health.lost_objects)
+        (status?, cluster?.health.lost_objects)
     };
     Ok(Json(api::RepairReport { status, lost_objects }))
 }

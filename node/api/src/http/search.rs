@@ -88,6 +88,7 @@ fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPag
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
     let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
+    let mut snippets = results.snippets.into_iter();
     let hit = |FoundHit { document, score, part, marks }: FoundHit| {
         let part = clusters.get(part);
         api::Hit {
@@ -104,15 +105,13 @@ fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPag
             score,
             age_ms: part.and_then(|part| part.age).map(millis),
             marks,
+            snippet: snippets.next().flatten().map(snippet_of),
         }
     };
-    let mut snippets = results.snippets.into_iter();
-    let with_snippet =
-        |hit| api::SearchHit { hit, snippet: snippets.next().flatten().map(snippet_of) };
     api::SearchPage {
         total,
         next: is_more.then(|| end.to_string()),
-        hits: hits.into_iter().map(hit).map(with_snippet).collect(),
+        hits: hits.into_iter().map(hit).collect(),
         clusters: named.into_iter().map(searched_of).collect(),
         clusters_total: clusters.len() as u64,
         took_ms,

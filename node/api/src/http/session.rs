@@ -53,7 +53,7 @@ pub(super) type Cookies = AppendHeaders<Vec<(HeaderName, String)>>;
 /// This request, and every write that uses the cookie, must send `X-Shoal-CSRF: 1`.
 #[utoipa::path(post, path = "/api/v1/session", request_body = api::SignIn, security(()),
     params(("X-Shoal-CSRF" = String, Header)),
-    responses((status = 200, body = api::UserDetails), (status = 401, body = api::Problem),
+    responses((status = 200, body = api::User), (status = 401, body = api::Problem),
         (status = 429, body = api::Problem)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
@@ -86,17 +86,17 @@ pub(super) async fn create(
 }
 
 /// Returns the signed-in user, or null. Works without quorum.
-#[utoipa::path(get, path = "/api/v1/session", security(()), responses((status = 200, body = api::SessionDetails)))]
+#[utoipa::path(get, path = "/api/v1/session", security(()), responses((status = 200, body = api::Session)))]
 pub(super) async fn show(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     headers: HeaderMap,
-) -> Result<Json<api::SessionDetails>, Failure> {
+) -> Result<Json<api::Session>, Failure> {
     let caller = match Credential::of(&services, &Method::GET, &headers)? {
         Some(credential) => find(&api, &services, credential).await?,
         None => None,
     };
-    Ok(Json(api::SessionDetails { user: caller.map(|caller| documents::user(&caller.principal)) }))
+    Ok(Json(api::Session { user: caller.map(|caller| documents::user(&caller.principal)) }))
 }
 
 /// Signs out: ends the session and clears its cookie.

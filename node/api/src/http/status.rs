@@ -20,7 +20,7 @@ use crate::monitor::INTERVAL;
 /// Returns the health of the cluster and the load of every peer.
 ///
 /// Works without quorum. A snapshot is reused for one second.
-#[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = api::DetailedStatus)))]
+#[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = api::Status)))]
 pub(super) async fn show(
     Extension(services): Extension<Arc<Services>>,
 ) -> Result<Response, Failure> {

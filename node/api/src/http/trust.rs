@@ -90,7 +90,7 @@ pub(super) async fn replace(
     caller.must_be_admin()?;
     let revision = stored(&api, Freshness::Latest).await?.revision + 1;
     let snapshot = services.monitor.status().await?;
-    if let Some(silent) = snapshot.report.status.peers.iter().find(|it| it.stats.is_none()) {
+    if let Some(silent) = snapshot.peers.iter().find(|it| it.stats.is_none()) {
         let name = &silent.peer.name;
         let detail = format!("peer {name} has not reported its names; start or remove it first");
         return Err(Fault::new(Kind::Conflict, detail).into());

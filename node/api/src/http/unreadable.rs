@@ -24,13 +24,13 @@ const PAGE_BYTES_MAX: u64 = 16 << 30;
 /// current versions are examined. Requires the right to list the prefix.
 #[utoipa::path(get, path = "/api/v1/unreadable/{bucket}",
     params(("prefix" = Option<String>, Query), ("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::ObjectInfoList), (status = 404, body = api::Problem)))]
+    responses((status = 200, body = api::Listing), (status = 404, body = api::Problem)))]
 pub(super) async fn list_unreadable(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(bucket): Path<String>,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::ObjectInfoList>, Failure> {
+) -> Result<Json<api::Listing>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
     let list = ListQuery {
@@ -68,5 +68,5 @@ pub(super) async fn list_unreadable(
         Ok(objects.collect::<Result<_, _>>()?)
     };
     let objects = access::in_bucket(&api, &caller, &bucket, GUARDED, describe).await?;
-    Ok(Json(api::ObjectInfoList { objects, prefixes: Vec::new(), next }))
+    Ok(Json(api::Listing { objects, prefixes: Vec::new(), next }))
 }

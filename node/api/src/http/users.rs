@@ -22,8 +22,8 @@ use crate::common::problem::Failure;
 use crate::token;
 
 /// Returns the authenticated user.
-#[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::UserDetails)))]
-pub(super) async fn whoami(caller: Caller) -> Json<api::UserDetails> {
+#[utoipa::path(get, path = "/api/v1/whoami", responses((status = 200, body = api::User)))]
+pub(super) async fn whoami(caller: Caller) -> Json<api::User> {
     Json(documents::user(&caller.principal))
 }
 
@@ -32,12 +32,12 @@ pub(super) async fn whoami(caller: Caller) -> Json<api::UserDetails> {
 /// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/users",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::AccountList)))]
+    responses((status = 200, body = api::Users)))]
 pub(super) async fn list(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::AccountList>, Failure> {
+) -> Result<Json<api::Users>, Failure> {
     caller.must_be_admin()?;
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| named(UserName::new(&text))).transpose()?;
@@ -48,9 +48,8 @@ pub(super) async fn list(
         users.map(|user| account(state, user, now)).collect::<Result<Vec<_>, _>>()
     };
     let users = api.node.meta().read(GUARDED, read).await?;
-    let next =
-        users.last().filter(|_| users.len() == limit).map(|last| last.details.user.name.clone());
-    Ok(Json(api::AccountList { users, next }))
+    let next = users.last().filter(|_| users.len() == limit).map(|last| last.user.name.clone());
+    Ok(Json(api::Users { users, next }))
 }
 
 /// Returns a user, their groups, and whether they have a password or an invitation.
@@ -77,7 +76,7 @@ fn account(state: &dyn Source, user: User, now: WallTime) -> Result<api::Account
     let expires = accounts::query::invitation_of(state, &user.name)?.map(|it| it.expires);
     let groups = accounts::query::groups_of(state, &user.name)?;
     Ok(api::Account {
-        details: documents::user(&Principal::of(state, user)?),
+        user: documents::user(&Principal::of(state, user)?),
         password_changed: changed.map(documents::time_text),
         invitation_expires: expires.filter(|expires| now < *expires).map(documents::time_text),
         groups: groups.iter().map(ToString::to_string).collect(),
@@ -88,13 +87,13 @@ fn account(state: &dyn Source, user: User, now: WallTime) -> Result<api::Account
 ///
 /// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/users", request_body = api::NewUser,
-    responses((status = 201, body = api::UserDetails)))]
+    responses((status = 201, body = api::User)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
     Json(create): Json<api::NewUser>,
-) -> Result<(StatusCode, Json<api::UserDetails>), Failure> {
+) -> Result<(StatusCode, Json<api::User>), Failure> {
     let name = named(UserName::new(&create.name))?;
     let op = match (create.admin, create.restricted) {
         (true, true) => return Err(Failure::invalid("an administrator cannot be restricted")),
@@ -110,21 +109,21 @@ pub(super) async fn create(
 ///
 /// Takes effect for all of the user's tokens and sessions. Requires an administrator.
 #[utoipa::path(patch, path = "/api/v1/users/{name}", request_body = api::SetUser,
-    responses((status = 200, body = api::UserDetails)))]
+    responses((status = 200, body = api::User)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
     headers: HeaderMap,
     Json(set): Json<api::SetUser>,
-) -> Result<Json<api::UserDetails>, Failure> {
+) -> Result<Json<api::User>, Failure> {
     let name = named(UserName::new(&name))?;
     let op = AccessOp::SetRestricted { name: name.clone(), restricted: set.restricted };
     proposed(&api, &caller, &headers, Op::Access(op)).await?;
     current(&api, name).await
 }
 
-async fn current(api: &Api, name: UserName) -> Result<Json<api::UserDetails>, Failure> {
+async fn current(api: &Api, name: UserName) -> Result<Json<api::User>, Failure> {
     let read = move |state: &dyn Source| Principal::named(state, &name);
     let found = api.node.meta().read(Freshness::Latest, read).await?;
     let found = found
@@ -150,12 +149,12 @@ pub(super) async fn remove(
 /// Lists the caller's tokens and S3 keys, or all of them for an administrator.
 #[utoipa::path(get, path = "/api/v1/tokens",
     params(("after" = Option<String>, Query), ("limit" = Option<usize>, Query)),
-    responses((status = 200, body = api::TokenList)))]
+    responses((status = 200, body = api::Tokens)))]
 pub(super) async fn tokens(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Query(query): Query<Vec<(String, String)>>,
-) -> Result<Json<api::TokenList>, Failure> {
+) -> Result<Json<api::Tokens>, Failure> {
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| id_of(&text, "a token")).transpose()?;
     let limit = limit_of(&mut params)?;
@@ -174,8 +173,8 @@ pub(super) async fn tokens(
         tokens.iter().map(document).collect::<Result<Vec<_>, _>>()
     };
     let found = api.node.meta().read(GUARDED, read).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.token.id.clone());
-    Ok(Json(api::TokenList { tokens: found, next }))
+    let next = found.last().filter(|_| found.len() == limit).map(|last| last.id.clone());
+    Ok(Json(api::Tokens { tokens: found, next }))
 }
 
 /// Creates a token. The secret appears only in this response.
@@ -183,12 +182,12 @@ pub(super) async fn tokens(
 /// A token that expires can create only tokens that expire no later. The tokens of a single sign-on
 /// user also expire unless that user keeps signing in.
 #[utoipa::path(post, path = "/api/v1/tokens", request_body = api::NewToken,
-    responses((status = 201, body = api::SecretDetails)))]
+    responses((status = 201, body = api::Secret)))]
 pub(super) async fn create_token(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Json(create): Json<api::NewToken>,
-) -> Result<(StatusCode, Json<api::SecretDetails>), Failure> {
+) -> Result<(StatusCode, Json<api::Secret>), Failure> {
     let user = match create.user {
         Some(name) => named(UserName::new(&name))?,
         None => caller.user().name.clone(),
@@ -204,7 +203,7 @@ pub(super) async fn issue_token(
     user: UserName,
     label: Label,
     expires_in_ms: Option<u64>,
-) -> Result<api::SecretDetails, Failure> {
+) -> Result<api::Secret, Failure> {
     let mut secret = [0; 32];
     api.node.env().fill_secret(&mut secret);
     let token = token::text_of(&secret);
@@ -220,8 +219,7 @@ pub(super) async fn issue_token(
     };
     let read = move |state: &dyn Source| query::token_expiry(state, id);
     let expires = api.node.meta().read(Freshness::Since(id), read).await?.map(documents::time_text);
-    let secret = api::Secret { id: id.to_string(), user: owner, token };
-    Ok(api::SecretDetails { secret, expires })
+    Ok(api::Secret { id: id.to_string(), user: owner, token, expires })
 }
 
 /// Revokes a token or an S3 key.

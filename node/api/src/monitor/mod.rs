@@ -21,7 +21,7 @@ use std::time::Duration;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::DetailedStatus;
+use protocol_api::Status;
 use protocol_base::{Fault, Instant};
 use tokio::sync::Mutex;
 
@@ -41,7 +41,7 @@ pub(crate) struct Monitor {
     node: Node<RealEnv>,
     pub(crate) requests: RequestMetrics,
     start_time_s: u64,
-    latest: Mutex<Option<(Instant, Arc<DetailedStatus>)>>,
+    latest: Mutex<Option<(Instant, Arc<Status>)>>,
 }
 
 impl Monitor {
@@ -63,18 +63,18 @@ impl Monitor {
     }
 
     /// Returns a snapshot that reflects every change so far, such as a peer that has just joined.
-    pub(crate) async fn fresh_status(&self) -> Result<Arc<DetailedStatus>, Fault> {
+    pub(crate) async fn fresh_status(&self) -> Result<Arc<Status>, Fault> {
         *self.latest.lock().await = None;
         self.status().await
     }
 
     /// Returns a recent snapshot. Clients share it, so more clients cause no more peer traffic.
-    pub(crate) async fn status(&self) -> Result<Arc<DetailedStatus>, Fault> {
+    pub(crate) async fn status(&self) -> Result<Arc<Status>, Fault> {
         let mut latest = self.latest.lock().await;
         if let Some((taken, snapshot)) = &*latest
             && self.node.env().now().since(*taken) < INTERVAL
             // A client whose check has just found a loss must not be told that all is well.
-            && snapshot.report.status.health.lost_objects >= self.node.lost_objects()
+            && snapshot.health.lost_objects >= self.node.lost_objects()
         {
             return Ok(Arc::clone(snapshot));
         }

@@ -8,7 +8,7 @@ use node_drivers::env::real::RealEnv;
 use node_peer::cluster::was_removed;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::{DetailedStatus, Health};
+use protocol_api::{Health, Status};
 use tracing::error;
 
 /// The pause between two probes. It stays within the members' rate limit for non-members.
@@ -22,13 +22,13 @@ pub(crate) fn removal_reason(node: &Node<RealEnv>) -> Option<String> {
 }
 
 /// Replaces the summaries of a removed peer, which would ask the operator to start the others.
-pub(super) fn explain(node: &Node<RealEnv>, mut status: DetailedStatus) -> DetailedStatus {
+pub(super) fn explain(node: &Node<RealEnv>, mut status: Status) -> Status {
     if node.meta().is_removed() {
         let summary = format!("{}; {REMEDY}.", Health::REMOVED);
         if let Some(safety) = &mut status.safety {
             safety.summary.clone_from(&summary);
         }
-        status.report.status.health.summary = summary;
+        status.health.summary = summary;
     }
     status
 }

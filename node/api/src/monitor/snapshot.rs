@@ -10,8 +10,8 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::{View, fetch_stats};
 use protocol_api::{
-    Capacity, ClassFacts, DetailedStatus, Health, Peer, PeerDetails, PeerStatus, RepairStatus,
-    Safety, SafetyFacts, Status, StatusReport,
+    Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus, Safety, SafetyFacts,
+    Status,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
@@ -22,7 +22,7 @@ use super::cluster;
 /// How long a snapshot waits for a peer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> {
+pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
     let cluster = cluster(node).await?;
     let responses = join_all(cluster.peers.iter().map(|peer| query(node, peer))).await;
     let mut peers = Vec::new();
@@ -74,7 +74,7 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> 
             .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
-    let status = Status {
+    let mut status = Status {
         feature_level,
         gc_paused,
         timeouts: node.meta().timeouts(),
@@ -88,10 +88,12 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<DetailedStatus, Fault> 
         capacity,
         repair,
         peers,
+        classes,
+        peer_details,
+        safety: None,
     };
-    let report = StatusReport { status, classes };
-    let safety = Some(Safety::assess(&report, &safety_facts));
-    Ok(DetailedStatus { report, peer_details, safety })
+    status.safety = Some(Safety::assess(&status, &safety_facts));
+    Ok(status)
 }
 
 /// Returns whether the topology is up to date for a member, and the member has found nothing to

@@ -16,7 +16,7 @@ pub use discovery::Discovery;
 pub use flow::{FLOW_LIFETIME_MS, ProviderTokens, SignInFlow, TokenRequest, redirect_uri};
 pub use types::{
     FinishOidc, OidcGroupMapping, OidcIdentity, OidcLink, OidcOffer, OidcProviderInfo,
-    OidcRedirect, OidcSettings, SetOidcProvider, SignedInBrowser, SignedInBrowsers, StartOidc,
+    OidcRedirect, OidcSettings, SetOidcProvider, StartOidc,
 };
 
 /// The largest response of a provider. It fits an ID token with a few thousand groups.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{BrowserSession, SecretText};
+use crate::SecretText;
 
 /// What the sign-in page offers. Response to `GET oidc`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -132,25 +132,4 @@ pub struct OidcIdentity {
 pub struct OidcLink {
     /// Null for a local user.
     pub identity: Option<OidcIdentity>,
-}
-
-/// A session, and how it was opened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SignedInBrowser {
-    /// The session's user, times and browser.
-    #[serde(flatten)]
-    pub session: BrowserSession,
-    /// True if the provider opened it, instead of a token or a password. Otherwise it is omitted.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub oidc: bool,
-}
-
-/// A page of sessions. Response to `GET sessions`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SignedInBrowsers {
-    /// Sessions that have not expired, oldest first.
-    pub sessions: Vec<SignedInBrowser>,
-    /// Value of `after` for the next page; null on the last page.
-    #[serde(default)]
-    pub next: Option<String>,
 }

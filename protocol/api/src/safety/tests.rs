@@ -5,17 +5,17 @@ use protocol_blocks::transfer::Margin;
 
 use crate::{
     Capacity, CapacityState, CodedClass, CopyCount, DiskState, DiskStatus, Health, HealthState,
-    Peer, PeerStats, PeerStatus, Safety, SafetyFacts, StatusReport,
+    Peer, PeerStats, PeerStatus, Safety, SafetyFacts, Status,
 };
 
 struct TestCluster {
-    report: StatusReport,
+    status: Status,
     facts: SafetyFacts,
 }
 
 /// One letter per peer: `s` stores, `w` is a witness; upper case is online.
 fn cluster(layout: &str) -> TestCluster {
-    let mut report = StatusReport::default();
+    let mut status = Status::default();
     for (index, letter) in layout.chars().enumerate() {
         let reachable = letter.is_uppercase();
         let peer = Peer {
@@ -26,7 +26,7 @@ fn cluster(layout: &str) -> TestCluster {
             raft: if layout.len() == 2 && index == 1 { "learner" } else { "voter" }.to_owned(),
             ..Peer::default()
         };
-        report.status.peers.push(PeerStatus { peer, reachable, ..PeerStatus::default() });
+        status.peers.push(PeerStatus { peer, reachable, ..PeerStatus::default() });
     }
     let copies = u8::try_from(layout.matches(['s', 'S']).count().min(3)).unwrap();
     let target = Margin::new(u64::from(copies) - 1, 0);
@@ -36,7 +36,7 @@ fn cluster(layout: &str) -> TestCluster {
         counted,
         ..SafetyFacts::new(ReplicaCount::new(copies).unwrap())
     };
-    TestCluster { report, facts }
+    TestCluster { status, facts }
 }
 
 impl TestCluster {
@@ -46,12 +46,12 @@ impl TestCluster {
 
     #[track_caller]
     fn check(&mut self, state: &str, tolerated: u64, words: &str) -> Safety {
-        let StatusReport { status, classes } = &mut self.report;
+        let status = &mut self.status;
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         status.health =
-            Health::assess_with_facts(&peers, true, &status.repair, classes, &self.facts)
+            Health::assess_with_facts(&peers, true, &status.repair, &status.classes, &self.facts)
                 .with_lost_objects(status.health.lost_objects);
-        let safety = Safety::assess(&self.report, &self.facts);
+        let safety = Safety::assess(&self.status, &self.facts);
         assert_eq!(safety.state, state, "{safety:?}");
         assert_eq!(safety.failures_tolerated, tolerated, "{safety:?}");
         assert!(safety.summary.contains(words), "{safety:?}");
@@ -81,7 +81,7 @@ fn degraded_writes_let_service_survive_one_storage_peer() {
     let mut pair = cluster("SSW");
     pair.facts.degraded_writes = true;
     pair.check("safe", 1, "nothing to do");
-    assert_eq!(pair.report.status.health.failures_tolerated, 1);
+    assert_eq!(pair.status.health.failures_tolerated, 1);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn single_copies_tolerate_no_failure_until_they_are_repaired() {
         pair.facts.sole_holders.push("id0".to_owned());
         let safety = pair.check(state, 0, words);
         assert!(safety.single_copies && !safety.settled);
-        let health = pair.report.status.health;
+        let health = pair.status.health;
         assert_eq!((health.state, health.failures_tolerated), (HealthState::Degraded, 0));
         assert!(health.summary.contains("one copy (on a0)"), "{health:?}");
     }
@@ -118,12 +118,12 @@ fn a_failed_disk_counts_until_its_blocks_are_refilled() {
         state: DiskState::Failed,
         ..DiskStatus::default()
     }];
-    pair.report.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
+    pair.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
     assert!(!pair.check("at_risk", 0, "failed disk /usb in a1").settled);
-    pair.report.status.health.lost_objects = 1;
+    pair.status.health.lost_objects = 1;
     pair.check("unavailable", 0, "missing disk /usb in a1; reconnect it");
-    pair.report.status.health.lost_objects = 0;
-    pair.report.status.peers[1].stats = Some(refilling);
+    pair.status.health.lost_objects = 0;
+    pair.status.peers[1].stats = Some(refilling);
     assert!(!pair.check("repairing", 0, "copying").settled);
 }
 
@@ -133,7 +133,7 @@ fn the_weakest_class_sets_the_margin() {
         [("SSSSS", "safe", 1), ("SSSSs", "at_risk", 0), ("SSSss", "unavailable", 0)]
     {
         let mut coded = cluster(layout);
-        coded.report.classes.coded.push(CodedClass { peers_tolerated: 1, ..CodedClass::default() });
+        coded.status.classes.coded.push(CodedClass { peers_tolerated: 1, ..CodedClass::default() });
         coded.check(state, tolerated, "files");
     }
 }
@@ -141,10 +141,9 @@ fn the_weakest_class_sets_the_margin() {
 #[test]
 fn a_loss_outranks_a_full_cluster() {
     let mut three = cluster("SSS");
-    three.report.status.capacity =
-        Some(Capacity { state: CapacityState::Full, ..Capacity::default() });
+    three.status.capacity = Some(Capacity { state: CapacityState::Full, ..Capacity::default() });
     three.check("safe", 2, "space has run out");
-    three.report.status.health.lost_objects = 1;
+    three.status.health.lost_objects = 1;
     assert!(!three.check("data_lost", 0, "shoal fsck").settled);
 }
 
@@ -198,6 +197,6 @@ fn a_site_with_a_backlog_is_named() {
 fn files_are_not_called_safe_while_a_disk_has_failed() {
     let mut three = cluster("SSS");
     let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
-    three.report.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
+    three.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
     assert!(!three.check("at_risk", 2, "failed disk").summary.contains("safe"));
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use protocol_api::{Clusters, Found, KnownCluster, SearchState};
+use protocol_api::{Clusters, KnownCluster, SearchPage, SearchState};
 use serde::Serialize;
 
 use super::names::{Name, Names, entry_bytes};
@@ -145,7 +145,7 @@ pub(super) async fn cut(
     })
 }
 
-fn part_of(found: &Found, cluster: &str) -> anyhow::Result<SearchState> {
+fn part_of(found: &SearchPage, cluster: &str) -> anyhow::Result<SearchState> {
     let part = found.clusters.iter().find(|part| part.id == cluster);
     Ok(part.context("the cluster is missing from the search response")?.state)
 }

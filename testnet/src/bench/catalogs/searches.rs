@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use protocol_api::Found;
+use protocol_api::SearchPage;
 use protocol_base::Prng;
 use reqwest::Method;
 use serde::Serialize;
@@ -31,7 +31,7 @@ pub(super) async fn find(
     url: &str,
     query: &str,
     limit: usize,
-) -> anyhow::Result<Found> {
+) -> anyhow::Result<SearchPage> {
     let request = http.request(Method::GET, &format!("{url}/api/v1/search"));
     let request = request.query(&[("q", query), ("limit", &limit.to_string())]);
     let response = request.send().await?;

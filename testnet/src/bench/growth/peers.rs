@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use protocol_api::{Found, SearchState};
+use protocol_api::{SearchPage, SearchState};
 use reqwest::Method;
 
 use super::fill::Population;
@@ -195,7 +195,7 @@ impl Probe {
     async fn search(&self) -> anyhow::Result<f64> {
         let finds = async |query: &str, wanted: usize| {
             let url = format!("{}/api/v1/search?limit=1&q={query}", self.url);
-            let found: Found = serde_json::from_str(&self.http.get(&url).await?)?;
+            let found: SearchPage = serde_json::from_str(&self.http.get(&url).await?)?;
             let is_built = found.clusters.iter().all(|one| one.state == SearchState::Searched);
             ensure!(is_built, "its index is catching up");
             ensure!(found.total >= wanted as u64, "it finds {} of {wanted}", found.total);

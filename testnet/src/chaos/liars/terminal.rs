@@ -3,7 +3,7 @@
 
 use anyhow::ensure;
 use bytes::Bytes;
-use protocol_api::Found;
+use protocol_api::SearchPage;
 use protocol_base::{Cid, Codec};
 
 use super::super::context::{Ctx, TestCluster};
@@ -96,7 +96,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> 
     let found = run_checked(cluster, &b0, &["search", WORD]).await?;
     ensure!(found.lines().count() == KEYS.len(), "expected one line per hit: {found}");
     let found = run_checked(cluster, &b0, &["search", WORD, "--json"]).await?;
-    let found: Found = serde_json::from_str(&found)?;
+    let found: SearchPage = serde_json::from_str(&found)?;
     for key in KEYS {
         ensure!(found.hits.iter().any(|hit| hit.key == key), "{key:?} is not in {found:?}");
     }

@@ -159,7 +159,7 @@ async fn start(
 /// A person whom the cluster does not know becomes a new restricted user with a home.
 #[utoipa::path(post, path = "/api/v1/oidc/finish", request_body = FinishOidc, security(()),
     params(("X-Shoal-CSRF" = String, Header)),
-    responses((status = 200, body = api::UserDetails), (status = 403, body = api::Problem)))]
+    responses((status = 200, body = api::User), (status = 403, body = api::Problem)))]
 async fn finish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,

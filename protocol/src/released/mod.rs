@@ -1,0 +1,7 @@
+//! Released types that the internal crates have outgrown. They never change, and still parse what
+//! today's daemon sends. `/openapi.json` describes their fields.
+
+pub(crate) mod accounts;
+pub(crate) mod buckets;
+pub(crate) mod objects;
+pub(crate) mod status;

@@ -1,0 +1,69 @@
+//! Today's JSON types and the released ones read each other's output.
+//!
+//! `vectors/api-format-4.json` holds responses of the release 8438703e.
+
+use protocol::api as released;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// Parses a document as a `T`, and returns what that type writes.
+fn rewrite<T: Serialize + DeserializeOwned>(document: &Value) -> Value {
+    let name = std::any::type_name::<T>();
+    json!(T::deserialize(document).expect(name))
+}
+
+/// Returns whether `whole` has every field of `part`, with the same value.
+fn contains(whole: &Value, part: &Value) -> bool {
+    match (whole, part) {
+        (Value::Object(whole), Value::Object(part)) => {
+            part.iter().all(|(name, part)| whole.get(name).is_some_and(|it| contains(it, part)))
+        }
+        (Value::Array(whole), Value::Array(part)) => {
+            whole.len() == part.len() && whole.iter().zip(part).all(|(a, b)| contains(a, b))
+        }
+        _ => whole == part,
+    }
+}
+
+/// Checks that a `T` reads a document and loses nothing. Returns what it writes.
+fn preserve<T: Serialize + DeserializeOwned>(document: &Value) -> Value {
+    let output = rewrite::<T>(document);
+    assert!(contains(&output, document), "{document} became {output}");
+    output
+}
+
+/// Passes a document from today's type to each released one, and back.
+macro_rules! exchange {
+    ($document:expr, $current:ident: $($released:ident),+) => {
+        let output = preserve::<protocol_api::$current>(&$document);
+        $(preserve::<protocol_api::$current>(&rewrite::<released::$released>(&output));)+
+    };
+}
+
+#[test]
+fn responses_are_compatible_in_both_directions() {
+    let sent: Value = serde_json::from_str(include_str!("vectors/api-format-4.json")).unwrap();
+    exchange!(sent["buckets"], Buckets: Buckets, BucketList, BucketInfoList);
+    exchange!(sent["objects"], Listing: Listing, ObjectList, ObjectInfoList);
+    exchange!(sent["versions"], Versions: Versions, VersionInfoList);
+    exchange!(sent["changes"], ChangeList: ChangeList);
+    exchange!(sent["search"], SearchPage: Found);
+    exchange!(sent["users"], Users: Users, UserList, AccountList);
+    exchange!(sent["secret"], Secret: Secret, SecretDetails);
+    exchange!(sent["tokens"], Tokens: Tokens, TokenList);
+    exchange!(sent["session"], Session: Session, SessionDetails);
+    exchange!(sent["sessions"], BrowserSessions: BrowserSessions);
+    exchange!(sent["status"], Status: Status, StatusReport);
+}
+
+#[test]
+fn requests_without_new_fields_are_compatible_in_both_directions() {
+    let limits =
+        json!({ "owner": "ann", "keep_versions": 1, "quota_bytes": 2, "quota_objects": 3 });
+    exchange!(limits, BucketUpdate: SetBucket, BucketRequest);
+    exchange!(json!({ "class": "2+1", "keep_deleted_ms": 4 }), BucketUpdate: BucketRequest);
+    exchange!(json!({ "name": "ann", "admin": true }), NewUser: CreateUser);
+    exchange!(json!({ "user": "ann", "label": "laptop" }), NewToken: CreateToken);
+    exchange!(json!({ "token": "secret" }), SignIn: CreateSession);
+}
