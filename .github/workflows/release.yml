@@ -61,7 +61,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: cargo test --locked --profile dist --package cli --bins
+      - run: cargo test --locked --profile dist --package 'cli*' --lib --bins
       - run: cargo build --locked --profile dist --package cli
       - name: Pack the client
         env:

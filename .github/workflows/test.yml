@@ -80,4 +80,4 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo run --locked --release --package cli -- --version
       # The integration tests need Linux.
-      - run: cargo test --locked --release --package cli --bins
+      - run: cargo test --locked --release --package 'cli*' --lib --bins

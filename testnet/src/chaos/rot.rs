@@ -119,8 +119,8 @@ async fn lose_index(cluster: &mut TestCluster, name: &str) -> anyhow::Result<()>
     cluster.net().restart(name).await
 }
 
-/// A peer whose only replica of a block is corrupt can still be drained, and hands over its other
-/// blocks.
+/// A peer that cannot read the only replica of a block hands over its other blocks. Its drain ends only once that block
+/// reads correctly again.
 async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     let mut cluster = ctx.start_cluster(&UpOptions::peers(3).replicas(1)).await?;
     let (url, victim) = (cluster.url("a0")?, "a1");
@@ -130,7 +130,16 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     let (lost, record) = held.first_key_value().with_context(|| format!("{victim} has none"))?;
     record.damage(Damage::Flip, 12_345)?;
     must_fail(ctx.http.check(&url, &cid, object).await)?;
-    drain(ctx, &mut cluster, victim).await?;
+    let log = cluster.node(victim)?.log.clone();
+    let is_held_back = async || {
+        ensure!(std::fs::read_to_string(&log)?.contains("cannot read its own copy"), "no pass has ended");
+        Ok(())
+    };
+    tokio::select! {
+        biased;
+        ended = drain(ctx, &mut cluster, victim) => bail!("the drain did not wait for the block: {ended:?}"),
+        held_back = until(REPAIR_TIMEOUT, is_held_back) => held_back?,
+    };
     cluster.net().stop(victim)?;
     for start in (0..object.size).step_by(usize::try_from(CHUNK_BYTES)?) {
         let chunk = Cid::of(protocol_base::Codec::Raw, &object.slice(start, start + CHUNK_BYTES));
@@ -139,7 +148,12 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
             ctx.http.check_range(&url, &cid, object, range).await?;
         }
     }
-    Ok(())
+    // A second flip restores the bit.
+    record.damage(Damage::Flip, 12_345)?;
+    cluster.net().restart(victim).await?;
+    drain(ctx, &mut cluster, victim).await?;
+    cluster.net().stop(victim)?;
+    read_everywhere_but(ctx, &cluster, victim, &cid, object).await
 }
 
 /// A peer that lost its segment files gets their blocks back, without any read to trigger repair.

@@ -106,7 +106,14 @@ async fn survive(
     }
     peer.start(http, FLAGS).await?;
     if target == Target::Compaction {
-        wait_for_compaction(http, &url, stored.len()).await?;
+        // The lost copies leave a gap, which the store keeps for an hour. Its used bytes therefore prove nothing.
+        let is_compacted = async || {
+            let reclaimed = http.metric(&url, "shoal_store_reclaimed_bytes_total").await?;
+            let old_segment = (stored.len() as u64 + 4) * RECORD_BYTES;
+            ensure!(reclaimed >= old_segment, "the old segment remains");
+            Ok(())
+        };
+        until(TIMEOUT, is_compacted).await?;
     }
     // A peer that believes it has the block acknowledges this retry without writing it.
     stored.push((http.upload(&url, content).await?.cid, content));
