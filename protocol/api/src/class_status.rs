@@ -49,9 +49,6 @@ pub struct ClassFacts {
 
 impl ClassFacts {
     /// Reads the members, and the row of each bucket that is coded or converting.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     pub fn read(state: &dyn Source) -> Result<Self, SourceError> {
         let pending = query::pending_totals(state)?;
         Ok(Self {

@@ -127,9 +127,6 @@ pub enum Format {
 impl Format {
     /// Selects the format. Query parameters take precedence over `Accept`, and unknown ones are
     /// ignored.
-    ///
-    /// # Errors
-    /// Any [`NegotiationError`].
     pub fn negotiate(query: &[(String, String)], accept: &str) -> Result<Self, NegotiationError> {
         let offers = offers(accept);
         let mut supported = offers.iter().filter_map(|offer| *offer);

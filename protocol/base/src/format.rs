@@ -71,9 +71,6 @@ impl Flavor for BulkWriter {
 }
 
 /// Decodes a value that spans all of `bytes`, using memory proportional to their length.
-///
-/// # Errors
-/// Any [`FormatError`].
 pub fn decode<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],

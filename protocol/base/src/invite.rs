@@ -84,9 +84,6 @@ impl Ticket {
     }
 
     /// Parses a ticket, ignoring surrounding whitespace.
-    ///
-    /// # Errors
-    /// [`TicketError`]
     pub fn from_text(text: &str) -> Result<Self, TicketError> {
         let text = text.trim();
         let digits = text.strip_prefix(TICKET_PREFIX).ok_or(TicketError::Other)?;
@@ -195,9 +192,6 @@ impl JoinRequest {
     }
 
     /// Decodes a request of either version.
-    ///
-    /// # Errors
-    /// As [`Self::decode`].
     pub fn decode_with_options(bytes: &[u8]) -> Result<(Self, JoinOptions), Fault> {
         let (options, request) = match bytes.split_first() {
             Some((&JOIN_VERSION_2, rest)) => postcard::take_from_bytes(rest).map_err(|error| {

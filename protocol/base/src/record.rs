@@ -122,9 +122,6 @@ impl RecordHeader {
 
     /// Decodes and validates the header at the start of `bytes`, so that the caller can safely
     /// allocate for the payload.
-    ///
-    /// # Errors
-    /// Any [`RecordError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let short = RecordError::Short { found: bytes.len() };
         let header: &[u8; RECORD_HEADER_BYTES] = bytes.first_chunk().ok_or(short)?;
@@ -183,9 +180,6 @@ impl StoredHeader {
     }
 
     /// Returns the header for a payload as it is stored.
-    ///
-    /// # Errors
-    /// As [`RecordHeader::of`].
     pub fn of(
         cid: Cid,
         owner: OwnerId,
@@ -235,9 +229,6 @@ impl StoredHeader {
     }
 
     /// Like [`RecordHeader::decode`].
-    ///
-    /// # Errors
-    /// Any [`RecordError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         let (mut header, rest) = match (Self::decode_plain(bytes), bytes.split_first_chunk()) {
             // This error implies that the magic, checksum and version are valid.

@@ -95,9 +95,6 @@ pub struct BackupEncoder {
 
 impl BackupEncoder {
     /// Starts a backup and returns its first bytes.
-    ///
-    /// # Errors
-    /// [`FormatError`] if the header cannot be encoded.
     pub fn start(header: BackupHeader) -> Result<(Self, Bytes), FormatError> {
         let mut encoder = Self { checksum: 0 };
         let frame = encoder.frame(&Frame::Header(header))?;
@@ -124,9 +121,6 @@ impl BackupEncoder {
     }
 
     /// Returns the last bytes.
-    ///
-    /// # Errors
-    /// [`FormatError`] if the marker cannot be encoded.
     pub fn finish(mut self) -> Result<Bytes, FormatError> {
         self.frame(&Frame::End)
     }

@@ -132,7 +132,10 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     must_fail(ctx.http.check(&url, &cid, object).await)?;
     let log = cluster.node(victim)?.log.clone();
     let is_held_back = async || {
-        ensure!(std::fs::read_to_string(&log)?.contains("cannot read its own copy"), "no pass has ended");
+        ensure!(
+            std::fs::read_to_string(&log)?.contains("cannot read its own copy"),
+            "no pass has ended"
+        );
         Ok(())
     };
     tokio::select! {

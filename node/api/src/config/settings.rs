@@ -261,9 +261,6 @@ impl Config {
 
 impl Settings {
     /// Returns the [`Config::settings`] of [`Config::read`].
-    ///
-    /// # Errors
-    /// As [`Config::read`].
     pub fn read(layers: Vec<Layer>, host: &str, data_home: PathBuf) -> Result<Self, Vec<String>> {
         Config::read(layers, host, Some(data_home)).map(|config| config.settings)
     }

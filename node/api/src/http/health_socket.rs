@@ -22,9 +22,6 @@ pub struct HealthSocket(UnixListener);
 
 impl HealthSocket {
     /// Binds `path`, and replaces a socket that no process listens on.
-    ///
-    /// # Errors
-    /// Fails if the path is in use or cannot be created.
     pub fn bind(path: &Path) -> io::Result<Self> {
         let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
         let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;

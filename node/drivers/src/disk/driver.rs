@@ -149,17 +149,11 @@ impl RealDisk {
     }
 
     /// Like [`Self::open`], keeping at most `table_files` open in each of the two databases.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_with_file_limit(dir: &Path, table_files: usize) -> Result<Self, DiskError> {
         Self::open_with(dir, &DiskOptions { table_files, ..DiskOptions::default() })
     }
 
     /// Like [`Self::open`], with options.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_with(dir: &Path, options: &DiskOptions) -> Result<Self, DiskError> {
         let health = Health::default();
         let index_dir = dir.join("index");

@@ -45,9 +45,6 @@ impl OfflineDatabase {
     }
 
     /// Creates a database with these maps. It does not survive a crash.
-    ///
-    /// # Errors
-    /// `dir` cannot be written.
     pub fn temporary(dir: &Path, maps: &[Map]) -> Result<Self, DiskError> {
         let resources = resources(None);
         let options = index_options(Database::Blocks, &resources);

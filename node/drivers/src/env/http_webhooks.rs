@@ -109,9 +109,6 @@ impl WebhookClient for HttpWebhooks {
 }
 
 /// Checks what only the HTTP and TLS libraries can: that they accept a URL and a CA certificate.
-///
-/// # Errors
-/// The reason why the URL or the certificate is unusable.
 pub fn check_webhook(url: Option<&str>, ca_cert: Option<&str>) -> Result<(), String> {
     url.map(Url::parse)
         .transpose()
@@ -142,9 +139,6 @@ fn system_roots() -> Result<RootCertStore, String> {
 }
 
 /// Returns a client that trusts the PEM certificates in `ca_cert`, or else the system's.
-///
-/// # Errors
-/// The reason why there is no usable root certificate.
 pub fn https_client(ca_cert: Option<String>) -> Result<Client, String> {
     build(&ca_cert.map_or(Trust::System, Trust::Pem))
 }

@@ -109,17 +109,11 @@ impl RealNet {
     ///
     /// The caller must consume the events. No new connections are handled while about 2,000 are
     /// queued.
-    ///
-    /// # Errors
-    /// Any [`StartError`].
     pub fn start(settings: &NetSettings) -> Result<Self, StartError> {
         Self::start_with_options(settings, &NetOptions::default())
     }
 
     /// Like [`Self::start`], with optional settings.
-    ///
-    /// # Errors
-    /// Any [`StartError`].
     pub fn start_with_options(
         settings: &NetSettings,
         options: &NetOptions,
@@ -128,9 +122,6 @@ impl RealNet {
     }
 
     /// Like [`Self::start_with_options`], with explicit transport parameters.
-    ///
-    /// # Errors
-    /// Any [`StartError`].
     pub(super) fn start_with(
         settings: &NetSettings,
         options: &NetOptions,

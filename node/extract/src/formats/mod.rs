@@ -29,9 +29,6 @@ const EXPANDED_BYTES_MAX: u64 = 256 << 20;
 const PLAIN_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
 /// Returns the text of a file. PDFs are read with the built-in parser.
-///
-/// # Errors
-/// The reason why the file has no text.
 pub fn parse(format: Format, file: &[u8]) -> Result<Text, SkipReason> {
     let mut output = Output::new(format == Format::Pdf);
     read(format, file, 0, &Budget::default(), &mut output)?;

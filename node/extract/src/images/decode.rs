@@ -56,9 +56,6 @@ pub(super) struct Image<'a> {
 }
 
 /// Returns the memory that [`render`] needs, or `None` if the file must be decoded in the sandbox.
-///
-/// # Errors
-/// The reason why the file has no thumbnail.
 pub fn working_bytes(file: &[u8], edge: usize) -> Result<Option<u32>, String> {
     if sniff(file)?.needs_sandbox() {
         return Ok(None);
@@ -71,9 +68,6 @@ pub fn working_bytes(file: &[u8], edge: usize) -> Result<Option<u32>, String> {
 }
 
 /// Returns an upright WebP image in sRGB whose sides are at most `edge`. Call [`working_bytes`] first.
-///
-/// # Errors
-/// The reason why the file has no thumbnail.
 pub fn render(file: &[u8], edge: usize, cancelled: &CancellationToken) -> Result<Vec<u8>, String> {
     render_assuming(None, file, edge, cancelled)
 }

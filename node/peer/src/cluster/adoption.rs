@@ -30,9 +30,6 @@ type KeyRequest = ([u8; 32], PeerId, Vec<u8>);
 type KeyResponse = Result<Option<[u8; 32]>, (u32, String)>;
 
 /// Encrypts this peer's key. The result is empty if the cluster has no signing key.
-///
-/// # Errors
-/// The metadata cannot be read.
 pub async fn seal_peer_key<E: Env>(meta: &Meta<E>, key: &SecretKey) -> Result<Vec<u8>, Fault> {
     let peer = meta.env().net().local_peer();
     let seal = |cipher: Cipher| cipher.seal_value(PURPOSE, peer.public_key(), key.as_bytes());

@@ -89,9 +89,6 @@ async fn read_members<E: Env>(
 }
 
 /// Returns every member.
-///
-/// # Errors
-/// Fails if the metadata cannot be read.
 pub fn all_members(state: &dyn metadata::Source) -> Result<Vec<Member>, SourceError> {
     let mut members: Vec<Member> = Vec::new();
     while members.len() < CLUSTER_PEERS_MAX {

@@ -62,9 +62,6 @@ pub(crate) struct LocalMember {
 
 /// Returns whether this directory is a member of a cluster or is joining one, as opposed to being
 /// new or still founding one.
-///
-/// # Errors
-/// The disk fails.
 pub async fn has_cluster<E: Env>(env: &E) -> Result<bool, Fault> {
     Ok(MembershipRecord::load(env).await?.is_some_and(|record| record.stage != Stage::Founding))
 }

@@ -1,8 +1,6 @@
 //! Compatibility paths. New code should use [`crate::objects`], [`crate::repair`],
 //! [`crate::search`] and [`crate::federation`].
 
-#![expect(clippy::missing_errors_doc, reason = "each adapter links to the function it calls")]
-
 use std::time::Duration;
 
 use bytes::Bytes;

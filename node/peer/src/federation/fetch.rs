@@ -89,9 +89,6 @@ pub(super) async fn open<E: Env>(
 
 /// Fetches and verifies one remote block. `chain` is the chain of links from the root to that block,
 /// inclusive.
-///
-/// # Errors
-/// See [`fetch`].
 pub(crate) async fn fetch_block<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,

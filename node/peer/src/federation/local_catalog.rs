@@ -118,9 +118,6 @@ pub(super) struct LocalCatalog {
 
 impl LocalCatalog {
     /// Returns the current entry list.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub(super) async fn listed<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -149,9 +146,6 @@ impl LocalCatalog {
     }
 
     /// Returns a recently signed head, or `None` if the cluster has no key or has never published.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub(super) async fn head<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -189,9 +183,6 @@ impl LocalCatalog {
 
     /// Signs the requested entries that still exist: as many as fit in a response, and at least
     /// one.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub(super) async fn entries<E: Env>(
         &self,
         context: &FederationContext<E>,
@@ -204,9 +195,6 @@ impl LocalCatalog {
 
     /// Returns one page of signed entries following sequence number `after`, in order, and the
     /// cursor for the next page, if any.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub(super) async fn entries_after<E: Env>(
         context: &FederationContext<E>,
         listed: &EntryList,

@@ -68,9 +68,6 @@ pub(super) struct LocalSummary {
 
 impl LocalSummary {
     /// Returns the part of the summary that starts at byte `from`.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub(super) async fn part<E: Env>(
         &self,
         context: &FederationContext<E>,

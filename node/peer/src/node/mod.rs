@@ -115,9 +115,6 @@ impl<E: Env> Node<E> {
 
     /// Compresses new blocks until the peer stops, if the cluster is at feature level 3. Returns
     /// whether it is. Older builds must already be unable to open the data directory.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub async fn enable_compression(&self) -> Result<bool, Fault> {
         let level = self.meta().read(Freshness::Local, query::level).await?;
         if level >= FeatureLevel::DATA_SAFETY {
@@ -206,9 +203,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the combined repair and scrub status of all peers that respond.
-    ///
-    /// # Errors
-    /// As [`Self::repair_status`].
     pub async fn repair_status_of_all(&self) -> Result<RepairStatus, Fault> {
         let own = self.repair_status().await?;
         Ok(repair::cluster_repair_status(&self.subsystems.repair, own).await)
@@ -292,9 +286,6 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::put_object`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn put_object(
         &self,
         change: Change,
@@ -306,9 +297,6 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::edit_object`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn edit_object(
         &self,
         change: Change,
@@ -320,9 +308,6 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::pin_content`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn pin_content(
         &self,
         actor: Actor,
@@ -334,9 +319,6 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::begin_upload`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn begin_upload(&self, actor: Actor) -> Result<(OwnerId, Duration), Fault> {
         objects::begin_upload(self.objects(), actor).await
     }
@@ -355,17 +337,11 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::end_upload`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn end_upload(&self, actor: Actor, upload: OwnerId) -> Result<(), Fault> {
         objects::end_upload(self.objects(), actor, upload).await
     }
 
     /// See [`objects::upload_part`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn upload_part(
         &self,
         actor: &Actor,
@@ -377,9 +353,6 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::put_block`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn put_block(
         &self,
         actor: &Actor,
@@ -391,17 +364,11 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::refer`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn refer(&self, actor: Actor, request: RequestId, op: Op) -> Result<Outcome, Fault> {
         objects::refer(self.objects(), actor, request, op).await
     }
 
     /// See [`objects::download()`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn download(&self, root: Root, range: ByteRange) -> Result<Download, Fault> {
         let opened = match objects::download(self.objects(), root, range).await {
             // A root that is not stored locally may be another cluster's public content.
@@ -441,18 +408,12 @@ impl<E: Env> Node<E> {
     }
 
     /// See [`objects::block`].
-    ///
-    /// # Errors
-    /// The same as that function.
     pub async fn block(&self, block: Root) -> Result<Bytes, Fault> {
         objects::block(self.objects(), block).await
     }
 
     /// Returns one block of local content or of another cluster's public content. `above` is the
     /// path of blocks from the root to its parent, and is empty for a root.
-    ///
-    /// # Errors
-    /// As [`Self::block`].
     pub async fn block_below(&self, above: Vec<Cid>, cid: Cid) -> Result<Bytes, Fault> {
         let found = match objects::block(self.objects(), Root::Bare(cid)).await {
             Err(fault) if fault.kind == Kind::NotFound && self.catalogs.is_on() => {

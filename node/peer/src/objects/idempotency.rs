@@ -54,9 +54,6 @@ pub(super) enum BodyPosition {
 
 /// Returns whether a retry's body matches what the request wrote. Returns `None` if that version,
 /// or the base version of an append, has been removed.
-///
-/// # Errors
-/// Fails if the body or the stored content cannot be read.
 pub(super) async fn body_matches<E: Env>(
     context: &ObjectContext<E>,
     name: &ObjectName,

@@ -122,9 +122,6 @@ pub async fn upload_part<E: Env>(
 }
 
 /// Like [`upload_part`], in the class of `bucket` if possible.
-///
-/// # Errors
-/// As [`upload_part`].
 pub async fn upload_part_for<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -162,9 +159,6 @@ pub async fn put_block<E: Env>(
 }
 
 /// Like [`put_block`], in the class of `bucket` if possible.
-///
-/// # Errors
-/// As [`put_block`].
 pub async fn put_block_for<E: Env>(
     context: &ObjectContext<E>,
     actor: &Actor,
@@ -246,9 +240,6 @@ pub async fn refer<E: Env>(
 }
 
 /// Like [`refer`], and also accepts the blocks of `base`, which the actor must be allowed to read.
-///
-/// # Errors
-/// As [`refer`].
 pub async fn refer_with_base<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,

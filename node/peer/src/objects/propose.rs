@@ -69,9 +69,6 @@ pub async fn propose<E: Env>(
 }
 
 /// Proposes a change under a cluster-wide request ID.
-///
-/// # Errors
-/// See [`propose`].
 pub(super) async fn submit<E: Env>(
     meta: &Meta<E>,
     request: RequestId,

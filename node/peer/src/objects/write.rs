@@ -60,9 +60,6 @@ pub async fn put_object<E: Env>(
 }
 
 /// Like [`put_object`], and commits user metadata with the object. Any metadata needs feature level 2.
-///
-/// # Errors
-/// See [`put_object`].
 pub async fn put_object_with_metadata<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
@@ -167,9 +164,6 @@ pub(super) fn written(outcome: Outcome) -> Result<Written, Fault> {
 }
 
 /// Stores content without a key. It stays readable by CID until it is unpinned.
-///
-/// # Errors
-/// See [`put_object`].
 pub async fn pin_content<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,

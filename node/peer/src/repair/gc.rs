@@ -155,9 +155,6 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
 }
 
 /// Checks every owner in the store and frees the blocks of dead ones.
-///
-/// # Errors
-/// Fails if the store or the metadata cannot be read.
 pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
     sweep_with(context, None).await
 }

@@ -97,9 +97,6 @@ async fn recheck<E: Env>(
 
 /// Records the content that needs a corrupt local block or fragment, if the other members cannot
 /// supply the block.
-///
-/// # Errors
-/// Fails if the store or the metadata cannot be read.
 pub(super) async fn record_if_lost<E: Env>(
     context: &RepairContext<E>,
     key: Cid,

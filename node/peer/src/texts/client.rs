@@ -39,9 +39,6 @@ impl<E: Env> Texts<E> {
     }
 
     /// Like [`Self::request`], for files that were just written. They go ahead of a backlog.
-    ///
-    /// # Errors
-    /// As [`Self::request`].
     pub async fn request_recent(&self, wanted: &[TextRequest]) -> Result<Vec<Cid>, Fault> {
         Ok(Box::pin(self.request_round(wanted, true)).await?.cached)
     }

@@ -75,18 +75,12 @@ impl<E: Env> Texts<E> {
     }
 
     /// Returns the state of each root's cached text, without reading the texts.
-    ///
-    /// # Errors
-    /// The disk cannot be read.
     pub async fn states(&self, roots: &[Cid]) -> Result<Vec<Option<TextState>>, Fault> {
         let headers = self.shared.cache.headers(roots).await?;
         Ok(headers.into_iter().map(|header| header.map(|header| header.state)).collect())
     }
 
     /// Returns a cached text. A corrupt one is dropped, so that the next request fetches it again.
-    ///
-    /// # Errors
-    /// The disk cannot be read.
     pub async fn get(&self, root: Cid) -> Result<Option<Extraction>, Fault> {
         let cache = &self.shared.cache;
         let Some(text) = cache.read(&[root]).await?.pop() else { return Ok(None) };

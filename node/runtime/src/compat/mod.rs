@@ -1,7 +1,5 @@
 //! Keeps renamed public methods available under their released names.
 
-#![expect(clippy::missing_errors_doc, reason = "each adapter links to the method it calls")]
-
 use crate::env::{Batch, Database, DiskError, Map};
 
 impl Map {

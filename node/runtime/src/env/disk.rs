@@ -231,9 +231,6 @@ pub trait MapReader {
 
     /// Returns at most `limit` entries with `from <= key < until`, in order. `None` means no upper
     /// bound.
-    ///
-    /// # Errors
-    /// As [`MapReader::get`].
     fn scan(
         &self,
         map: Map,
@@ -248,9 +245,6 @@ pub trait MapReader {
 pub trait DiskSnapshot: Clone + Send + Sync + 'static {
     /// Returns at most `limit` entries with `from <= key < until`, in order. Stops early once their
     /// keys and values total `bytes` or more.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn scan(
         &self,
         map: Map,
@@ -269,9 +263,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
     type View: DiskSnapshot;
 
     /// Returns the value of a key.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn get(
         &self,
         map: Map,
@@ -279,9 +270,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<Bytes>, DiskError>> + Send;
 
     /// Returns the values of `keys`, in the same order, with a single disk call.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn get_many(
         &self,
         map: Map,
@@ -290,9 +278,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Returns at most `limit` entries with `from <= key < until`, in order. `None` means no upper
     /// bound.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn scan(
         &self,
         map: Map,
@@ -337,9 +322,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Takes a snapshot that includes every completed write and none that starts later. Waits while
     /// [`protocol_base::limits::DISK_VIEWS_MAX`] snapshots are open.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn freeze(
         &self,
         database: Database,
@@ -388,9 +370,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     /// Opens a file. If it is missing and `create` is set, creates it and syncs its directory
     /// entry.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn open(
         &self,
         name: &str,
@@ -398,15 +377,9 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Self::File, DiskError>> + Send;
 
     /// Returns the names and lengths of all files, sorted by name.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn list(&self) -> impl Future<Output = Result<Vec<(String, u64)>, DiskError>> + Send;
 
     /// Durably removes a file. Open handles can still read it.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn remove(&self, name: &str) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Flushes a database so that the space of deleted entries can be reclaimed. Its contents do
@@ -417,25 +390,16 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn settle(&self, database: Database) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Returns the space on the device that holds the files.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn space(&self) -> impl Future<Output = Result<Space, DiskError>> + Send;
 
     /// Returns the space on the device that holds the databases, or `None` if they are stored with
     /// the files.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn database_space(&self) -> impl Future<Output = Result<Option<Space>, DiskError>> + Send {
         std::future::ready(Ok(None))
     }
 
     /// Returns the space on the device that holds the databases, whether or not it also holds the
     /// files.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn metadata_space(&self) -> impl Future<Output = Result<Space, DiskError>> + Send {
         async {
             match self.database_space().await? {
@@ -450,9 +414,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
 #[expect(clippy::len_without_is_empty, reason = "no caller needs `is_empty`")]
 pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Writes `parts` contiguously at `offset`. They are not durable until [`DiskFile::sync`].
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn write_at(
         &self,
         offset: u64,
@@ -460,9 +421,6 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Reads `len` bytes at `offset`, or fewer at the end of the file.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn read_at(
         &self,
         offset: u64,
@@ -470,9 +428,6 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Bytes, DiskError>> + Send;
 
     /// Like [`DiskFile::read_at`], but bypasses the operating system's cache.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn read_uncached_at(
         &self,
         offset: u64,
@@ -482,17 +437,11 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     }
 
     /// Drops the file's clean pages from the operating system's cache.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn evict(&self) -> impl Future<Output = Result<(), DiskError>> + Send {
         std::future::ready(Ok(()))
     }
 
     /// Frees the space of a range, whose contents become undefined. Returns `false` if the file system cannot.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     #[doc(hidden)]
     fn punch_hole(
         &self,
@@ -509,14 +458,8 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     fn sync(&self) -> impl Future<Output = Result<(), DiskError>> + Send;
 
     /// Returns the length.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn len(&self) -> impl Future<Output = Result<u64, DiskError>> + Send;
 
     /// Durably truncates the file to `len` bytes.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     fn truncate(&self, len: u64) -> impl Future<Output = Result<(), DiskError>> + Send;
 }

@@ -126,9 +126,6 @@ pub trait Net: Clone + Send + Sync + 'static {
     ///
     /// Waits while that member's queue for `class` holds [`protocol_base::limits::OUTBOX_FRAMES_MAX`]
     /// frames. Cancel-safe: a cancelled call queues nothing.
-    ///
-    /// # Errors
-    /// [`NetError`]
     fn send(
         &self,
         to: PeerId,

@@ -41,9 +41,6 @@ impl ValueCipher {
 
     /// Like [`Self::open`], for the result of a lookup. An altered small block is returned as
     /// missing, so that the store repairs it and the rest of the lookup succeeds.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_found(
         &self,
         map: Map,

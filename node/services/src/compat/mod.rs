@@ -1,7 +1,5 @@
 //! Keeps released methods that were renamed, or that the daemon no longer uses.
 
-#![expect(clippy::missing_errors_doc, reason = "each adapter links to the method it calls")]
-
 use std::time::Duration;
 
 use bytes::Bytes;

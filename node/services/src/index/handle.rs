@@ -67,9 +67,6 @@ impl Index {
     }
 
     /// Like [`Self::open`], with a writer sized by `memory`.
-    ///
-    /// # Errors
-    /// As [`Self::open`].
     pub fn open_within(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
         Self::new(Some(folder), Fields::new(), IndexKind::Names, memory)
     }
@@ -171,9 +168,6 @@ impl Index {
 
     /// Makes the pending changes durable and searchable, and records the log position that they
     /// cover.
-    ///
-    /// # Errors
-    /// As [`Self::change`].
     pub fn commit(&self, position: u64) -> Result<(), Fault> {
         self.commit_with(&position.to_string())
     }

@@ -66,9 +66,6 @@ impl Index {
 
     /// Searches other clusters' entries, restricted to `among` if it is given. Fuzzy and prefix
     /// expansion is limited, so that a hostile catalog cannot make searches slow.
-    ///
-    /// # Errors
-    /// As [`Self::search`].
     pub fn search_others(
         &self,
         among: Option<&[ClusterId]>,
@@ -83,9 +80,6 @@ impl Index {
 
     /// Runs [`Self::search`] on this index and [`Self::search_others`] on `others`. Both use the
     /// combined term statistics, so that local and remote scores are comparable.
-    ///
-    /// # Errors
-    /// As [`Self::search`].
     pub fn search_both(
         &self,
         (others, among): (&Self, Option<&[ClusterId]>),
@@ -124,9 +118,6 @@ impl Index {
 
     /// Searches only public objects, on behalf of non-members. It uses separate fields and ignores
     /// term frequencies, so neither scores nor timing reveal private objects.
-    ///
-    /// # Errors
-    /// As [`Self::search`].
     pub fn search_public(
         &self,
         query: &Query,
@@ -140,9 +131,6 @@ impl Index {
 
     /// Searches `documents` without adding them to the index, and scores them as if they were in
     /// it. This checks and ranks the hits that other clusters return.
-    ///
-    /// # Errors
-    /// As [`Self::search`].
     pub fn search_beside(
         &self,
         documents: Vec<Document>,

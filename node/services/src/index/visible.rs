@@ -23,9 +23,6 @@ pub struct Visible {
 
 impl Visible {
     /// Returns `None` if the user may find every object.
-    ///
-    /// # Errors
-    /// The metadata cannot be read.
     pub fn to(state: &dyn Source, user: &Principal) -> Result<Option<Self>, SourceError> {
         if user.may_find_all(state)? {
             return Ok(None);

@@ -102,9 +102,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Like [`Meta::backup`], but with compressed pages if the feature level allows them.
-    ///
-    /// # Errors
-    /// As [`Meta::backup`].
     #[doc(hidden)]
     pub async fn compressed_backup(&self) -> Result<Backup<E>, Fault> {
         self.backup_for(FeatureLevel::LATEST).await
@@ -162,9 +159,6 @@ impl<E: Env> Backup<E> {
     }
 
     /// Returns the next bytes of the file, or `None` at its end.
-    ///
-    /// # Errors
-    /// Fails if the metadata cannot be read.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Fault> {
         if let Some(start) = self.start.take() {
             return Ok(Some(start));

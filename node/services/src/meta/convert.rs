@@ -77,8 +77,6 @@ pub(super) fn record(entry: &Entry) -> Record {
     Record { at: stored_log_id(entry.log_id), content }
 }
 
-/// # Errors
-/// As [`stored_membership`].
 pub(super) fn entry(record: Record) -> Result<Entry, FormatError> {
     let payload = match record.content {
         Content::Blank => Payload::Blank,

@@ -81,9 +81,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Ends a joint configuration, if there is one.
-    ///
-    /// # Errors
-    /// As [`Meta::change_voters`].
     pub async fn finish_change(&self) -> Changed {
         let _one = self.changing().lock().await;
         self.finish_joint().await

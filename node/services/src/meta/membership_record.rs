@@ -65,17 +65,11 @@ impl MembershipRecord {
     }
 
     /// Writes the record durably.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub async fn save<E: Env>(&self, env: &E) -> Result<(), Fault> {
         self.save_with(env, Batch::default()).await
     }
 
     /// Writes the record durably, together with other changes.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub async fn save_with<E: Env>(&self, env: &E, mut batch: Batch) -> Result<(), Fault> {
         let record = (self.cluster.as_bytes(), &self.stage);
         let bytes = encode(RECORD_NAME, &record, BYTES_MAX).map_err(format_error)?;
@@ -110,9 +104,6 @@ impl MembershipRecord {
 
     /// Returns the seed of the cluster being founded, or `None` if an older build started the
     /// founding.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub async fn seed<E: Env>(env: &E) -> Result<Option<[u8; 32]>, Fault> {
         let found = env.disk().get(Map::RaftState, Bytes::from_static(SEED_KEY)).await;
         Ok(found.map_err(failed)?.and_then(|bytes| bytes[..].try_into().ok()))
@@ -138,9 +129,6 @@ impl MembershipRecord {
 }
 
 /// Makes a member's data directory unreadable to version 0.1, which would not enforce permissions.
-///
-/// # Errors
-/// The disk fails.
 pub async fn lock_out_released_build<E: Env>(env: &E) -> Result<(), Fault> {
     let found =
         env.disk().get(Map::RaftState, Bytes::from_static(RECORD_KEY)).await.map_err(failed)?;

@@ -58,9 +58,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Like [`Meta::propose`], for a command whose request id the caller has chosen.
-    ///
-    /// # Errors
-    /// As [`Meta::propose`].
     pub async fn submit(&self, command: Command, timeout: Duration) -> Result<Outcome, Fault> {
         self.decide(command, timeout).await?.map_err(Fault::from)
     }

@@ -137,9 +137,6 @@ fn check_encryption(state: &dyn Source, is_encrypted: bool) -> Result<(), Fault>
 }
 
 /// Stores rows of a backup in an empty metadata database. They count only after [`finish_restore`].
-///
-/// # Errors
-/// The disk fails.
 pub async fn restore_rows<D: Disk>(disk: &D, rows: Rows) -> Result<(), Fault> {
     let mut batch = Batch::default();
     for (key, value) in rows {
@@ -149,9 +146,6 @@ pub async fn restore_rows<D: Disk>(disk: &D, rows: Rows) -> Result<(), Fault> {
 }
 
 /// Turns the rows of a verified backup into a cluster whose only member is `survivor`.
-///
-/// # Errors
-/// As [`recover`].
 pub async fn finish_restore<D: Disk>(
     disk: &D,
     header: &BackupHeader,

@@ -48,9 +48,6 @@ impl<'a> Generation<'a> {
     }
 
     /// Returns the current generation.
-    ///
-    /// # Errors
-    /// [`DiskError`]
     pub(super) fn current(reader: &'a dyn MapReader) -> Result<Self, DiskError> {
         let progress = read_progress(reader)?;
         Ok(Self::new(reader, progress.generation))
@@ -58,9 +55,6 @@ impl<'a> Generation<'a> {
 }
 
 /// Reads the applied position, the membership and the current generation.
-///
-/// # Errors
-/// [`DiskError`]
 pub(super) fn read_progress(reader: &dyn MapReader) -> Result<Progress, DiskError> {
     let Some(bytes) = reader.get(Map::RaftState, PROGRESS)? else {
         return Ok(Progress::default());

@@ -16,9 +16,6 @@ use super::handle::Store;
 
 impl<E: Env> Store<E> {
     /// Returns the intact small blocks among `cids`, in order, up to [`REPAIR_BATCH_BYTES_MAX`].
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     #[doc(hidden)]
     pub async fn get_batch(&self, cids: &[Cid]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.shared.check()?;

@@ -112,9 +112,6 @@ impl<E: Env> Store<E> {
     ///
     /// A partition of up to [`STORE_DROP_ROWS_MAX`] references is deleted atomically. A larger one
     /// takes several writes, and part of it can remain. After an error, some may be deleted.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn delete_partitions(
         &self,
         partitions: Vec<(Partition, Bucket)>,

@@ -247,9 +247,6 @@ impl<E: Env> Store<E> {
 
     /// Durably adds a reference from `owner` to each of `cids` that is stored. Returns their
     /// lengths in order, with `None` for missing blocks.
-    ///
-    /// # Errors
-    /// As [`Store::put`].
     pub async fn claim(
         &self,
         cids: Vec<Cid>,
@@ -276,18 +273,12 @@ impl<E: Env> Store<E> {
 
     /// Returns whether each of `cids` is stored and not marked corrupt. Cost: one index lookup
     /// each.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn has(&self, cids: Vec<Cid>) -> Result<Vec<bool>, StoreError> {
         Ok(self.lengths(cids).await?.iter().map(Option::is_some).collect())
     }
 
     /// Returns the length of each of `cids`, or `None` if it is missing or marked corrupt. Cost:
     /// one index lookup each.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn lengths(&self, cids: Vec<Cid>) -> Result<Vec<Option<u32>>, StoreError> {
         self.shared.check()?;
         let keys = cids.iter().map(index::block_key).collect();
@@ -307,9 +298,6 @@ impl<E: Env> Store<E> {
     ///
     /// Returns once all earlier writes are durable, so a later scan sees them. Repairs of corrupt
     /// replicas are always accepted.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn set_accepting(&self, is_open: bool) -> Result<(), StoreError> {
         self.call_writer(|reply| Command::SetAccepting { is_open, reply }).await
     }
@@ -355,9 +343,6 @@ impl<E: Env> Store<E> {
     /// and total size.
     ///
     /// It works in bounded steps, so an error can leave it partly done. Retrying is safe.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn release(&self, owner: OwnerId) -> Result<(u64, u64), StoreError> {
         let mut blocks = 0;
         let mut bytes = 0;
@@ -372,9 +357,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns up to [`STORE_OWNERS_MAX`] owners that reference `cid` as their root.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn owners(&self, cid: Cid) -> Result<Vec<OwnerId>, StoreError> {
         self.shared.check()?;
         let (from, until) = index::range_of(&index::roots_of(&cid));
@@ -386,9 +368,6 @@ impl<E: Env> Store<E> {
 
     /// Returns a page of up to `limit` block owners after `after`, in id order. Cost: at most one
     /// index seek each.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn owners_after(
         &self,
         after: Option<OwnerId>,
@@ -422,9 +401,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns a page of up to `limit` blocks that `owner` references, starting after `after`.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn owned_after(
         &self,
         owner: OwnerId,

@@ -85,17 +85,11 @@ impl InventoryQuery {
 impl<E: Env> Store<E> {
     /// Returns a page of the replicas from one snapshot. It can have fewer than `limit` rows, or
     /// none, even if more follow. Cost: two index seeks per selected partition or batch of rows.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn rows(&self, wanted: InventoryQuery) -> Result<InventoryPage, StoreError> {
         self.rows_in(StorageClass::Replicated, wanted).await
     }
 
     /// Like [`Self::rows`], for any class. Each class has an inventory of its own.
-    ///
-    /// # Errors
-    /// As [`Self::rows`].
     pub async fn rows_in(
         &self,
         class: StorageClass,

@@ -32,9 +32,6 @@ pub struct UncheckedFragment {
 
 impl<E: Env> Store<E> {
     /// Like [`Self::get_uncached`], and also reports a fragment that still needs its check.
-    ///
-    /// # Errors
-    /// As [`Self::get`].
     #[doc(hidden)]
     pub async fn get_for_scrub(
         &self,
@@ -68,9 +65,6 @@ impl<E: Env> Store<E> {
 
     /// Returns a page of up to `limit` blocks after `after`, in CID order. It includes corrupt
     /// blocks.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn blocks_after(
         &self,
         after: Option<Cid>,
@@ -93,9 +87,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Reports a block to repair again, if it is still marked corrupt or its disk is absent.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn report_corrupt(&self, cid: Cid) -> Result<(), StoreError> {
         let entry = self.shared.lookup(&cid).await?;
         if entry.is_some_and(|entry| !self.shared.volumes.absent().is_held(entry.location())) {
@@ -105,9 +96,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the saved scrub position.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn scrub_position(&self) -> Result<Option<Bytes>, StoreError> {
         self.shared.check()?;
         let saved = self.shared.env.disk().get(Map::Segments, scrub_key()).await;
@@ -115,9 +103,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Saves the scrub position without a sync. Losing it in a crash only repeats some work.
-    ///
-    /// # Errors
-    /// [`StoreError::Disk`], [`StoreError::Stopped`]
     pub async fn save_scrub_position(&self, position: Bytes) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();

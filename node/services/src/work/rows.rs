@@ -23,9 +23,6 @@ fn key_of(number: u64) -> Bytes {
 }
 
 /// Loads the queue. A corrupt row is logged and skipped, because repair finds the work again.
-///
-/// # Errors
-/// [`DiskError`]
 pub(super) async fn read(disk: &impl Disk) -> Result<Stored, DiskError> {
     let numbers = disk.get(SideTable::MAP, SideTable::JobNumbers.key(&[])).await?;
     let numbers = numbers.and_then(|bytes| <[u8; 8]>::try_from(&bytes[..]).ok());

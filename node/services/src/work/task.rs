@@ -52,9 +52,6 @@ struct QueueTask<E: Env> {
 }
 
 /// Runs the queue until the peer stops or its disk fails.
-///
-/// # Errors
-/// [`DiskError`] if the stored queue cannot be read.
 pub async fn run<E: Env>(
     env: E,
     policy: Policy,

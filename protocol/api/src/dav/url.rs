@@ -20,9 +20,6 @@ pub enum DavUrl {
 
 impl DavUrl {
     /// Parses a path or an absolute URL.
-    ///
-    /// # Errors
-    /// As [`DavPath::parse`].
     pub fn parse(url: &str) -> Result<Self, Fault> {
         let Some((top, relative)) = split(url)? else { return Ok(Self::Path(DavPath::default())) };
         match top.as_str() {

@@ -52,9 +52,6 @@ impl CorsDocument {
     }
 
     /// Returns the rules to store.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn into_rules(self) -> Result<Vec<CorsRule>> {
         if self.cors_rules.is_empty() {
             return Err(malformed("a CORS configuration needs at least one rule"));

@@ -124,9 +124,6 @@ impl LifecycleDocument {
     }
 
     /// Returns the rules to store.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn into_rules(self) -> Result<Vec<LifecycleRule>> {
         let Self { rules, transition_default_minimum_object_size: minimum_size } = self;
         if minimum_size.is_some_and(|size| size != "all_storage_classes_128K") {

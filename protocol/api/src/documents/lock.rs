@@ -31,9 +31,6 @@ impl VersioningDocument {
     }
 
     /// Returns whether it enables versioning.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn is_enabled(&self) -> Result<bool> {
         if self.mfa_delete.as_ref().is_some_and(|mfa| mfa != "Disabled") {
             return Err(rejection("NotImplemented", "MFA delete is not supported"));
@@ -91,9 +88,6 @@ impl ObjectLockDocument {
     }
 
     /// Returns the default retention to store.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn into_retention(self) -> Result<Option<DefaultRetention>> {
         if self.object_lock_enabled != ENABLED {
             return Err(malformed("ObjectLockEnabled must be Enabled"));

@@ -94,9 +94,6 @@ impl NotificationDocument {
     }
 
     /// Returns the rules to store. As in S3, a document without rules turns notifications off.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn into_rules(self) -> Result<Vec<Rule>> {
         let all = self.queue_configurations;
         let taken: std::collections::BTreeSet<String> =

@@ -105,9 +105,6 @@ impl WebsiteDocument {
     }
 
     /// Returns the settings to store.
-    ///
-    /// # Errors
-    /// What is wrong with the document.
     pub fn into_website(self) -> Result<Website> {
         let rules = self.routing_rules.unwrap_or_default();
         match (self.index_document, self.redirect_all_requests_to) {

@@ -154,17 +154,11 @@ pub struct SealedManifest {
 
 impl SealedManifest {
     /// Returns the block.
-    ///
-    /// # Errors
-    /// As [`Manifest::encode`].
     pub fn encode(&self) -> Result<Bytes, FormatError> {
         encode("a part list", self, BLOCK_BYTES_MAX as usize)
     }
 
     /// Parses the block.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let manifest: Self = decode("a part list", bytes, BLOCK_BYTES_MAX as usize)?;
         if manifest.nonces.len() != manifest.parts.0.len() {

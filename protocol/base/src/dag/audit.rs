@@ -182,9 +182,6 @@ impl Audit {
     ///
     /// A node is requested once, and a leaf again only after its length leaves the cache. Cost:
     /// O(depth + log nodes).
-    ///
-    /// # Errors
-    /// Any [`AuditError`].
     pub fn next_step(&mut self) -> Result<Option<AuditStep>, AuditError> {
         loop {
             if let Some(cid) = self.next_node() {
@@ -218,9 +215,6 @@ impl Audit {
     }
 
     /// Supplies the verified bytes of a requested node. Cost: O(bytes).
-    ///
-    /// # Errors
-    /// Any [`AuditError`].
     pub fn node(&mut self, cid: Cid, bytes: &Bytes) -> Result<(), AuditError> {
         if self.reading.remove(&cid) {
             let open =
@@ -232,9 +226,6 @@ impl Audit {
     }
 
     /// Supplies the length of a requested leaf. Other leaves are ignored.
-    ///
-    /// # Errors
-    /// Any [`AuditError`].
     pub fn leaf(&mut self, cid: Cid, bytes: u64) -> Result<(), AuditError> {
         let Some(places) = self.measuring.remove(&cid) else { return Ok(()) };
         self.measured.remember(cid, bytes);

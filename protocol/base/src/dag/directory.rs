@@ -204,9 +204,6 @@ impl<'a> Lookup<'a> {
     }
 
     /// Searches the verified root block, or the shard that the previous step returned.
-    ///
-    /// # Errors
-    /// As [`Listing::supply`].
     pub fn step(&mut self, cid: Cid, block: &Bytes) -> Result<LookupStep, DagError> {
         if cid.codec() == Codec::Raw {
             return Err(DagError::NotADirectory);

@@ -133,9 +133,6 @@ impl Link {
 
 /// Returns the targets of a block's links, in the CID versions that the block uses. A raw block has
 /// none.
-///
-/// # Errors
-/// As [`Node::decode`].
 pub fn versioned_links(cid: Cid, block: &Bytes) -> Result<Vec<VersionedCid>, DagError> {
     if cid.codec() == Codec::Raw {
         return Ok(Vec::new());

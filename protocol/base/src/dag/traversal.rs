@@ -209,9 +209,6 @@ const LINK_BYTES_MIN: u64 = 38;
 
 /// Returns the children of a dag-pb block, each with whether it may have children of its own. The
 /// declared sizes identify dag-pb leaves, so that listing a file's blocks does not read its data.
-///
-/// # Errors
-/// [`DagError`] if the block is malformed.
 pub fn child_blocks(cid: Cid, block: &Bytes) -> Result<Vec<(Cid, bool)>, DagError> {
     let is_node = |cid: Cid| cid.codec() == crate::Codec::DagPb;
     let Ok(file) = FileNode::decode(block) else {

@@ -138,9 +138,6 @@ impl BackupDecryptor {
     }
 
     /// Consumes the next bytes and returns the plaintext that they complete.
-    ///
-    /// # Errors
-    /// Any [`DecryptError`].
     pub fn push(&mut self, bytes: &[u8]) -> Result<Vec<u8>, DecryptError> {
         self.pending.extend_from_slice(bytes);
         let mut output = Vec::new();

@@ -62,9 +62,6 @@ impl Message {
     }
 
     /// Decodes a frame, sharing its body. Allocation is bounded by the size of the head.
-    ///
-    /// # Errors
-    /// Any [`WireError`].
     pub fn decode(frame: &Frame) -> Result<Self, WireError> {
         fits("body", frame.body.len(), FRAME_BODY_BYTES_MAX)?;
         let message = match decode_head(frame)? {

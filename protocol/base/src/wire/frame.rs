@@ -78,9 +78,6 @@ impl FrameHeader {
     }
 
     /// Decodes and validates a header, so that the caller can safely allocate for the frame.
-    ///
-    /// # Errors
-    /// Any [`FrameError`].
     pub fn decode(bytes: [u8; FRAME_HEADER_BYTES]) -> Result<Self, FrameError> {
         let [version, reserved, h0, h1, b0, b1, b2, b3] = bytes;
         if version != VERSION {

@@ -148,9 +148,6 @@ impl InventoryRequest {
     }
 
     /// Decodes a request.
-    ///
-    /// # Errors
-    /// Any [`RepairFormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RepairFormatError> {
         let (mut from, kind) = InventoryReader::begin(bytes)?;
         let request = match kind {
@@ -228,9 +225,6 @@ impl InventoryResponse {
     }
 
     /// Decodes a response.
-    ///
-    /// # Errors
-    /// Any [`RepairFormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, RepairFormatError> {
         let (mut from, kind) = InventoryReader::begin(bytes)?;
         let answer = match kind {

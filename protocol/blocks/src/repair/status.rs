@@ -106,9 +106,6 @@ impl RepairStatus {
     }
 
     /// Decodes a status.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode(FORMAT_NAME, bytes, STATUS_BYTES_MAX)
     }

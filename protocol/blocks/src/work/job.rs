@@ -270,9 +270,6 @@ impl Row {
     }
 
     /// Decodes a row, allocating no more than the length of `bytes`.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let row: Self = decode("job", bytes, JOB_ROW_BYTES_MAX)?;
         let reason_bytes = match &row.state {

@@ -131,9 +131,6 @@ impl Message {
     }
 
     /// Decodes a message, using memory proportional to the length of `bytes`.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let what = "work message";
         let message: Self = decode(what, bytes, FRAME_BODY_BYTES_MAX as usize)?;

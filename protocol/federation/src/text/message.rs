@@ -49,8 +49,6 @@ impl TextCall {
         Ok([TEXT_MESSAGE_PREFIX, &encode("text request", self, BYTES_MAX)?[..]].concat().into())
     }
 
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let what = "text request";
         let malformed = |detail: &str| FormatError::Malformed { what, detail: detail.to_owned() };
@@ -84,8 +82,6 @@ impl TextReply {
         encode("text response", self, BYTES_MAX)
     }
 
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("text response", bytes, BYTES_MAX)
     }

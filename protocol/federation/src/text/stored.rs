@@ -71,9 +71,6 @@ impl StoredText {
     }
 
     /// Verifies bytes from a disk or another peer, without decompressing them.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
         let TextRecord { root, state, .. } = decode_record(&bytes)?;
         Ok(Self { root, state, bytes })
@@ -144,8 +141,6 @@ impl TextHeader {
         encode("text header", self, OVERHEAD_BYTES_MAX)
     }
 
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("text header", bytes, OVERHEAD_BYTES_MAX)
     }

@@ -91,9 +91,6 @@ impl StampedCommand {
     }
 
     /// Parses a log entry of any version.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let [CLIENT_VERSION, rest @ ..] = bytes else { return Self::decode_without_client(bytes) };
         let bounded = &rest[..rest.len().min(CONTEXT_BYTES_MAX - 1)];
@@ -178,9 +175,6 @@ pub(super) fn times_key(bucket: &BucketName, key: &ObjectKey, version: u64) -> V
 }
 
 /// Returns cluster time, or `None` before the first reading.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn cluster_clock(source: &dyn Source) -> Result<Option<ClusterClock>, SourceError> {
     Ok(table::get(source, &clock_key())?)
 }

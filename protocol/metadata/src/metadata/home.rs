@@ -2,7 +2,6 @@
 //!
 //! A home is *private*: being unrestricted gives no access to it. If it gets another owner, it stays
 //! private but is nobody's home. Every query fails only if the state cannot be read.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 use super::keys::{self, Key};
 use super::name::{BucketName, UserName};

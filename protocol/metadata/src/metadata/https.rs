@@ -93,26 +93,17 @@ pub enum HttpsOp {
 }
 
 /// Returns the cluster's CA.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn authority(source: &dyn Source) -> Result<Option<Authority>, SourceError> {
     Ok(table::get(source, keys::AUTHORITY)?)
 }
 
 /// Returns a domain's ACME record, or an empty one with revision 0.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn acme_record(source: &dyn Source, domain: &str) -> Result<AcmeRecord, SourceError> {
     let stored = table::get(source, &keys::acme(domain))?;
     Ok(stored.unwrap_or_else(|| AcmeRecord { domain: domain.to_owned(), ..AcmeRecord::default() }))
 }
 
 /// Returns all ACME records, by domain.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn acme_records(source: &dyn Source) -> Result<Vec<AcmeRecord>, SourceError> {
     Ok(table::values(source, &keys::acme(""), None, ACME_DOMAINS_MAX)?)
 }

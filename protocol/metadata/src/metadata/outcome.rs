@@ -116,9 +116,6 @@ pub fn encode_answer(answer: &Result<Outcome, Refusal>) -> Result<Bytes, FormatE
 }
 
 /// Decodes a command's response.
-///
-/// # Errors
-/// Any [`FormatError`].
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Outcome, Refusal>, FormatError> {
     decode("a response", bytes, ANSWER_BYTES_MAX)
 }
@@ -133,9 +130,6 @@ impl Outcome {
     }
 
     /// Decodes an outcome.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("an outcome", bytes, ANSWER_BYTES_MAX)
     }

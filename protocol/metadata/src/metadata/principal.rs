@@ -33,7 +33,6 @@ pub struct Principal {
     context: Arc<RequestContext>,
 }
 
-#[expect(clippy::missing_errors_doc, reason = "the type documents the only error")]
 impl Principal {
     /// Loads the rules for a user. Cost: one read.
     pub fn of(source: &dyn Source, user: User) -> Result<Self, SourceError> {

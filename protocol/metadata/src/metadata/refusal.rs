@@ -544,9 +544,6 @@ impl Refusal {
     }
 
     /// Decodes a refusal.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("an error response", bytes, ANSWER_BYTES_MAX)
     }

@@ -20,9 +20,6 @@ const CHECKSUM_BYTES: usize = 8;
 ///
 /// Raft trusts its messages, so a bit flipped by faulty memory, outside the protection of transport
 /// encryption, could make replicas diverge.
-///
-/// # Errors
-/// As [`encode`].
 pub fn seal<T: Serialize>(what: &'static str, message: &T) -> Result<Bytes, FormatError> {
     let bytes = encode(what, message)?;
     let sum = checksum(&bytes).to_be_bytes();

@@ -23,9 +23,6 @@ pub fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Bytes, Form
 }
 
 /// Decodes a value that spans all of `bytes`, using memory proportional to their length.
-///
-/// # Errors
-/// Any [`FormatError`].
 pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
     format::decode(what, bytes, VALUE_BYTES_MAX)
 }

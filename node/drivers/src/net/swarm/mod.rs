@@ -136,9 +136,6 @@ impl GuestEndpoint {
 
 impl SwarmTask {
     /// Binds the listen addresses. Must be called within a Tokio runtime.
-    ///
-    /// # Errors
-    /// Any [`StartError`].
     pub(super) fn new(
         settings: &NetSettings,
         options: &NetOptions,

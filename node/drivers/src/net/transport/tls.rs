@@ -72,9 +72,6 @@ pub(super) enum TlsError {
 
 impl Tls {
     /// Generates a certificate for `key` and configures both sides.
-    ///
-    /// # Errors
-    /// Any [`TlsError`].
     pub(super) fn new(key: &Keypair) -> Result<Self, TlsError> {
         let provider = Arc::new(CryptoProvider {
             cipher_suites: vec![

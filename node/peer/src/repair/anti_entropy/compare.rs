@@ -61,9 +61,6 @@ impl<E: Env> PeerComparison<'_, E> {
     }
 
     /// Returns which of `partitions` (at most [`INVENTORY_PARTITIONS_MAX`]) differ.
-    ///
-    /// # Errors
-    /// See [`Self::differing`].
     pub(super) async fn checked(&self, partitions: &[Partition]) -> Result<Vec<Partition>, Fault> {
         let request = check(&self.snapshot.view(), partitions);
         match self.send(request).await? {

@@ -110,9 +110,6 @@ pub(super) struct RoundReport {
 }
 
 /// Runs a round. Each peer first rereads the partitions that changed since its last summary.
-///
-/// # Errors
-/// Fails if the local store cannot be read.
 pub(super) async fn round<E: Env>(
     context: RepairContext<E>,
     eviction: EvictionContext,

@@ -20,9 +20,6 @@ use crate::repair::{RepairContext, gc};
 
 /// Copies the blocks of `jobs`, which have the same target. Returns each job's outcome and bytes
 /// sent, or `None` if it must run individually. The target verifies every block.
-///
-/// # Errors
-/// Fails if the target does not respond or the local metadata cannot be read.
 pub(super) async fn restore_batch<E: Env>(
     context: &RepairContext<E>,
     jobs: &[(Cid, Restore)],

@@ -103,9 +103,6 @@ impl ContentIndex {
 
     /// Applies changes, which become searchable at the next commit. Waits for the writer whenever
     /// its queue is full.
-    ///
-    /// # Errors
-    /// As [`Index::change`].
     pub fn change(&self, changes: Vec<ContentChange>) -> Result<(), Fault> {
         if changes.is_empty() {
             return Ok(());
@@ -141,17 +138,11 @@ impl ContentIndex {
     }
 
     /// See [`Index::commit`].
-    ///
-    /// # Errors
-    /// As [`Index::change`].
     pub fn commit(&self, position: u64) -> Result<(), Fault> {
         self.commit_with(|| self.index.commit(position))
     }
 
     /// Like [`Self::commit`], and records that the index holds exactly the objects of `state`.
-    ///
-    /// # Errors
-    /// As [`Index::change`].
     pub fn seal(&self, position: u64, state: &str) -> Result<(), Fault> {
         self.commit_with(|| self.index.seal(position, state))
     }
@@ -200,17 +191,11 @@ impl ContentIndex {
     }
 
     /// Returns the state given to [`Self::seal`], unless there has been a commit since.
-    ///
-    /// # Errors
-    /// As [`Index::position`].
     pub fn sealed_state(&self) -> Result<Option<String>, Fault> {
         self.index.sealed_state()
     }
 
     /// See [`Index::position`].
-    ///
-    /// # Errors
-    /// As [`Index::position`].
     pub fn position(&self) -> Result<u64, Fault> {
         self.index.position()
     }

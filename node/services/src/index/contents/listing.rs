@@ -29,9 +29,6 @@ pub struct ContentCounts {
 
 impl ContentIndex {
     /// Returns the stamp of a committed document.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn stamp(&self, id: &Id) -> Result<Option<Stamp>, Fault> {
         let term = Term::from_field_text(self.names().id, id.as_str());
         let query = TermQuery::new(term, IndexRecordOption::Basic);
@@ -46,9 +43,6 @@ impl ContentIndex {
     }
 
     /// Returns up to `limit` committed ids with their stamps, in order, where `after < id <= last`.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn stamps(
         &self,
         after: Option<&Id>,
@@ -76,9 +70,6 @@ impl ContentIndex {
     }
 
     /// Returns the first `limit` ids of pending documents that follow `after`.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn pending(&self, after: Option<&Id>, limit: usize) -> Result<Vec<Id>, Fault> {
         self.read(|searcher| {
             let mut found: Vec<Id> = Vec::new();
@@ -94,9 +85,6 @@ impl ContentIndex {
     }
 
     /// Counts the `visible` pending documents. Unlike [`Self::counts`], it skips the finished ones.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn pending_count(&self, visible: Option<&Visible>) -> Result<u64, Fault> {
         let term = Term::from_field_bool(self.fields.is_pending, true);
         let pending: BoxedQuery = Box::new(TermQuery::new(term, IndexRecordOption::Basic));
@@ -109,9 +97,6 @@ impl ContentIndex {
     }
 
     /// Counts the `visible` documents of one bucket or of all. Cost: linear in their number.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn counts(
         &self,
         visible: Option<&Visible>,
@@ -150,17 +135,11 @@ impl ContentIndex {
     }
 
     /// Returns the number of public documents that have a body.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn published_documents(&self) -> Result<u64, Fault> {
         self.read(|searcher| Ok(self.published().count(searcher)? as u64))
     }
 
     /// Visits each term of the public bodies in byte order, with the number of bodies that have it.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn published_terms(&self, visit: &mut dyn FnMut(&str, u32)) -> Result<(), Fault> {
         self.read(|searcher| {
             let mut after: Option<String> = None;

@@ -78,9 +78,6 @@ impl ContentIndex {
     /// name fields alone do not. A query without a required word finds nothing.
     ///
     /// Cost: a pass over the document numbers, plus the postings of the query's terms.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn search(
         &self,
         visible: Option<&Visible>,
@@ -95,9 +92,6 @@ impl ContentIndex {
     }
 
     /// Like [`Self::search`], for non-members. It reads only the words of public objects.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     pub fn search_public(
         &self,
         query: &Query,

@@ -41,18 +41,12 @@ pub enum ContentRequest {
 
 impl ContentRequest {
     /// Returns the overlay request that carries this one to `cluster`.
-    ///
-    /// # Errors
-    /// [`FormatError`] if it is too long.
     pub fn to_overlay(&self, cluster: ClusterId) -> Result<OverlayRequest, FormatError> {
         let message = encode(REQUEST_NAME, &(cluster, self), REQUEST_BYTES_MAX)?;
         Ok(OverlayRequest::Reconcile { cluster: MARKER, message })
     }
 
     /// Returns the content request that `request` carries, if any, and the cluster that it is for.
-    ///
-    /// # Errors
-    /// [`FormatError`] if it is malformed or too long.
     pub fn from_overlay(
         request: &OverlayRequest,
     ) -> Result<Option<(ClusterId, Self)>, FormatError> {
@@ -83,9 +77,6 @@ pub struct ContentHit {
 
 impl ContentResponse {
     /// Returns the overlay response that carries this one.
-    ///
-    /// # Errors
-    /// [`FormatError`] if it is too long.
     pub fn to_overlay(&self) -> Result<OverlayResponse, FormatError> {
         encode(RESPONSE_NAME, self, RESPONSE_BYTES_MAX).map(OverlayResponse::Compared)
     }

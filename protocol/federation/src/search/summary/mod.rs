@@ -103,9 +103,6 @@ pub struct Summary {
 
 impl Summary {
     /// Decodes a summary, in time and memory proportional to its length.
-    ///
-    /// # Errors
-    /// [`FormatError`] if it is malformed.
     pub fn decode(bytes: Bytes) -> Result<Self, FormatError> {
         if bytes.len() > SUMMARY_BYTES_MAX {
             let bytes = bytes.len();

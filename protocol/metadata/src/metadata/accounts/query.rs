@@ -1,6 +1,5 @@
 //! Queries for passwords, invitations, sessions and groups. They check neither permissions nor
 //! expiry, and each fails with [`SourceError`] if the state cannot be read.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

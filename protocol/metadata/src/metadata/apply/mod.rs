@@ -118,9 +118,6 @@ pub fn apply<S: Source + ?Sized>(
 }
 
 /// Like [`apply`], but first advances cluster time by the entry's clock reading.
-///
-/// # Errors
-/// As [`apply`].
 pub fn apply_stamped<S: Source + ?Sized>(
     draft: &mut Draft<'_, S>,
     index: u64,
@@ -163,9 +160,6 @@ fn apply_at<S: Source + ?Sized>(
 }
 
 /// Returns the stored response to a request from the last [`REQUESTS_REMEMBERED`] log entries.
-///
-/// # Errors
-/// [`ApplyError`] when the state cannot be read.
 pub fn recall(
     source: &dyn Source,
     request: RequestId,

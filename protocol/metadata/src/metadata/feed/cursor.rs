@@ -46,9 +46,6 @@ struct Terms {
 
 impl Scope {
     /// Returns the scope of `user`, who has `rights`.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     pub fn of(
         source: &dyn Source,
         cluster: ClusterId,

@@ -28,9 +28,6 @@ impl Record {
 }
 
 /// Like [`apply_stamped`], and appends the command's changes to `records`.
-///
-/// # Errors
-/// As [`apply_stamped`].
 pub fn apply_recording<S: Source + ?Sized>(
     draft: &mut Draft<'_, S>,
     index: u64,

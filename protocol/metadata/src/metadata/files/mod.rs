@@ -3,7 +3,6 @@
 //!
 //! `apply/save.rs` and `apply/follow.rs` maintain the rows. The queries here fail only if the state
 //! cannot be read, and check no permissions.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 pub(super) mod rows;
 pub(super) mod scratch;

@@ -1,5 +1,4 @@
 //! Reads of the notification table. Every function fails only if the state cannot be read.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 use protocol_base::WallTime;
 

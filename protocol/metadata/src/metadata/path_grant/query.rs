@@ -1,5 +1,4 @@
 //! Reads of the path grant table. Every function fails only if the state cannot be read.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -81,9 +81,6 @@ impl Rights {
     }
 
     /// Loads an anonymous client's rights, or `None` if the bucket does not exist.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     pub fn of_anonymous(
         source: &dyn Source,
         name: &BucketName,
@@ -283,9 +280,6 @@ impl Rights {
 
     /// Checks reading the source of a copy. Being unrestricted is not enough for that. A copy
     /// reveals the source's tags, so a Deny of reading those binds it too.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
     pub fn check_source(&self, operation: &Operation<'_>) -> Result<(), Refusal> {
         if !self.is_allowed_unless_denied(self.granted, operation) || self.denies(operation) {
             return Err(self.refusal(operation));
@@ -301,9 +295,6 @@ impl Rights {
 
     /// Checks a change that S3 does not have. It takes the bucket's owner or an administrator, and
     /// a Deny of the most similar action binds them.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
     pub fn check_owner(&self, similar: Action) -> Result<(), Refusal> {
         let operation = Operation::on_bucket(similar);
         if self.granted == Some(Access::Manage) && !self.denies(&operation) {

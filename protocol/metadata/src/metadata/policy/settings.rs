@@ -136,9 +136,6 @@ impl AccessSettings {
 }
 
 /// Returns a bucket's access settings. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn access_settings(
     source: &dyn Source,
     bucket: &BucketName,
@@ -147,9 +144,6 @@ pub fn access_settings(
 }
 
 /// Returns a bucket's policy as it was submitted.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn document(source: &dyn Source, bucket: &BucketName) -> Result<Option<String>, SourceError> {
     Ok(table::get(source, &Section::PolicyDocument.of(bucket))?)
 }

@@ -28,25 +28,16 @@ pub(in crate::metadata) fn grant(
 }
 
 /// Returns all grants on a bucket, sorted by user.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn grants_on(source: &dyn Source, bucket: &BucketName) -> Result<Vec<Grant>, SourceError> {
     Ok(table::values(source, &keys::grants_on(bucket).end(), None, GRANTS_MAX)?)
 }
 
 /// Returns all grants of a user, sorted by bucket.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn grants_of(source: &dyn Source, user: &UserName) -> Result<Vec<Grant>, SourceError> {
     Ok(table::values(source, &keys::grants_of(user).end(), None, GRANTS_MAX)?)
 }
 
 /// Returns the time from which a token is invalid, or `None` if it does not expire.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn token_expiry(source: &dyn Source, id: u64) -> Result<Option<WallTime>, SourceError> {
     Ok(table::get(source, &keys::token_expiry(id))?)
 }
@@ -96,9 +87,6 @@ pub(in crate::metadata) fn pins_by(
 }
 
 /// Returns a page of the audit log, newest first, with indexes below `after`.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn audit_log(
     source: &dyn Source,
     after: Option<u64>,

@@ -10,9 +10,6 @@ use crate::metadata::value::Upload;
 use crate::metadata::{keys, s3, table};
 
 /// Returns the roots of a pin or an object version.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn roots_of(source: &dyn Source, entry: &NamedContent) -> Result<ContentRoots, SourceError> {
     let assembly = match &entry.name {
         ContentName::Pin(_) => None,
@@ -28,9 +25,6 @@ pub fn roots_of(source: &dyn Source, entry: &NamedContent) -> Result<ContentRoot
 /// The part list is known only if a version of the upload was written, copied or moved at feature
 /// level 3. A complete walk therefore visits [`roots_of`] all versions first and the uploads last,
 /// which also covers the versions that are renamed behind its cursor.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn upload_roots(
     source: &dyn Source,
     id: OwnerId,

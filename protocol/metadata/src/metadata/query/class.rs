@@ -17,27 +17,18 @@ use crate::metadata::{keys, table};
 
 /// Returns the codings that a bucket has or an upload may have fragments in. Reads and repair look
 /// for no others.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn codings(source: &dyn Source) -> Result<Vec<Coding>, SourceError> {
     let users: Option<BTreeMap<Coding, u64>> = table::get(source, class::CODINGS_KEY)?;
     Ok(users.unwrap_or_default().into_keys().collect())
 }
 
 /// Returns a bucket's class and its pending versions. A bucket that does not exist is replicated.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn bucket_class(source: &dyn Source, bucket: &BucketName) -> Result<BucketClass, SourceError> {
     Ok(table::get(source, &class::bucket_key(bucket))?.unwrap_or_default())
 }
 
 /// Returns the number and total size of the pending versions in all buckets. Cost: one row for each
 /// bucket that is coded or converting.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn pending_totals(source: &dyn Source) -> Result<(u64, u64), SourceError> {
     Ok(bucket_classes(source)?.iter().fold((0, 0), |(versions, bytes), bucket| {
         (versions + bucket.pending_versions, u64::saturating_add(bytes, bucket.pending_bytes))
@@ -46,9 +37,6 @@ pub fn pending_totals(source: &dyn Source) -> Result<(u64, u64), SourceError> {
 
 /// Returns the distinct classes of the buckets that have pending versions. Cost: as
 /// [`pending_totals`].
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn conversion_targets(source: &dyn Source) -> Result<Vec<StorageClass>, SourceError> {
     let converting = bucket_classes(source)?.into_iter().filter(|it| it.pending_versions > 0);
     Ok(converting.map(|bucket| bucket.class).collect::<BTreeSet<_>>().into_iter().collect())
@@ -60,18 +48,12 @@ fn bucket_classes(source: &dyn Source) -> Result<Vec<BucketClass>, SourceError> 
 }
 
 /// Returns whether a scan may still find pending versions in a bucket.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_class_scanning(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&class::scan_key(Some(bucket)))?.is_some()
         || source.get(&class::scan_key(None))?.is_some())
 }
 
 /// Returns the buckets of up to `limit` unfinished scans. `None` is the scan of all buckets.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn class_scans(
     source: &dyn Source,
     limit: usize,
@@ -81,17 +63,11 @@ pub fn class_scans(
 }
 
 /// Returns the forms in which an upload references its blocks.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn upload_form(source: &dyn Source, upload: OwnerId) -> Result<UploadForm, SourceError> {
     Ok(table::get(source, &class::upload_key(upload))?.unwrap_or_default())
 }
 
 /// Lists the versions that wait for conversion, by bucket and key.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn pending_versions(
     source: &dyn Source,
     after: Option<&PendingVersion>,
@@ -104,9 +80,6 @@ pub fn pending_versions(
 }
 
 /// Returns the zones of the active members that have capacity, and the replica count.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn layout(source: &dyn Source) -> Result<Layout, SourceError> {
     let members = all_members(source)?;
     let stores =
@@ -116,9 +89,6 @@ pub fn layout(source: &dyn Source) -> Result<Layout, SourceError> {
 }
 
 /// Returns the refusal that setting a bucket to `class` would get from this cluster, if any.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn check_class(
     source: &dyn Source,
     class: StorageClass,

@@ -11,66 +11,42 @@ use crate::metadata::table;
 use crate::metadata::value::{Catalog, DueEntry, Member, Settings, Ticket, Totals};
 
 /// Returns the cluster's settings, or `None` before it is created. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn settings(source: &dyn Source) -> Result<Option<Settings>, SourceError> {
     Ok(table::get(source, keys::SETTINGS)?)
 }
 
 /// Returns the catalog's signing key, or `None` if the cluster has none. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn catalog_key(source: &dyn Source) -> Result<Option<[u8; 32]>, SourceError> {
     Ok(table::get(source, keys::CATALOG_KEY)?)
 }
 
 /// Returns the catalog's version and size. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn catalog(source: &dyn Source) -> Result<Catalog, SourceError> {
     Ok(table::get(source, keys::CATALOG)?.unwrap_or_default())
 }
 
 /// Returns the counts of resources that have a limit. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn totals(source: &dyn Source) -> Result<Totals, SourceError> {
     Ok(table::get(source, keys::TOTALS)?.unwrap_or_default())
 }
 
 /// Returns a member by its Raft id. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn member(source: &dyn Source, raft_id: u64) -> Result<Option<Member>, SourceError> {
     Ok(table::get(source, &keys::member(raft_id))?)
 }
 
 /// Returns whether a Raft id was removed, and so can never rejoin. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_removed(source: &dyn Source, raft_id: u64) -> Result<bool, SourceError> {
     Ok(source.get(&keys::removed(raft_id))?.is_some())
 }
 
 /// Returns a member by its peer id. Cost: two reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn member_of(source: &dyn Source, peer: PeerId) -> Result<Option<Member>, SourceError> {
     let raft_id: Option<u64> = table::get(source, &keys::member_peer(peer))?;
     raft_id.map_or(Ok(None), |raft_id| member(source, raft_id))
 }
 
 /// Returns a page of members, sorted by Raft id.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn members(
     source: &dyn Source,
     after: Option<u64>,
@@ -81,17 +57,11 @@ pub fn members(
 }
 
 /// Returns a ticket by the SHA-256 of its secret. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn ticket(source: &dyn Source, hash: &[u8; 32]) -> Result<Option<Ticket>, SourceError> {
     Ok(table::get(source, &keys::ticket(hash))?)
 }
 
 /// Returns a page of tickets, oldest first. Used, revoked and expired ones stay listed for a day.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn tickets(
     source: &dyn Source,
     after: Option<u64>,
@@ -108,9 +78,6 @@ pub fn tickets(
 }
 
 /// Returns the current topology, or `None` before the cluster is created. Cost: two reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn topology(source: &dyn Source) -> Result<Option<Topology>, SourceError> {
     let epoch: Option<Epoch> = table::get(source, keys::EPOCH)?;
     let Some(epoch) = epoch else { return Ok(None) };
@@ -118,9 +85,6 @@ pub fn topology(source: &dyn Source) -> Result<Option<Topology>, SourceError> {
 }
 
 /// Returns the current topology and the earlier ones that are kept, newest first.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn topologies(source: &dyn Source) -> Result<Vec<Topology>, SourceError> {
     let limit = TOPOLOGIES_KEPT + 1;
     let mut kept: Vec<Topology> = table::values(source, &[keys::table::TOPOLOGY], None, limit)?;
@@ -129,9 +93,6 @@ pub fn topologies(source: &dyn Source) -> Result<Vec<Topology>, SourceError> {
 }
 
 /// Returns the entries that are due by the cluster time `now`, earliest first.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn due(source: &dyn Source, now: WallTime, limit: usize) -> Result<Vec<DueEntry>, SourceError> {
     let until = keys::due_until(now);
     let rows = source.scan(&[keys::table::DUE], Some(&until), page(limit))?;

@@ -87,9 +87,6 @@ pub struct ContentPage {
 
 /// Lists all pins and then all object versions, or only the versions in `bucket`. A page ends after
 /// `limit` rows, or with the entry that brings its total size to `bytes_max`.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn contents(
     source: &dyn Source,
     bucket: Option<&BucketName>,
@@ -183,17 +180,11 @@ fn name_in(key: &[u8]) -> Result<ObjectName, ApplyError> {
 }
 
 /// Returns an upload that is referenced or within its grace period.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn committed_upload(source: &dyn Source, id: OwnerId) -> Result<Option<Upload>, SourceError> {
     Ok(table::get(source, &keys::upload(id))?)
 }
 
 /// Lists the uploads that are referenced or within their grace period, in order of their ids.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn committed_uploads(
     source: &dyn Source,
     after: Option<OwnerId>,
@@ -219,9 +210,6 @@ pub struct OpenUploads {
 
 /// Checks for open sessions and uncommitted upload leases with a session number up to
 /// `last_session`. Reads every lease.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn open_uploads(source: &dyn Source, last_session: u64) -> Result<OpenUploads, SourceError> {
     let mut open = OpenUploads::default();
     let mut after = None;

@@ -12,82 +12,52 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 
 /// Returns the cluster's feature level.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn level(source: &dyn Source) -> Result<FeatureLevel, SourceError> {
     Ok(table::get(source, keys::LEVEL)?.unwrap_or(FeatureLevel::RELEASED))
 }
 
 /// Returns whether garbage collection is paused.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn gc_paused(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::GC_PAUSED)?.is_some())
 }
 
 /// Returns the most recent disaster recovery.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn recovery(source: &dyn Source) -> Result<Option<Recovery>, SourceError> {
     Ok(table::get(source, keys::RECOVERY)?)
 }
 
 /// Returns the cluster's timeout preset.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn timeouts(source: &dyn Source) -> Result<TimeoutPreset, SourceError> {
     Ok(table::get(source, keys::TIMEOUTS)?.unwrap_or_default())
 }
 
 /// Returns whether every member must encrypt its data.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn requires_encryption(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::ENCRYPTION_REQUIRED)?.is_some())
 }
 
 /// Returns whether a member has reported that it encrypts its data.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn encrypts(source: &dyn Source, raft_id: u64) -> Result<bool, SourceError> {
     Ok(source.get(&keys::encrypts(raft_id))?.is_some())
 }
 
 /// Returns the base URL of share links and invitations, if one is set.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn cluster_url(source: &dyn Source) -> Result<Option<String>, SourceError> {
     Ok(table::get(source, keys::CLUSTER_URL)?)
 }
 
 /// Returns whether uploads continue with one copy while only one storage peer is online.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn allows_degraded_writes(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::DEGRADED_WRITES)?.is_some())
 }
 
 /// Returns whether uploads wait for a slow zone, as they do by default at every feature level.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn waits_for_zones(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::SKIP_SLOW_ZONES)?.is_none())
 }
 
 /// Returns the members that may hold the only copy of a degraded write, each with the log index of
 /// its latest mark. A peer that rejoins keeps its blocks and its id, and therefore its mark.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn single_copies(source: &dyn Source) -> Result<BTreeMap<PeerId, u64>, SourceError> {
     let stored: Option<BTreeMap<PeerId, u64>> = table::get(source, keys::SINGLE_COPIES)?;
     let mut marks = BTreeMap::new();

@@ -12,17 +12,11 @@ use crate::metadata::table;
 const FIRST_SCAN_ROWS: usize = 16;
 
 /// Returns whether the contents of a bucket are indexed. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn indexes_contents(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&Section::IndexContents.of(bucket))?.is_some())
 }
 
 /// Returns the buckets whose contents are indexed, sorted by name. Cost: at most two scans.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn content_buckets(source: &dyn Source) -> Result<Vec<BucketName>, SourceError> {
     let prefix = Section::IndexContents.prefix().end();
     let first: Vec<BucketName> = table::values(source, &prefix, None, FIRST_SCAN_ROWS)?;

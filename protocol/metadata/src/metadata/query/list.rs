@@ -53,9 +53,6 @@ pub struct Listing {
 
 /// Returns a page of a bucket. Cost: proportional to the page, plus a read for each row if filtered
 /// by owner.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn list(
     source: &dyn Source,
     bucket: &BucketName,

@@ -12,17 +12,11 @@ use crate::metadata::table;
 use crate::metadata::value::{Lease, Lock, LockWaiter};
 
 /// Returns a lock, or `None` if it is free. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn lock(source: &dyn Source, name: &LockName) -> Result<Option<Lock>, SourceError> {
     Ok(table::get(source, &keys::lock(name))?)
 }
 
 /// Returns a page of held locks, sorted by name.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn locks(
     source: &dyn Source,
     after: Option<&LockName>,
@@ -48,18 +42,12 @@ pub(in crate::metadata) fn locks_under(
 }
 
 /// Returns a lock's waiters in queue order. There are at most [`LOCK_WAITERS_MAX`].
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn lock_waiters(source: &dyn Source, name: &LockName) -> Result<Vec<LockWaiter>, SourceError> {
     let limit = LOCK_WAITERS_MAX as usize;
     Ok(table::values(source, &keys::waiters(name).end(), None, limit)?)
 }
 
 /// Returns a page of leases in key order. A new leader starts its timers from these.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn leases(
     source: &dyn Source,
     after: Option<&LeaseId>,
@@ -70,9 +58,6 @@ pub fn leases(
 }
 
 /// Returns a user's unfinished uploads, sorted by id. Cost: a scan of all unfinished uploads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn uploads_of(source: &dyn Source, user: &UserName) -> Result<Vec<OwnerId>, SourceError> {
     let limit = usize::try_from(LEASES_MAX).unwrap_or(usize::MAX);
     let mut uploads = Vec::new();

@@ -13,9 +13,6 @@ use crate::metadata::table::{self, corrupt_name, missing};
 use crate::metadata::value::{Bucket, ObjectVersion, Pin, Published};
 
 /// Returns an object's current version, or `None` if it is missing or deleted. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn object(
     source: &dyn Source,
     bucket: &BucketName,
@@ -25,9 +22,6 @@ pub fn object(
 }
 
 /// Returns one version of an object, which may be a delete marker. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn version(
     source: &dyn Source,
     bucket: &BucketName,
@@ -38,9 +32,6 @@ pub fn version(
 }
 
 /// Returns versions of an object, delete markers included, newest first, older than `after`.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn versions(
     source: &dyn Source,
     bucket: &BucketName,
@@ -53,17 +44,11 @@ pub fn versions(
 }
 
 /// Returns a bucket. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn bucket(source: &dyn Source, name: &BucketName) -> Result<Option<Bucket>, SourceError> {
     Ok(table::get(source, &keys::bucket(name))?)
 }
 
 /// Returns a page of buckets, sorted by name.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn buckets(
     source: &dyn Source,
     after: Option<&BucketName>,
@@ -74,9 +59,6 @@ pub fn buckets(
 }
 
 /// Returns a page of the objects that a user wrote, sorted by bucket and key.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn owned(
     source: &dyn Source,
     user: &UserName,
@@ -152,9 +134,6 @@ fn named(source: &dyn Source, prefix: &[u8], key: &Bytes) -> Result<NamedObject,
 }
 
 /// Returns a page of pins, sorted by CID and then by user.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn pins(
     source: &dyn Source,
     after: Option<(&Cid, &UserName)>,
@@ -165,9 +144,6 @@ pub fn pins(
 }
 
 /// Returns a user's pin of a root, and whether it is public. Cost: two reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn pin(
     source: &dyn Source,
     root: &Cid,
@@ -178,18 +154,12 @@ pub fn pin(
 }
 
 /// Returns the pins of a root, sorted by user.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn pins_of(source: &dyn Source, root: &Cid, limit: usize) -> Result<Vec<Pin>, SourceError> {
     Ok(table::values(source, &keys::pins_of(root).end(), None, page(limit))?)
 }
 
 /// Returns a page of catalog rows, keyed and sorted by the object's current version. Check each row
 /// with [`super::is_listed`] before disclosing it.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn published(
     source: &dyn Source,
     after: Option<u64>,
@@ -202,9 +172,6 @@ pub fn published(
 
 /// Returns the distinct public roots in the next `limit` rows, sorted, and whether more may follow.
 /// The roots of a bucket that was just made private linger here, so check each with [`is_public`].
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn public_roots(
     source: &dyn Source,
     after: Option<&Cid>,
@@ -224,9 +191,6 @@ pub fn public_roots(
 /// Returns whether a root belongs to a public object, an object in a public bucket, or a public
 /// pin. Cost: one seek, plus a read and a seek for each bucket that was just made private and holds
 /// the root.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
     let prefix = keys::public_roots(root).end();
     let mut from = None::<Vec<u8>>;

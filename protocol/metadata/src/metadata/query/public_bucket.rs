@@ -10,17 +10,11 @@ use crate::metadata::value::{ObjectVersion, Published};
 use crate::metadata::{keys, table};
 
 /// Returns whether a bucket is public as a whole. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_bucket_public(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&keys::public_bucket(bucket))?.is_some())
 }
 
 /// Returns whether non-members may read the `current` version of an object in `bucket`.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_object_public(
     source: &dyn Source,
     bucket: &BucketName,
@@ -31,9 +25,6 @@ pub fn is_object_public(
 
 /// Returns whether a row of [`super::published`] is in the catalog. It is not if its bucket was made
 /// private and the scan has yet to reach it. Cost: one read, or up to three during a scan.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_listed(source: &dyn Source, row: &Published) -> Result<bool, SourceError> {
     let bucket = &row.name.bucket;
     let key = &row.name.key;
@@ -46,17 +37,11 @@ pub fn is_listed(source: &dyn Source, row: &Published) -> Result<bool, SourceErr
 }
 
 /// Returns whether a bucket's catalog rows are still being added or removed. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_scanning(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&keys::bucket_scan(bucket))?.is_some())
 }
 
 /// Returns the buckets that have an unfinished scan, sorted by name and following `after`.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn scanning_buckets(
     source: &dyn Source,
     after: Option<&BucketName>,
@@ -70,9 +55,6 @@ pub fn scanning_buckets(
 
 /// Returns how many objects the next step of a bucket's scan may visit. This is zero while a public
 /// bucket waits for room in the catalog.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn scan_budget(source: &dyn Source, bucket: &BucketName) -> Result<usize, SourceError> {
     if !is_bucket_public(source, bucket)? {
         return Ok(BUCKET_SCAN_STEP);

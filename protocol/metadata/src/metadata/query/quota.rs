@@ -1,5 +1,4 @@
 //! Queries for user quotas and usage. Every function fails only if the state cannot be read.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};

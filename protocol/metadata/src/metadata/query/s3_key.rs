@@ -21,9 +21,6 @@ pub struct S3Key {
 }
 
 /// Looks up a key, which may have expired. Cost: four reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn s3_key(source: &dyn Source, access_key: S3AccessKey) -> Result<Option<S3Key>, SourceError> {
     let Some((user, token)) = super::user_of_token(source, &access_key.token_hash())? else {
         return Ok(None);
@@ -34,9 +31,6 @@ pub fn s3_key(source: &dyn Source, access_key: S3AccessKey) -> Result<Option<S3K
 }
 
 /// Returns the access key of a token, or `None` for a bearer token.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn s3_access_key(source: &dyn Source, token: u64) -> Result<Option<S3AccessKey>, SourceError> {
     let credentials: Option<S3Credentials> = table::get(source, &keys::s3_key(token))?;
     Ok(credentials.map(|found| found.access_key))

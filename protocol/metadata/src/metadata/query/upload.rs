@@ -44,9 +44,6 @@ pub(in crate::metadata) enum Liveness {
 /// - A lagging replica treats a session above its last one as not yet opened, never as closed.
 ///
 /// While garbage collection is paused, dead uploads are reported as in progress.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState, SourceError> {
     Ok(match liveness(source, upload)? {
         Liveness::Referenced => UploadState::Referenced,
@@ -58,9 +55,6 @@ pub fn upload_state(source: &dyn Source, upload: OwnerId) -> Result<UploadState,
 
 /// Returns whether a multi-request upload is in progress and belongs to `actor`, rather than to a
 /// removed user of the same name. Cost: at most three reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_upload_of(
     source: &dyn Source,
     upload: OwnerId,

@@ -10,18 +10,12 @@ use crate::metadata::table;
 use crate::metadata::value::{Token, User};
 
 /// Returns a user. Cost: one read.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn user(source: &dyn Source, name: &UserName) -> Result<Option<User>, SourceError> {
     Ok(table::get(source, &keys::user(name))?)
 }
 
 /// Returns the name of the user who is called exactly `name`, or else of the only one whose name
 /// differs from it in case. Cost: at most 16 reads for each character.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn user_ignoring_case(
     source: &dyn Source,
     name: &UserName,
@@ -56,9 +50,6 @@ pub fn user_ignoring_case(
 }
 
 /// Returns a page of users, sorted by name.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn users(
     source: &dyn Source,
     after: Option<&UserName>,
@@ -69,9 +60,6 @@ pub fn users(
 }
 
 /// Looks up a token by the SHA-256 of its secret, and returns its user and id. Cost: two reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn user_of_token(
     source: &dyn Source,
     hash: &[u8; 32],
@@ -83,9 +71,6 @@ pub fn user_of_token(
 
 /// Returns false if the actor's token, session or password has ended or belongs to another user.
 /// It does not check expiry. Cost: at most three reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError> {
     let Actor::Bearer { user, token } = actor else { return Ok(true) };
     let hash: Option<[u8; 32]> = table::get(source, &keys::token_id(*token))?;
@@ -95,9 +80,6 @@ pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError>
 }
 
 /// Returns a page of tokens, oldest first, for one user or for all.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn tokens(
     source: &dyn Source,
     of: Option<&UserName>,

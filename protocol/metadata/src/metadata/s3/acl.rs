@@ -12,9 +12,6 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::{query as native, table};
 
 /// Returns whether anonymous requests may read a version because of its ACL. Cost: at most four reads.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn is_public_read(
     source: &dyn Source,
     bucket: &BucketName,
@@ -26,9 +23,6 @@ pub fn is_public_read(
 }
 
 /// Returns a version's ACL, unless it was withdrawn. The bucket's settings may still disable it.
-///
-/// # Errors
-/// [`SourceError`] if the state cannot be read.
 pub fn version_acl(
     source: &dyn Source,
     bucket: &BucketName,

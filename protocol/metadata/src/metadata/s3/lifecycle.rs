@@ -179,9 +179,6 @@ impl LifecycleScan {
     }
 
     /// Examines the next rows and returns the commands that expire them.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     pub fn step(&mut self, source: &dyn Source, now: WallTime) -> Result<Vec<S3Op>, SourceError> {
         let mut rules = query::lifecycle(source, &self.bucket)?;
         rules.retain(|rule| rule.enabled);

@@ -112,9 +112,6 @@ impl Manifest {
     }
 
     /// Parses the block.
-    ///
-    /// # Errors
-    /// Any [`FormatError`].
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("a part list", bytes, BLOCK_BYTES_MAX as usize)
     }

@@ -267,9 +267,6 @@ const RETENTION: &[Element] = &[
 /// Runs [`super::check_xml`], and checks the document against the schema that its root names.
 ///
 /// Any other body passes, because no supported operation accepts it.
-///
-/// # Errors
-/// See [`SchemaError`].
 pub fn check_schema(document: &[u8]) -> Result<(), SchemaError> {
     super::check_xml(document)?;
     if memchr::memchr_iter(b'<', document).count() > TAGS_MAX {

@@ -20,9 +20,6 @@ pub enum XmlError {
 }
 
 /// Checks the size, depth and markup of an XML document. It does not check well-formedness.
-///
-/// # Errors
-/// See [`XmlError`].
 pub fn check_xml(mut rest: &[u8]) -> Result<(), XmlError> {
     if rest.len() > S3_XML_BYTES_MAX {
         return Err(XmlError::TooLarge);

@@ -74,9 +74,6 @@ impl Scope {
 impl Share {
     /// Returns the rights that apply to a visitor's request, unless the link is inactive. The caller
     /// must keep within the link's scope and check its password. Cost: at most ten reads.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     pub fn rights(
         &self,
         source: &dyn Source,
@@ -101,9 +98,6 @@ impl Share {
     }
 
     /// Returns whether the link has lost its file or folder for good. Cost: two reads.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     #[doc(hidden)]
     pub fn has_ended(&self, source: &dyn Source) -> Result<bool, SourceError> {
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
@@ -114,9 +108,6 @@ impl Share {
 
     /// Returns the key or prefix to show to a user. If the link has followed a move to a name that
     /// is closed to them, that is the one that it was created with.
-    ///
-    /// # Errors
-    /// [`SourceError`] if the state cannot be read.
     #[doc(hidden)]
     pub fn key_for(&self, source: &dyn Source, viewer: &Principal) -> Result<String, SourceError> {
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;

@@ -1,7 +1,6 @@
 //! Deleted objects, and the record of changes from which an object returns to an earlier time.
 //!
 //! Every function here fails only if the state cannot be read. None checks permissions.
-#![expect(clippy::missing_errors_doc, reason = "the module documents the only error")]
 
 mod deleted;
 mod history;

@@ -12,9 +12,6 @@ impl Rights {
     /// Checks the conditions that [`Operation::continuing`] skips, for a part or the completion of
     /// `upload`. Its initiator met those on headers when creating it. Anyone else must be allowed to
     /// create the same upload with this request.
-    ///
-    /// # Errors
-    /// As [`Self::check_write`].
     #[doc(hidden)]
     pub fn check_upload(&self, upload: &Multipart) -> Result<(), Refusal> {
         if self.level < FeatureLevel::FILES {
@@ -42,9 +39,6 @@ impl Rights {
 
     /// Checks a precondition that names an ETag or a CID. Its result confirms a guess at the
     /// object's content, so the requester must be able to read the object or see it in a listing.
-    ///
-    /// # Errors
-    /// As [`Self::check`].
     #[doc(hidden)]
     pub fn check_comparison(&self, key: &str, tags: Option<&Tags>) -> Result<(), Refusal> {
         let folder = key.trim_end_matches(|letter| letter != '/');
