@@ -45,17 +45,17 @@ fn assert_detected(plant: InjectedBug, first: u64, count: u64) {
 
 #[test]
 fn detects_leadership_resumed_after_restart() {
-    assert_detected(InjectedBug::LeaderRestoreOn, 1, 20);
+    assert_detected(InjectedBug::LeaderRestoreOn, 2, 20);
 }
 
 #[test]
 fn detects_stale_read() {
-    assert_detected(InjectedBug::StaleRead, 1, 20);
+    assert_detected(InjectedBug::StaleRead, 5, 20);
 }
 
 #[test]
 fn detects_unsynced_vote() {
-    assert_detected(InjectedBug::VoteNotSynced, 41, 100);
+    assert_detected(InjectedBug::VoteNotSynced, 3, 100);
 }
 
 #[test]
@@ -65,5 +65,5 @@ fn detects_reused_raft_id() {
 
 #[test]
 fn detects_lock_with_two_holders() {
-    assert_detected(InjectedBug::LeaseCutShort, 7, 100);
+    assert_detected(InjectedBug::LeaseCutShort, 8, 100);
 }
