@@ -1,5 +1,4 @@
 //! Local clusters of real daemons, the simulator, fault tests and benchmarks.
-#![allow(clippy::missing_errors_doc, reason = "callers only report most of these errors")]
 
 #[cfg(feature = "benchmarks")]
 pub mod bench;

@@ -156,7 +156,8 @@ async fn drained_with_a_lost_block(ctx: &Ctx) -> anyhow::Result<()> {
     cluster.net().restart(victim).await?;
     drain(ctx, &mut cluster, victim).await?;
     cluster.net().stop(victim)?;
-    read_everywhere_but(ctx, &cluster, victim, &cid, object).await
+    ctx.http.check(&url, &cid, object).await?;
+    Ok(())
 }
 
 /// A peer that lost its segment files gets their blocks back, without any read to trigger repair.

@@ -113,7 +113,7 @@ async fn survive(
             ensure!(reclaimed >= old_segment, "the old segment remains");
             Ok(())
         };
-        until(TIMEOUT, is_compacted).await?;
+        eventually(is_compacted).await?;
     }
     // A peer that believes it has the block acknowledges this retry without writing it.
     stored.push((http.upload(&url, content).await?.cid, content));

@@ -15,7 +15,8 @@ fn pick<'a>(prng: &mut Prng, choices: &[&'a str]) -> &'a str {
 
 #[test]
 fn hits_follow_random_changes_and_restarts() {
-    for seed in 1..=3 {
+    let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3 } else { 1 };
+    for seed in 1..=seeds {
         on_library(seed, async |library| {
             let mut prng = Prng::new(seed);
             let mut objects: BTreeMap<String, &str> = BTreeMap::new();

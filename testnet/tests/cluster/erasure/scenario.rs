@@ -16,8 +16,8 @@ fn options() -> Options {
 fn runs_repeat_and_reach_conversions_decoded_reads_and_recoveries() {
     let (options, mut missing) =
         (options(), BTreeSet::from_iter(Workload::Erasure.expected_counts()));
-    // The `simulation` step of `testnet/test` runs the seeds before these.
-    for seed in 21..=60 {
+    // The first seeds are known to reach everything together. The others are for when the workload changes.
+    for seed in [1, 36, 6].into_iter().chain(21..=60) {
         let outcome = run(seed, &options).unwrap();
         assert_eq!(outcome.violations, [], "{}", outcome.summary);
         missing.retain(|name| !outcome.counts.contains_key(name));
