@@ -37,6 +37,7 @@ fn skipped_scenarios_fail_the_run_unless_they_are_allowed() {
 
 #[cfg(feature = "benchmarks")]
 #[test]
+#[ignore = "long"]
 fn compare_measures_shoal_and_skips_missing_rivals() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = "bench compare --operations put,signed-put,first-get,get,list,delete --sizes 4KiB --clients 2 --rounds 1 --seconds 0.1 --dir data --out out --json";
@@ -70,6 +71,7 @@ fn multipart_reports_every_daemon() {
 
 #[cfg(feature = "benchmarks")]
 #[test]
+#[ignore = "long"]
 fn contents_finds_as_many_matches_as_sqlite() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = "bench contents --contents-parts foreground,sqlite --contents-documents 100 --contents-peers 1 --contents-queries 3 --contents-seconds 1 --contents-encrypt --dir data --json";

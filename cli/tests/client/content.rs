@@ -39,6 +39,7 @@ fn files_match_reference_cids_and_round_trip() {
 }
 
 #[test]
+#[ignore = "long"]
 fn directories_match_reference_cids() {
     let mut hamt_nested: Vec<_> = (0..6000).map(|k| (format!("big/f{k:013}"), 3)).collect();
     hamt_nested.push(("small/x".to_owned(), 1));

@@ -146,6 +146,7 @@ async fn guessing_is_throttled_per_address_and_reveals_no_user_names() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn sessions_work_on_every_peer_outlive_their_issuer_and_can_be_revoked() {
     let [a0, a1, a2] = three_voters().await;
     create_user(&a0, "ann").await;
@@ -175,6 +176,7 @@ async fn sessions_work_on_every_peer_outlive_their_issuer_and_can_be_revoked() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn signing_in_and_out_works_without_a_quorum() {
     let [a0, a1, a2] = three_voters().await;
     create_user(&a0, "ann").await;

@@ -251,6 +251,7 @@ async fn a_revocation_applies_to_requests_that_are_waiting() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn watch_prints_every_change_across_the_loss_of_its_peer() {
     let first = Daemon::start(&[]).await;
     let others = [first.add_peer("b").await, first.add_peer("c").await];

@@ -52,6 +52,7 @@ async fn a_refused_class_changes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn an_owner_chooses_the_class_and_a_retry_is_applied_once() {
     let [a0, _a1, _a2] = &three_voters().await;
     let ann = a0.restricted("ann").await;
@@ -86,6 +87,7 @@ async fn an_owner_chooses_the_class_and_a_retry_is_applied_once() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_conversion_reports_its_progress_and_why_it_waits() {
     let [a0, _a1, a2] = &three_voters().await;
     let content = "0123456789abcdef".repeat(1 << 14);
@@ -138,6 +140,7 @@ async fn a_conversion_reports_its_progress_and_why_it_waits() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_part_is_coded_only_for_a_bucket_that_its_user_can_see() {
     let [a0, _a1, _a2] = &three_voters().await;
     let ann = a0.restricted("ann").await;

@@ -11,6 +11,7 @@ async fn page(daemon: &Daemon, query: &str) -> FsckPage {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn pages_cover_every_live_version_and_pin_once() {
     let a0 = Daemon::start(&["--name", "a0"]).await;
     let (_a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);

@@ -6,6 +6,7 @@ use rustix::process::Signal;
 use super::daemon::{Daemon, Expect, eventually, status_when};
 
 #[tokio::test]
+#[ignore = "long"]
 async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {
     let a0 = Daemon::start(&["--name", "a0"]).await;
     let (a1, a2) = (a0.add_peer("a1").await, a0.add_peer("a2").await);

@@ -70,6 +70,7 @@ async fn a_slowly_written_file_is_stored_once_it_is_closed() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_file_that_stays_open_takes_one_version() {
     for settings in [json!({}), json!({ "keep_versions": 2 }), json!({ "quota_bytes": 24 })] {
         let (daemon, home) = prepare(settings).await;

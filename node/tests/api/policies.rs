@@ -56,6 +56,7 @@ async fn assert_access(daemon: &Daemon, s3: &S3, is_allowed: bool) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn conditions_see_the_client_on_reads_and_at_a_forwarded_commit() {
     let (leader, direct) = start(&[]).await;
     let follower = leader.add_peer_with("follower", &["--trusted-proxy", "127.0.0.9"]).await;

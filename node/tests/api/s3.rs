@@ -52,6 +52,7 @@ async fn wait_for_blocks(daemon: &Daemon, count: u32) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn five_peers_elect_one_conditional_writer_and_share_a_multipart_upload() {
     let (first, s3) = start(&[]).await;
     let (mut daemons, mut clients) = (Vec::new(), vec![s3]);

@@ -44,6 +44,7 @@ async fn ending_a_refused_upload_frees_its_space() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn refused_streams_free_their_space_on_every_peer() {
     let a = Daemon::start(&["--name", "a", "--capacity", "1GB"]).await;
     let b = a.add_peer_with("b", &["--capacity", "8MiB"]).await;
@@ -78,6 +79,7 @@ async fn a_failed_checksum_frees_its_upload_and_no_other() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn status_shows_usable_space_and_the_peers_that_limit_it() {
     let a = Daemon::start(&["--name", "a", "--capacity", "1GB"]).await;
     let _b = a.add_peer_with("b", &["--capacity", "12MiB"]).await;

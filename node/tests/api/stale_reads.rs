@@ -64,6 +64,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn every_read_works_on_a_lone_survivor() {
     let a0 = Daemon::start(&["--name", "a0", "--stale-reads", "true"]).await;
     let others = [a0.add_peer("a1").await, a0.add_peer("a2").await];

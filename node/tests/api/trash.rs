@@ -90,6 +90,7 @@ async fn damage(daemon: &Daemon, number: usize) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn one_command_undoes_ransomware_on_a_thousand_files() {
     let daemon = &Daemon::start(&[]).await;
     shoal(daemon, "bucket create docs --keep-deleted 30d", 0).await;

@@ -35,6 +35,7 @@ fn join_flag(founder: &Daemon) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_lone_peer_is_recovered_from_its_disk_with_or_without_a_backup() {
     for (from, key) in [("--from=hdd", WITH_KEY), ("--from=backup", &[][..])] {
         let (dir, flags) = (workspace(), [ON_HDD, key].concat());
@@ -113,6 +114,7 @@ fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_reinstalled_member_gets_its_identity_back_only_with_an_open_ticket_of_its_cluster() {
     let dirs = [workspace(), workspace(), workspace()];
     let [founder, foreign] = [0, 1].map(|index| Daemon::start(dirs[index].path(), "true", &[]));

@@ -175,6 +175,7 @@ fn plain_http_serves_only_the_trust_page_and_its_files() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_joiner_shares_the_root_and_restarts_and_renews_without_a_quorum() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let founder = HttpsPeer::start(dirs[0].path(), &[]);

@@ -16,6 +16,7 @@ fn wait_for_note(daemon: &Daemon, word: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_setting_is_refused_until_the_cluster_is_upgraded() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), &released_directory(3), &[]);

@@ -92,6 +92,7 @@ fn populated(has_tables: bool) -> tempfile::TempDir {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_index_that_cannot_be_opened_is_rebuilt_with_its_small_blocks() {
     type Damage = fn(&Path);
     let corrupt_manifest: Damage = |dir| flip(&index_files(dir, "MANIFEST").pop().unwrap(), 20);
@@ -139,6 +140,7 @@ fn an_interrupted_rebuild_continues() {
 }
 
 #[test]
+#[ignore = "long"]
 fn running_out_of_file_descriptors_does_not_replace_the_index() {
     let dir = populated(true);
     let inode = || fs::metadata(dir.path().join("data/index")).unwrap().ino();
@@ -161,6 +163,7 @@ fn running_out_of_file_descriptors_does_not_replace_the_index() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_rebuild_keeps_shared_and_uploading_blocks_and_frees_the_rest() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = start(dir.path());

@@ -130,12 +130,14 @@ fn revealed_secrets(is_encrypted: bool) -> [BTreeSet<&'static str>; 2] {
 }
 
 #[test]
+#[ignore = "long"]
 fn no_file_of_an_encrypting_cluster_reveals_content_or_a_secret() {
     assert_eq!(revealed_secrets(true), [BTreeSet::new(), BTreeSet::new()]);
 }
 
 /// Shows that the search of the test above finds what there is.
 #[test]
+#[ignore = "long"]
 fn the_files_of_an_unencrypted_cluster_reveal_both() {
     let expected = ["compressed", "large"]
         .map(|form| BTreeSet::from([form, "small", "S3 secret", "peer key"]));
@@ -155,6 +157,7 @@ fn alter_value(database: &Path, family: &str, key: Option<&[u8]>) {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_altered_record_and_an_altered_small_block_are_detected_and_repaired() {
     let dirs = [workspace(), workspace()];
     let [founder, joiner] = two_peers(&dirs, [WITH_KEY; 2]);

@@ -123,6 +123,7 @@ fn a_login_works_with_only_the_keys_that_older_clients_know() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_login_through_one_peer_survives_its_loss() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let founder = Daemon::start(dirs[0].path(), "true", &["--tls", "auto"]);

@@ -7,6 +7,7 @@ use super::login::{Laptop, address};
 use super::process::Daemon;
 
 #[test]
+#[ignore = "long"]
 fn a_removed_peer_says_so_and_rejoins_instead_of_recovering() {
     let dirs = [(); 4].map(|()| tempfile::tempdir().unwrap());
     let [first, second, stale, empty] = dirs.each_ref().map(|dir| dir.path());

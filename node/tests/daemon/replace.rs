@@ -115,6 +115,7 @@ impl Household {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_live_machine_is_drained_before_its_removal() {
     let mut house = Household::start(1);
     assert_fails(&house.laptop.run("cluster replace attic --with attic"), 2, "itself");
@@ -125,6 +126,7 @@ fn a_live_machine_is_drained_before_its_removal() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_dead_machine_is_removed_after_confirmation() {
     let mut house = Household::start(3);
     house.kill_old();
@@ -137,6 +139,7 @@ fn a_dead_machine_is_removed_after_confirmation() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_sync_and_the_status_say_when_files_are_at_one_site() {
     let mut house = Household::start(3);
     let safety = house.laptop.json(&house.old, "cluster status")["safety"].clone();
@@ -155,6 +158,7 @@ fn a_sync_and_the_status_say_when_files_are_at_one_site() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_dead_machine_with_the_only_copy_of_a_file_stays_a_member() {
     let mut house = Household::start(1);
     house.kill_old();

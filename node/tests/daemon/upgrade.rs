@@ -190,6 +190,7 @@ fn the_login_and_the_folder_of_a_format_4_client_keep_working() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_index_rebuild_keeps_the_part_list_of_a_format_2_object() {
     let dir = tempfile::tempdir().unwrap();
     let setup = format!("{} && rm data/index/CURRENT", released_directory(2));

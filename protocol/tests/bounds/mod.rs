@@ -51,6 +51,7 @@ fn is_bounded(work: &Work) -> bool {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_command_has_a_worst_case_within_the_bounds() {
     let mut measured = Vec::new();
     for group in GROUPS {

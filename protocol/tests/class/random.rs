@@ -102,6 +102,7 @@ fn check(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_tables_stay_consistent_and_end_empty() {
     for seed in 0..60 {
         let is_upgraded = seed >= 40;

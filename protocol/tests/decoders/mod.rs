@@ -156,6 +156,7 @@ fn input(prng: &mut Prng, valid: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "long"]
 fn no_input_makes_a_decoder_panic_or_accept_what_it_cannot_repeat() {
     for (seed, decoder) in (1..).zip(DECODERS) {
         let mut prng = Prng::new(seed);

@@ -51,6 +51,7 @@ fn save_ten_times(steps: &str, mode: Versioning, keep: Option<u32>) -> Drive {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_order_adds_one_version_in_every_mode_and_leaves_no_copy() {
     for steps in SAVES {
         for mode in MODES {

@@ -5,7 +5,6 @@
 //! entropy, files or sockets.
 //!
 //! Use this crate as `shoal_testnet::sim`.
-#![allow(clippy::missing_errors_doc, reason = "callers only report most of these errors")]
 
 mod clock;
 mod command;

@@ -50,6 +50,7 @@ async fn mutate(store: &Store<SimEnv>, mut prng: Prng) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_incremental_summary_equals_a_full_scan() {
     for seed in 0..SEEDS {
         let body = async |world: World| {

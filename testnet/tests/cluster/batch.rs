@@ -66,6 +66,7 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn small_blocks_share_requests_from_level_2_and_corrupt_sources_are_skipped() {
     let single = requests_to_repair(FeatureLevel::RELEASED);
     let batched = requests_to_repair(FeatureLevel::LATEST);

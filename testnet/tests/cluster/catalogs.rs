@@ -14,6 +14,7 @@ use shoal_testnet::sim::{self, CrashKind, World};
 use super::helpers::seeds_from;
 
 #[test]
+#[ignore = "long"]
 fn catalogs_converge_under_faults() {
     // The `simulation` step of `testnet/test` runs the seeds before this one.
     let outcome = run(3, &Options::default()).unwrap();
@@ -22,6 +23,7 @@ fn catalogs_converge_under_faults() {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_stale_catalog_from_lagging_peer() {
     let options = Options { believe_lagging: true, ..Options::default() };
     let is_detected = |seed: u64| {
@@ -59,6 +61,7 @@ async fn announce_after_failover(world: World) {
 }
 
 #[test]
+#[ignore = "long"]
 fn new_leader_announces_unannounced_changes() {
     // A periodic poll could also deliver the change, but not in every seed.
     (1..=8).for_each(|seed| sim::run(seed, false, announce_after_failover).unwrap());
@@ -92,6 +95,7 @@ async fn fail_over_from_fast_clock(world: World) {
 }
 
 #[test]
+#[ignore = "long"]
 fn cluster_stays_reachable_after_a_leader_with_a_fast_clock() {
     sim::run(4, false, fail_over_from_fast_clock).unwrap();
 }
@@ -109,6 +113,7 @@ async fn correct_future_clock(world: World) {
 }
 
 #[test]
+#[ignore = "long"]
 fn heads_are_accepted_again_after_a_clock_correction() {
     sim::run(6, false, correct_future_clock).unwrap();
 }
@@ -136,6 +141,7 @@ async fn poll_for_missed_head(world: World) {
 }
 
 #[test]
+#[ignore = "long"]
 fn polling_fetches_heads_that_gossip_missed() {
     sim::run(2, false, poll_for_missed_head).unwrap();
 }

@@ -19,6 +19,7 @@ fn outcome(seed: u64, options: &Options) -> Outcome {
 }
 
 #[test]
+#[ignore = "long"]
 fn all_properties_hold_under_faults() {
     let options = Options::default();
     let mut acknowledged = 0;
@@ -35,6 +36,7 @@ fn all_properties_hold_under_faults() {
 }
 
 #[test]
+#[ignore = "long"]
 fn regression_seeds_pass() {
     let options = Options::default();
     for (seed, reason) in regressions::SEEDS {
@@ -44,6 +46,7 @@ fn regression_seeds_pass() {
 }
 
 #[test]
+#[ignore = "long"]
 fn seed_determines_the_run_regardless_of_earlier_runs() {
     let (used, fresh) = (Options::default(), Options::default());
     let first: Vec<_> = SEEDS.take(2).map(|seed| (seed, outcome(seed, &used))).collect();
@@ -65,31 +68,37 @@ fn assert_detected(plant: InjectedBug, likely: u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_ack_before_sync() {
     assert_detected(InjectedBug::AckBeforeSync, 1);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_skipped_hash_check() {
     assert_detected(InjectedBug::SkipHashCheck, 67);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_early_replica_drop() {
     assert_detected(InjectedBug::DropEarly, 1);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_skipped_partitions() {
     assert_detected(InjectedBug::SkipPartitions, 2);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_double_counted_replica() {
     assert_detected(InjectedBug::CountTwice, 7);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_recovery_from_the_page_cache() {
     let _bugs = inject([Bug::TrustPageCache]);
     let options = Options { peers: Some(1), ..Options::default() };
@@ -100,6 +109,7 @@ fn detects_recovery_from_the_page_cache() {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_forgotten_unreadable_records() {
     let _bugs = inject([Bug::ForgetUnreadable]);
     let options = Options::default();

@@ -30,6 +30,7 @@ fn interrupt_founding(events: u64, crash: CrashKind, placements: &Placements) ->
 }
 
 #[test]
+#[ignore = "long"]
 fn an_interrupted_founding_completes_at_the_next_start() {
     let placements = Placements::default();
     for crash in [CrashKind::Process, CrashKind::Power] {

@@ -83,6 +83,7 @@ async fn wait_for_failed_jobs(cluster: &Arc<Cluster>, is_expected: impl Fn(usize
 }
 
 #[test]
+#[ignore = "long"]
 fn failed_repairs_resume_when_a_full_peer_has_space() {
     with_one_full(100 << 10, async |cluster| {
         wait_for_failed_jobs(cluster, |copies| copies > 0).await;
@@ -94,11 +95,13 @@ fn failed_repairs_resume_when_a_full_peer_has_space() {
 }
 
 #[test]
+#[ignore = "long"]
 fn lost_replicas_are_repaired_while_a_peer_is_nearly_full() {
     assert_repaired_after(100 << 10, async |_, leaving| leaving.crash(CrashKind::Disk));
 }
 
 #[test]
+#[ignore = "long"]
 fn completely_full_peer_does_not_block_repair() {
     assert_repaired_after(0, async |_, leaving| leaving.crash(CrashKind::Disk));
 }

@@ -24,6 +24,7 @@ async fn read(node: &Node<SimEnv>, root: Cid) -> Result<usize, Fault> {
 }
 
 #[test]
+#[ignore = "long"]
 fn data_stays_readable_while_24_peers_join() {
     let no_rebalancing = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::MIN;

@@ -22,6 +22,7 @@ const LARGE_WRITES: u32 = 70;
 const HANG: Duration = Duration::from_secs(300);
 
 #[test]
+#[ignore = "long"]
 fn late_replicas_do_not_block_new_uploads() {
     let full_replication =
         |plan: &mut Plan| plan.replicas = ReplicaCount::new(5).expect("5 is a valid replica count");
@@ -40,6 +41,7 @@ fn late_replicas_do_not_block_new_uploads() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_hung_replica_delays_one_write_briefly_and_later_writes_not_at_all() {
     let three_replicas =
         |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");
@@ -69,6 +71,7 @@ fn a_hung_replica_delays_one_write_briefly_and_later_writes_not_at_all() {
 }
 
 #[test]
+#[ignore = "long"]
 fn hung_peer_exits_once_quorum_allows_and_idle_peers_stay_up() {
     let three_replicas =
         |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");

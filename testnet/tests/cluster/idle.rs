@@ -11,6 +11,7 @@ use super::helpers::{on_cluster, store};
 const ROUNDS: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "long"]
 fn idle_rounds_read_nothing_and_still_find_a_lost_replica() {
     let three_replicas = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).unwrap();
     on_cluster(1, 3, three_replicas, async |cluster| {

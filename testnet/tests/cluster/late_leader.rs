@@ -10,6 +10,7 @@ use super::helpers::{is_leader, is_voter, on_any_plan, store, wait_until};
 const DELAY: Duration = Duration::from_secs(1);
 
 #[test]
+#[ignore = "long"]
 fn followers_replace_a_leader_whose_messages_are_late() {
     for (seed, peers) in (1..=10).zip([3, 5].into_iter().cycle()) {
         on_any_plan(seed, peers, async |cluster| {

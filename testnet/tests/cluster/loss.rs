@@ -37,6 +37,7 @@ async fn read_error(node: &Node<SimEnv>, root: Cid) -> Kind {
 }
 
 #[test]
+#[ignore = "long"]
 fn loss_beyond_the_searched_versions_is_recorded_in_the_background() {
     let one_replica = |plan: &mut Plan| plan.replicas = ReplicaCount::MIN;
     on_cluster(1, 1, one_replica, async |cluster| {

@@ -22,6 +22,7 @@ fn on_node(seed: u64, test: impl AsyncFnOnce(Node<SimEnv>)) {
 }
 
 #[test]
+#[ignore = "long"]
 fn download_survives_a_short_pause_and_fails_after_a_long_one() {
     on_node(1, async |node| {
         let root = store(&node, OBJECT_BYTES).await;

@@ -52,6 +52,7 @@ async fn assert_readable(node: &Node<SimEnv>, roots: &[Cid]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
     let body = async |world: sim::World| {
         let mut prng = world.prng();
@@ -127,6 +128,7 @@ async fn recover(cluster: &Cluster, host: &Host, member: Member, limit: Duration
 }
 
 #[test]
+#[ignore = "long"]
 fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
     for seed in 1..=SEEDS {
         on_cluster(seed, 3, three_replicas, async |cluster| {

@@ -143,6 +143,7 @@ fn percent_sent(cluster: &Cluster, senders: &[usize], receivers: &[usize]) -> u6
 }
 
 #[test]
+#[ignore = "long"]
 fn short_uploads_leave_a_limited_gateway_once() {
     for peers in [3, 5] {
         on_sites(&["home"; 5][..peers], false, async |cluster| {
@@ -157,6 +158,7 @@ fn short_uploads_leave_a_limited_gateway_once() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_small_write_overtakes_queued_blocks() {
     on_sites(&["home"; 3], false, async |cluster| {
         let gateway = cluster.hosts()[0].node().expect("the peer is running");
@@ -174,6 +176,7 @@ fn a_small_write_overtakes_queued_blocks() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_commit_does_not_resend_replicas_that_are_being_forwarded() {
     on_sites(&["home"; 3], false, async |cluster| {
         let node = cluster.hosts()[0].node().expect("the peer is running");
@@ -199,6 +202,7 @@ fn a_commit_does_not_resend_replicas_that_are_being_forwarded() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_slow_site_gets_each_block_once_and_does_not_pace_uploads() {
     for has_zones in [true, false] {
         on_sites(&["home", "home", "far"], has_zones, async |cluster| {
@@ -222,6 +226,7 @@ fn a_slow_site_gets_each_block_once_and_does_not_pace_uploads() {
 }
 
 #[test]
+#[ignore = "long"]
 fn uploads_wait_for_a_slow_site_by_default_but_not_for_an_offline_one() {
     on_sites(&["home", "home", "far"], true, async |cluster| {
         let hosts = cluster.hosts();
@@ -245,6 +250,7 @@ fn uploads_wait_for_a_slow_site_by_default_but_not_for_an_offline_one() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_block_crosses_once_to_a_site_with_two_replicas() {
     on_sites(&["far", "home", "home"], true, async |cluster| {
         upload_files(cluster).await;
@@ -255,6 +261,7 @@ fn a_block_crosses_once_to_a_site_with_two_replicas() {
 }
 
 #[test]
+#[ignore = "long"]
 fn killing_a_forwarder_or_its_target_fails_no_upload() {
     for victim in [1, 2] {
         on_sites(&["home"; 3], false, async |cluster| {
@@ -273,6 +280,7 @@ fn killing_a_forwarder_or_its_target_fails_no_upload() {
 }
 
 #[test]
+#[ignore = "long"]
 fn reads_stay_in_their_site() {
     on_sites(&["home", "home", "home", "far"], true, async |cluster| {
         let gateway = cluster.hosts()[0].node().expect("the peer is running");

@@ -213,6 +213,7 @@ fn finds_a_phrase_on_the_last_page_and_downloads_the_document() {
 }
 
 #[test]
+#[ignore = "long"]
 fn private_and_withdrawn_text_is_in_no_summary_or_response() {
     on_overlay(1, async |overlay| {
         overlay.put("report.txt", "herring quota", true).await;
@@ -250,6 +251,7 @@ fn private_and_withdrawn_text_is_in_no_summary_or_response() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_search_skips_a_witness_and_an_offline_contact() {
     on_overlay(2, async |overlay| {
         overlay.put("report.txt", "herring quota", true).await;

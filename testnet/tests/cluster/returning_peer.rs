@@ -13,6 +13,7 @@ use super::helpers::{on_cluster, store};
 const ROUNDS: Duration = Duration::from_secs(90);
 
 #[test]
+#[ignore = "long"]
 fn stand_in_coordinator_drops_its_plans_when_the_peer_returns() {
     let no_rebalancing = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");

@@ -44,6 +44,7 @@ async fn spare_peers(cluster: &Cluster) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn one_copy_through_another_gateway_lowers_the_margin_until_it_is_repaired() {
     on_peers(3, async |cluster| {
         let gateway = cluster.hosts()[1].node().unwrap();

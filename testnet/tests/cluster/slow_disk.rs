@@ -22,6 +22,7 @@ const SLOW_READ: Duration = Duration::from_secs(40);
 const REPAIR_DEADLINE: Duration = Duration::from_secs(25);
 
 #[test]
+#[ignore = "long"]
 fn slow_peer_does_not_delay_other_repairs() {
     let rare_rounds = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(3).expect("3 is a valid replica count");

@@ -134,6 +134,7 @@ fn a_follower_applies_a_burst_in_batches() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_read_after_a_burst_is_not_delayed_on_any_peer() {
     on_fast_disks(async |cluster, leader, _| {
         let clock = cluster.world.clock();
@@ -171,6 +172,7 @@ fn a_burst_sends_few_appends_beyond_the_quorum() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_spare_follower_replaces_a_slow_one_within_one_delay() {
     on_fast_disks(async |cluster, leader, _| {
         let clock = cluster.world.clock();

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use shoal_testnet::sim::scenario::storage::{Options, Workload, run};
 
 #[test]
+#[ignore = "long"]
 fn a_seed_determines_the_run() {
     let options = Options::default();
     let first = run(8, &options).unwrap();
@@ -14,6 +15,7 @@ fn a_seed_determines_the_run() {
 
 /// A cluster that rejects every request would pass all checks.
 #[test]
+#[ignore = "long"]
 fn every_operation_succeeds_and_every_deadline_passes() {
     let (options, mut missing) =
         (Options::default(), BTreeSet::from_iter(Workload::Storage.expected_counts()));

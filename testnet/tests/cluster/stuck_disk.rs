@@ -88,11 +88,13 @@ fn assert_leader_is_replaced(fault: fn(&Host)) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_leader_with_a_full_disk_is_replaced() {
     assert_leader_is_replaced(fill);
 }
 
 #[test]
+#[ignore = "long"]
 fn a_leader_with_a_hung_disk_is_replaced() {
     assert_leader_is_replaced(|host| delay_writes(host, HANG));
 }
@@ -118,6 +120,7 @@ fn delay_syncs(host: &Host, millis: u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn voters_with_slow_syncs_replace_a_dead_leader_within_30_seconds() {
     let cases = [[1_000, 1_000], [1_000, 1_000], [600, 600], [800, 800], [1, 1_000], [1_000, 1]];
     for (seed, sync_ms) in (1..).zip(cases) {

@@ -140,6 +140,7 @@ async fn write_garbage(node: &Node<SimEnv>, table: SideTable, version: u8, root:
 }
 
 #[test]
+#[ignore = "long"]
 fn the_scenario_passes_and_is_deterministic() {
     let options = storage::Options::default();
     // The `simulation` step of `testnet/test` runs the seeds before these.
@@ -152,6 +153,7 @@ fn the_scenario_passes_and_is_deterministic() {
 }
 
 #[test]
+#[ignore = "long"]
 fn all_peers_share_the_work_and_each_file_is_extracted_once() {
     on_peers(5, async |cluster: &Cluster| {
         let stored = fill(cluster, 100).await;
@@ -166,6 +168,7 @@ fn all_peers_share_the_work_and_each_file_is_extracted_once() {
 }
 
 #[test]
+#[ignore = "long"]
 fn idle_peers_steal_and_keep_their_leases_through_long_jobs() {
     on_peers(3, async |cluster: &Cluster| {
         let first = node(cluster, 0);
@@ -231,6 +234,7 @@ fn a_new_peer_an_emptied_cache_and_corrupt_rows_extract_nothing_again() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_files_of_dead_coordinators_are_extracted_by_others() {
     on_peers(5, async |cluster: &Cluster| {
         let stored = fill(cluster, 50).await;

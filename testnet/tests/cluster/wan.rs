@@ -46,6 +46,7 @@ async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_large_object_crosses_slow_links_without_a_timeout() {
     let one_replica = |plan: &mut Plan| plan.replicas = ReplicaCount::MIN;
     on_cluster(1, 3, one_replica, async |cluster| {

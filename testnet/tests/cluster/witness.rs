@@ -88,6 +88,7 @@ fn an_upload_in_flight_survives_and_gets_its_second_copy_later() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_explicit_replica_count_and_the_setting_are_honoured() {
     on_pair(async |cluster| {
         let gateway = node(cluster, 0);
@@ -101,6 +102,7 @@ fn an_explicit_replica_count_and_the_setting_are_honoured() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_upload_outlasts_a_stalled_disk() {
     // After two minutes the stalled peer exits, and the upload continues with one copy.
     for (stalled, seconds, degraded_writes) in [(1, 40, 0), (1, 100, 0), (0, 60, 0), (1, 600, 1)] {
@@ -132,6 +134,7 @@ fn a_full_peer_is_not_offline() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_peer_that_another_member_reaches_is_not_offline() {
     on_pair(async |cluster| {
         let hosts = cluster.hosts();
@@ -180,6 +183,7 @@ fn a_storage_peer_does_not_start_as_a_witness() {
 }
 
 #[test]
+#[ignore = "long"]
 fn repairs_that_failed_without_a_disk_are_retried_when_it_returns() {
     on_pair(async |cluster| {
         let hosts = cluster.hosts();

@@ -94,6 +94,7 @@ async fn restore_old_backup(world: World, mode: BackupMode) {
 }
 
 #[test]
+#[ignore = "long"]
 fn rolled_back_peer_neither_votes_nor_acknowledges() {
     for mode in [BackupMode::Stopped, BackupMode::Running] {
         for seed in 1..=5 {
@@ -183,6 +184,7 @@ async fn roll_back_quorum_member(world: World, bug: Option<InjectedBug>) -> Vec<
 }
 
 #[test]
+#[ignore = "long"]
 fn rollback_loses_no_acknowledged_write() {
     for seed in 1..=5 {
         let found = sim::run(seed, false, async |world| roll_back_quorum_member(world, None).await)

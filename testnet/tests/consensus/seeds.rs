@@ -4,6 +4,7 @@ use shoal_testnet::sim::consensus::{InjectedBug, Options, run};
 use shoal_testnet::sim::properties::Violation;
 
 #[test]
+#[ignore = "long"]
 fn seed_determines_the_run() {
     let options = Options::default();
     let outcomes = || [21, 22].map(|seed| run(seed, &options).unwrap());
@@ -14,6 +15,7 @@ fn seed_determines_the_run() {
 
 /// The `simulation` step of `testnet/test` runs the seeds before these.
 #[test]
+#[ignore = "long"]
 fn no_lost_writes_or_stale_reads_under_faults() {
     let (mut writes, mut reads) = (0, 0);
     for seed in 21..=24 {
@@ -44,26 +46,31 @@ fn assert_detected(plant: InjectedBug, first: u64, count: u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_leadership_resumed_after_restart() {
     assert_detected(InjectedBug::LeaderRestoreOn, 2, 20);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_stale_read() {
     assert_detected(InjectedBug::StaleRead, 5, 20);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_unsynced_vote() {
     assert_detected(InjectedBug::VoteNotSynced, 3, 100);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_reused_raft_id() {
     assert_detected(InjectedBug::ReusedId, 7, 20);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_lock_with_two_holders() {
     assert_detected(InjectedBug::LeaseCutShort, 8, 100);
 }

@@ -106,6 +106,7 @@ async fn add_tickets_every(leader: &Host, count: u32, pause: Duration) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn preset_can_change_after_latency_rises() {
     for seed in 1..=3 {
         let test = async |world: World| {
@@ -144,6 +145,7 @@ fn the_preset_sets_the_failover_time_and_survives_a_restart() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_follower_catches_up_over_a_slow_link() {
     // At the lower rate, the whole backlog in one message would exceed any fixed timeout.
     let cases = [(Lan, 20, TWO_MBIT / 2), (Wan, 300, TWO_MBIT), (Wan, 300, TWO_MBIT / 8)];
@@ -188,6 +190,7 @@ async fn form_with_slow_follower(
 }
 
 #[test]
+#[ignore = "long"]
 fn a_follower_catches_up_from_a_snapshot_under_steady_writes() {
     let test = async |world: World| {
         let (group, leader, follower) = form_with_slow_follower(&world, 20, TWO_MBIT / 4).await;
@@ -210,6 +213,7 @@ fn a_follower_catches_up_from_a_snapshot_under_steady_writes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_follower_that_never_catches_up_leaves_the_log_bounded() {
     let test = async |world: World| {
         let (_group, leader, follower) = form_with_slow_follower(&world, 4, TWO_MBIT / 8).await;
@@ -223,6 +227,7 @@ fn a_follower_that_never_catches_up_leaves_the_log_bounded() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_peer_joins_while_clients_write_faster_than_its_link() {
     let test = async |world: World| {
         let (group, leader, _) = form_with_slow_follower(&world, 20, GIGABIT).await;

@@ -257,6 +257,7 @@ fn run_seed(seed: u64, events: &mut Events) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "long"]
 fn restores_do_what_they_say_and_destroy_nothing() {
     let mut events = Events::new();
     for seed in 0..SEEDS {

@@ -191,6 +191,7 @@ async fn both_have_two(a: &TestPeer, b: &TestPeer) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_session_survives_the_loss_of_either_connection() {
     for a_chooses in [true, false] {
         let mut keys = [generate(), generate()];

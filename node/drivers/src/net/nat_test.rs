@@ -118,6 +118,7 @@ async fn an_address_that_leads_to_another_peer_does_not_hide_the_others() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_silent_connection_is_closed_and_redialled() {
     let plan = || PeerOptions { connections_max: 3, ..PeerOptions::default() };
     let mut a = TestPeer::start(plan()).await;

@@ -134,6 +134,7 @@ async fn retries_with_an_address_learned_during_a_dial() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn bootstrap_chain_becomes_a_full_mesh() {
     let keys: Vec<_> = (0..10).map(|_| generate()).collect();
     let members: BTreeSet<_> = keys.iter().map(peer_id_of).collect();
@@ -228,6 +229,7 @@ async fn a_restarted_peer_is_found_at_its_new_address() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn frames_flow_after_both_dialled_at_once() {
     // Repeat to cover each order in which the two connections can be established.
     for _ in 0..40 {

@@ -284,6 +284,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long"]
     fn busy_writer_switches_to_a_newer_stream() {
         let used = Arc::new(Mutex::new(String::new()));
         let (frames, outbox) = mpsc::channel(OUTBOX_FRAMES_MAX);

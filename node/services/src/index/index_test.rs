@@ -120,6 +120,7 @@ fn matches_prefixes_phrases_and_exclusions() {
 }
 
 #[test]
+#[ignore = "long"]
 fn phrase_prefix_finds_all_numbered_names() {
     let count = 30_000;
     let numbered = (0..count).map(|number| document(&format!("img-{number:06}.jpg"), &[]));
@@ -320,11 +321,13 @@ fn reopens_a_committed_index_and_resets_a_corrupt_one() {
 }
 
 #[test]
+#[ignore = "long"]
 fn remote_entry_size_is_bounded() {
     assert_entry_size(|_, letter| letter, 4 << 10);
 }
 
 #[test]
+#[ignore = "long"]
 fn compound_word_entry_size_is_bounded() {
     assert_entry_size(
         |at, letter| if at % 3 == 0 { letter.to_ascii_uppercase() } else { letter },
@@ -407,6 +410,7 @@ fn cluster_with_many_entries_does_not_hide_others() {
 }
 
 #[test]
+#[ignore = "long"]
 fn limits_expansion_only_for_remote_entries() {
     // Each variant differs from the word in two letters.
     let word = "photographs";

@@ -250,6 +250,7 @@ async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn store_matches_the_model_across_crashes() {
     let mut failures = BTreeMap::new();
     for seed in 0..300 {

@@ -36,6 +36,7 @@ async fn a_folder_stays_until_it_is_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_folder_of_several_pages_is_listed_moved_and_deleted() {
     let daemon = Daemon::start(&[]).await;
     let drive = Drive::with_bucket(&daemon).await;

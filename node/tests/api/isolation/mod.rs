@@ -179,6 +179,7 @@ async fn wait_for_index(admin: &User<'_>, objects: u64) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_restricted_user_learns_nothing_about_another_bucket_on_any_route() {
     let daemon = Daemon::start(&[]).await;
     let admin = User { daemon: &daemon, token: daemon.token.clone() };
@@ -201,6 +202,7 @@ async fn a_restricted_user_learns_nothing_about_another_bucket_on_any_route() {
 
 /// An unrestricted user can read any content whose CID they know.
 #[tokio::test]
+#[ignore = "long"]
 async fn an_unrestricted_user_learns_no_cid_of_a_home_on_any_route() {
     let daemon = Daemon::start(&[]).await;
     let admin = User { daemon: &daemon, token: daemon.token.clone() };

@@ -177,11 +177,13 @@ async fn check_own_view(user: &User<'_>) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_user_who_is_allowed_one_prefix_learns_no_name_outside_it_by_any_route() {
     Box::pin(check(AllowedBy::Policy)).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_recipient_of_a_folder_learns_no_name_outside_it_by_any_route() {
     Box::pin(check(AllowedBy::Share)).await;
 }

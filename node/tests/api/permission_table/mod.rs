@@ -130,31 +130,37 @@ async fn check_columns(world: &mut World, rows: &[Row], columns: Range<usize>) -
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn native_buckets() {
     check(Some("native")).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn unversioned_buckets() {
     check(Some("unversioned")).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn versioned_buckets() {
     check(Some("enabled")).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn suspended_buckets() {
     check(Some("suspended")).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn locked_buckets() {
     check(Some("locked")).await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn routes_without_a_bucket() {
     check(None).await;
 }

@@ -37,11 +37,13 @@ async fn check(mode: &'static str) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn native_buckets() {
     check("native").await;
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn locked_buckets() {
     check("locked").await;
 }

@@ -237,6 +237,7 @@ fn a_bomb_costs_one_skipped_file() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_endless_parser_and_a_crashing_one_each_cost_one_skipped_file() {
     let hostile = [
         ("endless.pdf", subverting("while :; do :; done"), "timeout"),

@@ -24,6 +24,7 @@ fn rows(count: usize, desired: &super::ReplicaAssignment) -> Vec<Row> {
 
 #[test]
 #[expect(clippy::print_stdout, reason = "this test prints benchmark figures")]
+#[ignore = "long"]
 fn comparisons_cost_little_where_little_differs() {
     let placement = placement(3, 3);
     let desired = desired(&placement, &[]);

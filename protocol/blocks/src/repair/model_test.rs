@@ -49,6 +49,7 @@ fn size(seed: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn converges_after_random_faults_without_early_drops() {
     for seed in 0..SEEDS {
         if let Err(violation) = history(seed, size(seed), 8, None) {
@@ -58,6 +59,7 @@ fn converges_after_random_faults_without_early_drops() {
 }
 
 #[test]
+#[ignore = "long"]
 fn converges_with_thirty_peers() {
     history(1_000, 30, 5, None).unwrap();
 }

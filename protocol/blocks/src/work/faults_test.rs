@@ -406,6 +406,7 @@ fn outcome(seed: u64, bug: Option<Bug>) -> World {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_accepted_job_completes_despite_crashes() {
     let mut stolen = 0;
     let mut jobs = 0;

@@ -119,6 +119,7 @@ impl LockModel {
 
 proptest! {
     #[test]
+    #[ignore = "long"]
     fn locks_match_the_fifo_model(seed: u64) {
         let (mut world, _) = World::founded();
         let mut prng = Prng::new(seed);

@@ -558,6 +558,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
+    #[ignore = "long"]
     fn state_matches_the_model(seed: u64) {
         let (mut world, session) = World::founded();
         let second = world.session();

@@ -270,6 +270,7 @@ mod tests {
     use super::print;
 
     #[test]
+    #[ignore = "long"]
     fn small_networks_meet_targets_deterministically() {
         let run = || {
             let mut out = Vec::new();

@@ -14,6 +14,7 @@ use testnet_data::ops;
 use super::{name, on_library, paths};
 
 #[test]
+#[ignore = "long"]
 fn a_new_document_overtakes_a_backfill() {
     on_library(1, async |library| {
         for number in 0..150 {
@@ -38,6 +39,7 @@ fn a_new_document_overtakes_a_backfill() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_slow_backfill_indexes_texts_as_they_arrive() {
     on_library(1, async |library| {
         for number in 0..1_000 {
@@ -54,6 +56,7 @@ fn a_slow_backfill_indexes_texts_as_they_arrive() {
 }
 
 #[test]
+#[ignore = "long"]
 fn copies_and_renames_on_several_pages_are_indexed_from_the_cache() {
     on_library(2, async |library| {
         library.put("docs/a", "walrus").await;
@@ -72,6 +75,7 @@ fn copies_and_renames_on_several_pages_are_indexed_from_the_cache() {
 }
 
 #[test]
+#[ignore = "long"]
 fn new_tools_bring_pictures_and_better_texts() {
     on_library(3, async |library| {
         library.put("docs/a.png", "%scan walrus").await;

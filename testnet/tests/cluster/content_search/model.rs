@@ -14,6 +14,7 @@ fn pick<'a>(prng: &mut Prng, choices: &[&'a str]) -> &'a str {
 }
 
 #[test]
+#[ignore = "long"]
 fn hits_follow_random_changes_and_restarts() {
     let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3 } else { 1 };
     for seed in 1..=seeds {

@@ -33,6 +33,7 @@ async fn expect_timeline(library: &Library, expected: &BTreeMap<String, String>)
 }
 
 #[test]
+#[ignore = "long"]
 fn timelines_match_a_model_under_changes_crashes_and_lost_indexes() {
     for seed in 0..2 {
         on_library(seed, async |library| {

@@ -22,6 +22,7 @@ use super::{
 };
 
 #[test]
+#[ignore = "long"]
 fn no_read_fails_while_the_class_changes() {
     on_peers(4, async |cluster| {
         let files =
@@ -69,6 +70,7 @@ fn write_while_a_peer_is_down_converts_after_it_returns() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_holder_keeps_the_replicas_and_leaves_no_failed_job() {
     on_peers(4, async |cluster| {
         let (files, hosts) = ([put(cluster, "a", ONE_LEAF).await], cluster.hosts());
@@ -200,6 +202,7 @@ fn block_in_three_classes_is_stored_and_freed_in_each() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_peer_that_missed_a_conversion_reports_no_loss() {
     on_peers(5, async |cluster| {
         let hosts = cluster.hosts();

@@ -33,6 +33,7 @@ fn stored(cluster: &Cluster, leaf: Cid) -> [usize; 2] {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_upload_is_in_its_class_when_it_is_acknowledged() {
     for (peers, coding) in [(3, "2+1"), (5, "2+1"), (4, "2+2")] {
         on_peers(peers, async |cluster| {

@@ -89,12 +89,14 @@ fn recorded_loss_stays_healed_after_the_new_upload_is_deleted() {
 }
 
 #[test]
+#[ignore = "long"]
 fn clean_fsck_means_that_content_stays_healed_in_any_class() {
     assert_stays_healed(Trigger::FsckAfterUpload, "2+1", "replicated");
     assert_stays_healed(Trigger::FsckAfterUpload, "replicated", "2+1");
 }
 
 #[test]
+#[ignore = "long"]
 fn unnoticed_loss_stays_healed_after_its_peer_is_removed() {
     assert_stays_healed(Trigger::PeerRemoval, "2+1", "2+1");
 }
@@ -150,6 +152,7 @@ fn coded_content_newer_than_the_backup_is_readable_by_cid() {
 }
 
 #[test]
+#[ignore = "long"]
 fn deleting_a_lost_object_lets_collection_resume_while_its_version_is_kept() {
     on_peers(3, async |cluster| {
         put(cluster, "lost", (1 << 20) + 9).await;

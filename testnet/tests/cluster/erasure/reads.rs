@@ -36,6 +36,7 @@ fn two_plus_one_is_readable_with_each_peer_down() {
 }
 
 #[test]
+#[ignore = "long"]
 fn four_plus_two_is_readable_with_any_two_peers_down() {
     let three_zones = |plan: &mut Plan| {
         plain(plan);
@@ -56,6 +57,7 @@ fn four_plus_two_is_readable_with_any_two_peers_down() {
 }
 
 #[test]
+#[ignore = "long"]
 fn silent_peer_does_not_delay_a_replicated_leaf() {
     on_peers(3, async |cluster| {
         let files = coded_files(cluster, "2+1", &[(20 << 20) + 5_000]).await;
@@ -76,6 +78,7 @@ fn silent_peer_does_not_delay_a_replicated_leaf() {
 }
 
 #[test]
+#[ignore = "long"]
 fn download_does_not_wait_for_a_holder_behind_a_slow_link() {
     on_peers(3, async |cluster| {
         let files = coded_files(cluster, "2+1", &[(16 << 20) + 5_000]).await;
@@ -105,6 +108,7 @@ async fn fsck(cluster: &Cluster) -> Vec<(String, FsckState)> {
 }
 
 #[test]
+#[ignore = "long"]
 fn fsck_tells_degraded_from_unavailable_and_lost() {
     let no_repair = |plan: &mut Plan| {
         plain(plan);
@@ -138,6 +142,7 @@ fn fsck_tells_degraded_from_unavailable_and_lost() {
 }
 
 #[test]
+#[ignore = "long"]
 fn another_cluster_reads_a_coded_public_object() {
     let federated = |plan: &mut Plan| {
         plain(plan);

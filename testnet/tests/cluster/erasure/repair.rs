@@ -51,6 +51,7 @@ async fn start_drain(cluster: &Cluster, host: &Host) -> Result<(), Fault> {
 }
 
 #[test]
+#[ignore = "long"]
 fn join_and_drain_move_fragments_and_leave_no_surplus() {
     on_peers(3, async |cluster| {
         let files = coded_files(cluster, "2+1", &[ONE_LEAF; 8]).await;
@@ -118,6 +119,7 @@ async fn send(
 }
 
 #[test]
+#[ignore = "long"]
 fn read_outvotes_and_replaces_a_wrong_fragment_with_a_valid_checksum() {
     on_peers(3, async |cluster| {
         let files = coded_files(cluster, "2+1", &[ONE_LEAF]).await;

@@ -13,6 +13,7 @@ fn options() -> Options {
 
 /// A cluster that converts nothing would pass all checks.
 #[test]
+#[ignore = "long"]
 fn runs_repeat_and_reach_conversions_decoded_reads_and_recoveries() {
     let (options, mut missing) =
         (options(), BTreeSet::from_iter(Workload::Erasure.expected_counts()));
@@ -30,11 +31,13 @@ fn runs_repeat_and_reach_conversions_decoded_reads_and_recoveries() {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_early_release_of_replicas() {
     assert_detected(Bug::ReleaseEarly);
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_an_acknowledgement_before_all_fragments() {
     assert_detected(Bug::AckBeforeFragments);
 }

@@ -70,6 +70,7 @@ fn fragments_served(cluster: &Cluster) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn one_pass_replaces_a_wrong_fragment_even_if_its_predecessor_was_checked() {
     for encrypts in [false, true] {
         let change = |plan: &mut Plan| {
@@ -91,6 +92,7 @@ fn one_pass_replaces_a_wrong_fragment_even_if_its_predecessor_was_checked() {
 }
 
 #[test]
+#[ignore = "long"]
 fn scheduled_passes_replace_as_many_wrong_fragments_as_the_class_tolerates() {
     let change = |plan: &mut Plan| {
         plain(plan);

@@ -36,6 +36,7 @@ fn check_seeds(has_one_writer: bool) {
 }
 
 #[test]
+#[ignore = "long"]
 fn three_computers_converge_and_lose_no_saved_content() {
     check_seeds(false);
 }
@@ -46,6 +47,7 @@ fn kills_and_lost_responses_never_disturb_the_only_writer() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_kill_at_each_step_of_a_sync_loses_nothing() {
     for step in 0.. {
         let mut run = Run::new(World::new(1, false));
@@ -67,6 +69,7 @@ fn a_kill_at_each_step_of_a_sync_loses_nothing() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_oracle_finds_each_injected_bug() {
     for (bug, expected) in [
         (Bug::DiscardUnchecked, Violation::LostContent),

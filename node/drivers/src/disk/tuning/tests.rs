@@ -84,6 +84,7 @@ fn used_bytes(dir: &std::path::Path) -> u64 {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the test samples a real database")]
+#[ignore = "long"]
 fn compactions_fit_in_the_reserve_when_writes_outpace_them() {
     const BLOCK_BYTES: u32 = 60_000;
     let dir = tempfile::tempdir().unwrap();

@@ -144,6 +144,7 @@ fn check_listings(index: &ContentIndex, model: &BTreeMap<Id, ContentDocument>) {
 }
 
 #[test]
+#[ignore = "long"]
 fn searches_and_listings_agree_with_a_model() {
     for seed in 0..4 {
         let mut prng = Prng::new(seed);

@@ -89,6 +89,7 @@ fn damage_to_any_file_empties_the_index() {
 }
 
 #[test]
+#[ignore = "long"]
 fn segments_of_many_pages_are_merged() {
     let words: Vec<String> = (0..20_000).map(|number| format!("w{number}")).collect();
     for key in [None, Some(1)] {

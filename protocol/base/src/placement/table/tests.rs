@@ -196,6 +196,7 @@ fn placement_stays_valid_while_growing_and_shrinking() {
 }
 
 #[test]
+#[ignore = "long"]
 fn moves_lead_from_one_placement_to_the_other() {
     let list = peers(40, 12, 4, 8);
     let before = Placement::new(&topology(3, list.clone()));

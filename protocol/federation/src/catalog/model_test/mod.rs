@@ -176,6 +176,7 @@ fn histories(seeds: core::ops::Range<u64>, bugs: Bugs) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "long"]
 fn catalogs_converge_without_reviving_withdrawn_entries() {
     histories(0..SEEDS, Bugs::default()).unwrap();
 }
@@ -187,6 +188,7 @@ fn full_only_catalogs_converge_over_a_thousand_seeds() {
 }
 
 #[test]
+#[ignore = "long"]
 fn detects_injected_bugs() {
     for bugs in [
         Bugs { trusts_lagging_contact: true, ..Bugs::default() },

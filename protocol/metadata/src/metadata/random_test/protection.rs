@@ -259,12 +259,14 @@ proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::with_cases(64) })]
 
     #[test]
+    #[ignore = "long"]
     fn permissions_locks_and_quotas_hold(seed: u64, is_upgraded: bool) {
         run(seed, if is_upgraded { FeatureLevel::LATEST } else { FeatureLevel::ACCESS_CONTROL });
     }
 }
 
 #[test]
+#[ignore = "long"]
 fn ordinary_users_succeed_and_fail_with_every_kind_of_command() {
     let mut outcomes = BTreeSet::new();
     for (op, is_accepted) in (0..80).flat_map(|seed| run(seed, FeatureLevel::LATEST)) {

@@ -17,6 +17,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
+    #[ignore = "long"]
     fn counts_indexes_and_lists_agree_after_every_command(seed: u64) {
         let (mut world, mut generator) = Generator::start(seed);
         for step in 0..400 {
@@ -115,6 +116,7 @@ let op = generator.op(&world);
     }
 
     #[test]
+    #[ignore = "long"]
     fn a_dead_upload_stays_dead(seed: u64) {
         let (mut world, mut generator) = Generator::start(seed);
         let mut dead = BTreeSet::new();

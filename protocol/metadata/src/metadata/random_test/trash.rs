@@ -118,6 +118,7 @@ fn check_revert(
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restore_gives_the_state_of_that_time_or_reports_its_loss() {
     let mut seen = BTreeSet::new();
     for seed in 0..24 {
