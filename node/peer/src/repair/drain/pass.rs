@@ -186,6 +186,8 @@ impl<E: Env> DrainPass<'_, E> {
             },
             Some((peer, ended)) = self.probes.next(), if !self.probes.is_empty() => match ended {
                 Ok(()) => self.copied += 1,
+                // The target is not at fault, and the failed job has already recorded what to do.
+                Err(fault) if fault.kind == Kind::NotFound => {}
                 Err(fault) => self.refused(peer, fault),
             },
             else => {}
