@@ -52,7 +52,7 @@ async fn mutate(store: &Store<SimEnv>, mut prng: Prng) {
 #[test]
 #[ignore = "long"]
 fn the_incremental_summary_equals_a_full_scan() {
-    for seed in 0..SEEDS {
+    for seed in crate::seeds(SEEDS) {
         let body = async |world: World| {
             let (machine, mut prng) = (Machine::new(&world, 0), world.prng());
             let store = start_store(&machine).await;

@@ -83,7 +83,7 @@ fn only_unencrypted_devices_reveal_content_and_metadata() {
 #[test]
 #[ignore = "long"]
 fn content_survives_a_power_cut_and_a_rebuild_of_every_index() {
-    for seed in 1..=3 {
+    for seed in crate::seeds(3) {
         on_cluster(seed, 3, plan(true), async |cluster: &Arc<Cluster>| {
             let stored = fill(cluster).await;
             cluster.blackout();

@@ -105,7 +105,7 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         assert!(old.is_down(), "an older build cannot join");
         assert_eq!(members(&first).await.len(), hosts.len());
     };
-    for seed in 1..=SEEDS {
+    for seed in crate::seeds(SEEDS) {
         sim::run(seed, false, body).expect("the runtime starts");
     }
 }
@@ -130,7 +130,7 @@ async fn recover(cluster: &Cluster, host: &Host, member: Member, limit: Duration
 #[test]
 #[ignore = "long"]
 fn a_recovered_survivor_keeps_its_data_and_ignores_the_old_majority() {
-    for seed in 1..=SEEDS {
+    for seed in crate::seeds(SEEDS) {
         on_cluster(seed, 3, three_replicas, async |cluster| {
             let (clock, hosts, mut prng) =
                 (cluster.world.clock(), cluster.hosts(), cluster.world.prng());

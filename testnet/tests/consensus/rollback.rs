@@ -97,7 +97,7 @@ async fn restore_old_backup(world: World, mode: BackupMode) {
 #[ignore = "long"]
 fn rolled_back_peer_neither_votes_nor_acknowledges() {
     for mode in [BackupMode::Stopped, BackupMode::Running] {
-        for seed in 1..=5 {
+        for seed in crate::seeds(5) {
             sim::run(seed, false, async |world| restore_old_backup(world, mode).await).unwrap();
         }
     }
@@ -131,7 +131,7 @@ async fn restore_pre_join_backup(world: World) {
 
 #[test]
 fn peer_rolled_back_to_before_its_join_accepts_no_entries() {
-    for seed in 1..=3 {
+    for seed in crate::seeds(3) {
         sim::run(seed, false, async |world| restore_pre_join_backup(world).await).unwrap();
     }
 }
@@ -186,7 +186,7 @@ async fn roll_back_quorum_member(world: World, bug: Option<InjectedBug>) -> Vec<
 #[test]
 #[ignore = "long"]
 fn rollback_loses_no_acknowledged_write() {
-    for seed in 1..=5 {
+    for seed in crate::seeds(5) {
         let found = sim::run(seed, false, async |world| roll_back_quorum_member(world, None).await)
             .unwrap();
         assert!(is_refusal(&found), "seed {seed}: {found:?}");

@@ -108,7 +108,7 @@ async fn add_tickets_every(leader: &Host, count: u32, pause: Duration) -> u64 {
 #[test]
 #[ignore = "long"]
 fn preset_can_change_after_latency_rises() {
-    for seed in 1..=3 {
+    for seed in crate::seeds(3) {
         let test = async |world: World| {
             let (group, _) = form(&world, 100).await;
             set_links(&group, 300, GIGABIT);

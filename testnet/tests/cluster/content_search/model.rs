@@ -16,8 +16,7 @@ fn pick<'a>(prng: &mut Prng, choices: &[&'a str]) -> &'a str {
 #[test]
 #[ignore = "long"]
 fn hits_follow_random_changes_and_restarts() {
-    let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3 } else { 1 };
-    for seed in 1..=seeds {
+    for seed in crate::seeds(3) {
         on_library(seed, async |library| {
             let mut prng = Prng::new(seed);
             let mut objects: BTreeMap<String, &str> = BTreeMap::new();
