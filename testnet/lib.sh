@@ -218,8 +218,8 @@ select_rocksdb() {
 }
 
 # Installs the build tools, and selects the profile of run_cargo.
-prepare_build() { # [PROFILE]
-    profile=${1:-dev}
+prepare_build() { # PROFILE
+    profile=$1
     need_cargo
     need_programs c++:g++ make:make
     have_libclang || install_packages libclang-dev clang

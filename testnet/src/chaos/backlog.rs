@@ -52,13 +52,24 @@ enum Run {
     OneSlow,
 }
 
-pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
+async fn start(ctx: &Ctx, jobs: u32) -> anyhow::Result<TestCluster> {
     let flags = ["--log", "info,node::store=debug"].map(ToOwned::to_owned).to_vec();
     let replicas = u8::try_from(PEERS)?;
     let options = UpOptions { flags, ..UpOptions::peers(PEERS).replicas(replicas) };
-    let mut cluster = ctx.start_cluster(&options).await?;
-    let jobs = scaled(JOBS[0], JOBS[1]);
+    let cluster = ctx.start_cluster(&options).await?;
     store(ctx, &cluster, jobs).await?;
+    Ok(cluster)
+}
+
+/// Kills no peer, so the queue need not outlast a restart and can be short.
+pub(super) async fn run_without_crashes(ctx: &Ctx) -> anyhow::Result<()> {
+    let mut cluster = start(ctx, scaled(JOBS[0], JOBS[1]) / 4).await?;
+    drain_queue(ctx, &mut cluster, Run::Together).await.map(drop)
+}
+
+pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
+    let jobs = scaled(JOBS[0], JOBS[1]);
+    let mut cluster = start(ctx, jobs).await?;
     if !is_full() {
         // A quick run checks only correctness.
         drain_queue(ctx, &mut cluster, Run::Killed).await?;

@@ -79,6 +79,8 @@ pub(super) const SCENARIOS: &[Scenario] = scenarios! { ctx:
     "steal" => steal::run(ctx),
     /// idle peers steal from a long queue, and each job takes effect once despite crashes
     "backlog" => backlog::run(ctx),
+    /// idle peers steal the repair jobs of a busy peer, and each job takes effect once
+    "thieves" => backlog::run_without_crashes(ctx),
     /// a mixed workload sees no errors or data loss while peers are killed
     "stress" => stress::run(ctx),
     /// stalled downloads use little memory and do not delay other clients

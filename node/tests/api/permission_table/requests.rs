@@ -289,7 +289,7 @@ impl Native<'_> {
     fn buckets(&self) -> Option<Template> {
         let with = self.with;
         let set = |body: Value| with("{empty}", "").json(&body);
-        let acquire = json!({ "op": "acquire", "owner": "me" });
+        let acquire = json!({ "op": "acquire", "owner": "me", "ttl_ms": 3_600_000 });
         Some(match (self.route, self.row.variant) {
             ("GET buckets", _) => send(self.row.operation).shows("{bucket}"),
             ("GET buckets/{name}", _) => with("{bucket}", "").shows("{bucket}"),
