@@ -225,7 +225,8 @@ prepare_build() { # PROFILE
     have_libclang || install_packages libclang-dev clang
     select_rocksdb
     # Seed AWS-LC from the operating system. Measuring CPU jitter would delay every process that a test starts.
-    if [[ $profile == @(dev|checked) ]]; then export AWS_LC_SYS_NO_JITTER_ENTROPY=1; fi
+    # jemalloc's build reads EXTRA_CFLAGS. It otherwise optimises fully and generates debug information.
+    if [[ $profile == @(dev|checked) ]]; then export AWS_LC_SYS_NO_JITTER_ENTROPY=1 EXTRA_CFLAGS="-g0 -O1"; fi
 }
 
 # Cargo derives the features of dependencies from the selected packages, so every call selects them all.
