@@ -16,12 +16,11 @@ use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde::{Deserialize, Serialize};
-
-use super::delay_proxy::DelayProxy;
 
 use super::wan::{Emulator, WanLink};
 #[cfg(feature = "benchmarks")]
@@ -36,9 +35,6 @@ const PEERS: &str = "peers";
 const PARTITIONED: &str = "exile";
 const CLIENTS: &str = "clients";
 
-/// The bridge between a node and its delay proxy.
-const DELAYED: &str = "lined";
-
 /// Interface names inside a node's namespace.
 const PEER_END: &str = "peer";
 const CLIENT_END: &str = "client";
@@ -47,8 +43,9 @@ const CLIENT_END: &str = "client";
 pub(super) const PEER_PORT: u16 = 4779;
 pub(super) const HTTP_PORT: u16 = 4780;
 
-/// The address of the WAN emulator on the peer bridge.
+/// The addresses of the emulators on the peer bridge: one for WAN links, and one for a delayed node.
 const WAN_ROUTER: &str = "10.47.0.254";
+const DELAY_ROUTER: &str = "10.47.0.253";
 
 /// Limited by the /24 address range.
 const NODES_MAX: u8 = 200;
@@ -80,11 +77,12 @@ impl Cable {
         in_namespace(self.holder, || work(address))
     }
 
-    /// Routes the node's peer traffic through the WAN emulator, one packet at a time.
-    fn route_through_wan(self) -> anyhow::Result<()> {
-        inside(self.holder, "ip", &["link", "set", PEER_END, "gso_max_segs", "1"])?;
-        let route =
-            ["route", "replace", "10.47.0.0/24", "via", WAN_ROUTER, "dev", PEER_END, "onlink"];
+    /// Routes the node's peer traffic through an emulator, one packet at a time, or else directly.
+    fn route_through(self, router: Option<&str>) -> anyhow::Result<()> {
+        let segments = if router.is_some() { "1" } else { "65535" };
+        inside(self.holder, "ip", &["link", "set", PEER_END, "gso_max_segs", segments])?;
+        let mut route = vec!["route", "replace", "10.47.0.0/24", "dev", PEER_END];
+        route.extend(router.into_iter().flat_map(|router| ["via", router, "onlink"]));
         inside(self.holder, "ip", &route)
     }
 
@@ -102,29 +100,32 @@ pub(super) struct Cables {
     // Each holder exits when its stdin closes, so none outlives this process, even after a crash.
     holders: Vec<Child>,
     laid: u8,
-    /// Number of initial nodes. The delay proxy reaches only these.
-    nodes: u8,
-    /// The number of the delayed node, and its proxy once started.
-    lined: Option<(u8, Option<DelayProxy>)>,
+    /// The number of the node that can be delayed, and its emulator.
+    delayed: Option<(u8, Emulator)>,
     wan: Option<Emulator>,
     /// Existing namespaces for the next nodes, in reverse order.
     prepared: Vec<Cable>,
 }
 
 impl Cables {
-    /// Creates the bridges. `lined` is the index of the node, among the first `nodes`, whose peer
-    /// traffic passes through a delay proxy. Fails outside a private network namespace.
-    pub(super) fn new(nodes: u8, lined: Option<u8>) -> anyhow::Result<Self> {
+    /// Creates the bridges. `delayed` is the index of the node that [`Self::delay`] accepts. Fails
+    /// outside a private network namespace.
+    pub(super) fn new(delayed: Option<u8>) -> anyhow::Result<Self> {
         ensure!(has_entered(), "virtual links require a private network namespace");
-        for switch in [PEERS, PARTITIONED, CLIENTS, DELAYED] {
+        for switch in [PEERS, PARTITIONED, CLIENTS] {
             // Remove the unused bridge that an earlier network may have left.
             drop(ip(&["link", "del", switch]));
             ip(&["link", "add", switch, "type", "bridge"])?;
             ip(&["link", "set", switch, "up"])?;
         }
         ip(&["addr", "add", "10.48.0.254/24", "dev", CLIENTS])?;
-        let lined = lined.map(|index| (index.saturating_add(1), None));
-        Ok(Self { holders: Vec::new(), laid: 0, nodes, lined, wan: None, prepared: Vec::new() })
+        let mut cables = Self::default();
+        if let Some(index) = delayed {
+            let link = WanLink { round_trip: Duration::ZERO, bits_per_second: u64::MAX };
+            let emulator = cables.add_emulator("delay", DELAY_ROUTER, link)?;
+            cables.delayed = Some((index.saturating_add(1), emulator));
+        }
+        Ok(cables)
     }
 
     /// Creates the namespace and links of one more node.
@@ -136,25 +137,11 @@ impl Cables {
         ensure!(number <= NODES_MAX, "virtual links support at most {NODES_MAX} nodes");
         self.laid = number;
         let cable = Cable { number, holder: self.namespace()? };
-        let (own, is_lined) =
-            (cable.peer_address(), matches!(&self.lined, Some((lined, _)) if *lined == number));
-        let (plug, switch) =
-            if is_lined { (format!("l{number}"), DELAYED) } else { (format!("p{number}"), PEERS) };
-        connect((&plug, switch), (cable.holder, PEER_END), std::slice::from_ref(&own))?;
+        connect((&format!("p{number}"), PEERS), (cable.holder, PEER_END), &cable.peer_address())?;
         let client = cable.client_address();
-        connect((&format!("c{number}"), CLIENTS), (cable.holder, CLIENT_END), &[client])?;
-        if is_lined {
-            // The near end impersonates the other peers, and the far end impersonates the node.
-            let (near, far) = (self.namespace()?, self.namespace()?);
-            let others = (1..=self.nodes).filter(|other| *other != number);
-            let others: Vec<String> =
-                others.map(|number| Cable { number, ..cable }.peer_address()).collect();
-            connect((&format!("n{number}"), DELAYED), (near, PEER_END), &others)?;
-            connect((&format!("p{number}"), PEERS), (far, PEER_END), &[own])?;
-            self.lined = Some((number, Some(DelayProxy::start(near, far, PEER_PORT)?)));
-        }
+        connect((&format!("c{number}"), CLIENTS), (cable.holder, CLIENT_END), &client)?;
         if self.wan.is_some() {
-            cable.route_through_wan()?;
+            cable.route_through(Some(WAN_ROUTER))?;
         }
         Ok(cable)
     }
@@ -163,18 +150,29 @@ impl Cables {
     pub(super) fn emulate_wan(&mut self, link: WanLink, laid: &[Cable]) -> anyhow::Result<()> {
         ensure!(link.bits_per_second > 0, "the link rate must not be zero");
         ensure!(self.wan.is_none(), "the network already has WAN links");
-        let router = self.namespace()?;
-        connect(("wan", PEERS), (router, PEER_END), &[WAN_ROUTER.to_owned()])?;
-        self.wan = Some(Emulator::start(router, link)?);
-        laid.iter().try_for_each(|cable| cable.route_through_wan())
+        self.wan = Some(self.add_emulator("wan", WAN_ROUTER, link)?);
+        laid.iter().try_for_each(|cable| cable.route_through(Some(WAN_ROUTER)))
     }
 
-    /// Returns the node's delay proxy, or an error if it has none.
-    pub(super) fn line(&self, cable: Cable) -> anyhow::Result<&DelayProxy> {
-        match &self.lined {
-            Some((number, Some(line))) if *number == cable.number => Ok(line),
-            Some(_) | None => bail!("node number {} has no emulated link", cable.number),
-        }
+    fn add_emulator(
+        &mut self,
+        name: &str,
+        address: &str,
+        link: WanLink,
+    ) -> anyhow::Result<Emulator> {
+        let router = self.namespace()?;
+        connect((name, PEERS), (router, PEER_END), address)?;
+        Emulator::start(router, link)
+    }
+
+    /// Delays the packets that the node sends to its peers. Without a delay, they bypass the emulator.
+    pub(super) fn delay(&self, cable: Cable, delay: Duration) -> anyhow::Result<()> {
+        let Some((_, emulator)) = self.delayed.as_ref().filter(|it| it.0 == cable.number) else {
+            bail!("node number {} has no emulated link", cable.number)
+        };
+        emulator.set_round_trip(2 * delay);
+        let usual = self.wan.is_some().then_some(WAN_ROUTER);
+        cable.route_through(if delay.is_zero() { usual } else { Some(DELAY_ROUTER) })
     }
 
     /// Creates a namespace and returns the process that keeps it alive.
@@ -194,8 +192,8 @@ impl Cables {
 
 impl Drop for Cables {
     fn drop(&mut self) {
-        // Stop the proxy and the emulator before the namespaces that they run in.
-        self.lined = None;
+        // Stop the emulators before the namespaces that they run in.
+        self.delayed = None;
         self.wan = None;
         for holder in &mut self.holders {
             drop(holder.kill());
@@ -204,11 +202,11 @@ impl Drop for Cables {
     }
 }
 
-/// Connects a bridge to a namespace with a veth pair, and assigns `addresses` to the inner end.
+/// Connects a bridge to a namespace with a veth pair, and assigns `address` to the inner end.
 fn connect(
     (plug, switch): (&str, &str),
     (holder, end): (u32, &str),
-    addresses: &[String],
+    address: &str,
 ) -> anyhow::Result<()> {
     let netns = holder.to_string();
     // The interface of an earlier network can outlive it for a moment.
@@ -216,9 +214,7 @@ fn connect(
     ip(&["link", "add", plug, "type", "veth", "peer", "name", end, "netns", &netns])?;
     ip(&["link", "set", plug, "master", switch])?;
     ip(&["link", "set", plug, "up"])?;
-    for address in addresses {
-        inside(holder, "ip", &["addr", "add", &format!("{address}/24"), "dev", end])?;
-    }
+    inside(holder, "ip", &["addr", "add", &format!("{address}/24"), "dev", end])?;
     inside(holder, "ip", &["link", "set", end, "up"])
 }
 

@@ -6,7 +6,6 @@
 pub mod cables;
 mod connections;
 mod daemon;
-mod delay_proxy;
 mod net;
 mod observe;
 mod ports;

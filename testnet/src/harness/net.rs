@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use protocol_api::Cluster;
+use protocol_metadata::metadata::voters::voter_count;
 use rustix::process::Signal;
 
 use super::cables::{self, Cables};
@@ -42,7 +43,7 @@ pub struct UpOptions {
     /// Gives nodes virtual links, so that they can be partitioned. See [`super::cables`].
     pub cables: bool,
     /// Index of the node in the first cluster that [`Testnet::delay`] can slow down. Requires
-    /// `cables`. That node can reach only the initial nodes.
+    /// `cables`.
     pub lined: Option<u8>,
 }
 
@@ -154,7 +155,21 @@ impl Testnet {
 
     async fn complete(self) -> anyhow::Result<Self> {
         self.wait_until_complete().await.inspect_err(|_| self.clear())?;
+        self.wait_for_voters().await.inspect_err(|_| self.clear())?;
         Ok(self)
+    }
+
+    /// The leader promotes new members one at a time. Until it has, the cluster may not survive its loss.
+    async fn wait_for_voters(&self) -> anyhow::Result<()> {
+        for node in self.nodes() {
+            let has_all_voters = |seen: Cluster| {
+                let voters = seen.peers.iter().filter(|peer| peer.raft == "voter");
+                voters.count() >= voter_count(seen.peers.len())
+            };
+            let check = || async { self.cluster_at(node).await.is_ok_and(has_all_voters) };
+            daemon::wait_until(node, "see all voters", check).await?;
+        }
+        Ok(())
     }
 
     /// Like [`Self::up`], but does not wait for nodes to discover each other.
@@ -175,10 +190,7 @@ impl Testnet {
             bail!("a network already exists in {}; remove it with `testnet down`", dir.display());
         }
         let state = State { clusters: Vec::new() };
-        let nodes =
-            options.nodes.first().map_or(0, |nodes| u8::try_from(*nodes).unwrap_or(u8::MAX));
-        let cables =
-            if options.cables { Some(Cables::new(nodes, options.lined)?) } else { prepared };
+        let cables = if options.cables { Some(Cables::new(options.lined)?) } else { prepared };
         if uses_tls {
             tls::create(&dir).context("cannot create TLS certificates")?;
         }
@@ -342,8 +354,7 @@ impl Testnet {
     /// Delays everything that a node sends to its peers from now on.
     pub fn delay(&self, name: &str, delay: Duration) -> anyhow::Result<()> {
         let cables = self.cables.as_ref().context("the network has no virtual links")?;
-        cables.line(self.cable(name)?)?.delay(delay);
-        Ok(())
+        cables.delay(self.cable(name)?, delay)
     }
 
     /// Limits a node's outgoing peer traffic, or removes the limit if given `None`.

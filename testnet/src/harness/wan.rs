@@ -15,7 +15,7 @@ use rustix::net::{
     AddressFamily, SendFlags, SocketFlags, SocketType, eth, ipproto, sendto, socket_with, sockopt,
 };
 use tokio::net::UdpSocket;
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::cables::in_namespace;
@@ -39,7 +39,7 @@ pub struct WanLink {
 /// The forwarding thread. It stops when this is dropped.
 #[derive(Debug)]
 pub(super) struct Emulator {
-    _stop: oneshot::Sender<()>,
+    link: watch::Sender<WanLink>,
 }
 
 impl Emulator {
@@ -64,19 +64,18 @@ impl Emulator {
             // Tokio only waits for and receives datagrams, which works on a packet socket too.
             UdpSocket::from_std(input.into())?
         };
-        let (stop, stopped) = oneshot::channel();
-        std::thread::spawn(move || runtime.block_on(forward(link, input, output, stopped)));
-        Ok(Self { _stop: stop })
+        let (link, changes) = watch::channel(link);
+        std::thread::spawn(move || runtime.block_on(forward(changes, input, output)));
+        Ok(Self { link })
+    }
+
+    pub(super) fn set_round_trip(&self, round_trip: Duration) {
+        self.link.send_modify(|link| link.round_trip = round_trip);
     }
 }
 
-async fn forward(
-    link: WanLink,
-    input: UdpSocket,
-    output: OwnedFd,
-    mut stopped: oneshot::Receiver<()>,
-) {
-    let mut links = Links::new(link);
+async fn forward(mut link: watch::Receiver<WanLink>, input: UdpSocket, output: OwnedFd) {
+    let mut links = Links::new(*link.borrow());
     let mut buffer = [0; MTU];
     loop {
         let next = links.next_due();
@@ -84,7 +83,10 @@ async fn forward(
         let is_idle = next.is_none_or(|at| at > Instant::now() + Duration::from_millis(1));
         tokio::select! {
             biased; // stop first; the rest is handled together below
-            _ = &mut stopped => return,
+            changed = link.changed() => match changed {
+                Ok(()) => links.link = *link.borrow(),
+                Err(_) => return,
+            },
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
             _ = input.readable(), if is_idle => {}
         }

@@ -135,7 +135,6 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
     Ok(changes)
 }
 
-/// `--rejoin` does not help a removed peer, because it keeps the key that the cluster has removed.
 fn unused_ticket_advice(machine: &Machine, data_dir: &Path, blocks_dirs: &[PathBuf]) -> String {
     let mut paths = vec![machine.config_file.display().to_string(), data_dir.display().to_string()];
     paths.extend(blocks_dirs.iter().map(|path| path.display().to_string()));

@@ -67,7 +67,7 @@ impl Cables {
     /// Creates a site whose router has this public address. All sites must share one /24.
     pub(in crate::harness) fn add_site(&mut self, address: &str) -> anyhow::Result<Site> {
         let router = self.namespace()?;
-        connect((&format!("w{router}"), PEERS), (router, "wan"), &[address.to_owned()])?;
+        connect((&format!("w{router}"), PEERS), (router, "wan"), address)?;
         inside(router, "ip", &["link", "add", "lan", "up", "type", "bridge"])?;
         inside(router, "ip", &["addr", "add", &format!("{GATEWAY}/24"), "dev", "lan"])?;
         inside(router, "sh", &["-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"])?;
