@@ -51,7 +51,9 @@ def main() -> None:
             for line in sys.stdin:
                 save(desktop, Path(sys.argv[1]), line.strip())
                 print("saved", flush=True)
-            desktop.terminate()
+            # LibreOffice may exit before it answers.
+            with suppress(uno.getClass("com.sun.star.lang.DisposedException")):
+                desktop.terminate()
             office.wait(TIMEOUT_S)
         finally:
             if office.poll() is None:
