@@ -23,6 +23,14 @@ const DELETION_FILE: &str = "deletion-reserve";
 /// How often the free space is read. That does not wake a sleeping disk.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The interval while a reserve is short. The store trusts its own reading for a second, so freed space goes to the
+/// reserves before new blocks take it.
+const SHORT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long the disk must stay full before the deletion reserve is freed. Otherwise the program that is filling the
+/// disk would take that space too, before it gives up.
+const RELEASE_DELAY: Duration = Duration::from_secs(2);
+
 /// Frees the reserves of a locked data directory if its disk is nearly full.
 pub(super) fn release_if_needed(dir: &Path) {
     let released = release_below(dir, STARTUP_FILE, 2 * DISK_RESERVE_BYTES_MAX).and_then(|()| {
@@ -44,10 +52,18 @@ fn release_below(dir: &Path, name: &str, free_bytes: u64) -> io::Result<()> {
 
 /// Grows both reserves as space allows, and frees the one for deletions when the block index would refuse them.
 pub(super) async fn refill(dir: PathBuf) {
+    let mut full_for = Duration::ZERO;
     loop {
         let dir = dir.clone();
-        match tokio::task::spawn_blocking(move || adjust(&dir)).await {
-            Ok(Ok(())) => {}
+        let adjusted = tokio::task::spawn_blocking(move || adjust(&dir, full_for >= RELEASE_DELAY));
+        let mut interval = POLL_INTERVAL;
+        match adjusted.await {
+            Ok(Ok(Reserves { is_disk_full, are_short })) => {
+                if are_short {
+                    interval = SHORT_POLL_INTERVAL;
+                }
+                full_for = if is_disk_full { full_for + interval } else { Duration::ZERO };
+            }
             Ok(Err(error)) if error.kind() == io::ErrorKind::Unsupported => {
                 warn!("this file system cannot reserve space, so a start needs free space on it");
                 return;
@@ -55,23 +71,33 @@ pub(super) async fn refill(dir: PathBuf) {
             Ok(Err(error)) => debug!(err = %error, "cannot adjust the reserved space"),
             Err(_) => return,
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(interval).await;
     }
 }
 
-fn adjust(dir: &Path) -> io::Result<()> {
+struct Reserves {
+    is_disk_full: bool,
+    are_short: bool,
+}
+
+fn adjust(dir: &Path, may_release: bool) -> io::Result<Reserves> {
     let space = space_at(dir)?;
     let floor_bytes = deletion_floor_bytes(space.total_bytes);
-    release_below(dir, DELETION_FILE, floor_bytes)?;
+    if may_release {
+        release_below(dir, DELETION_FILE, floor_bytes)?;
+    }
     // Freeing any more than this would let new blocks take the space.
     let bytes = StoreSettings::with_capacity(0).reserve_on(space).saturating_sub(floor_bytes);
     // This reserve grows first, because a start can use both.
-    grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))?;
-    grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))
+    let deletion =
+        grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))?;
+    let startup = grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))?;
+    Ok(Reserves { is_disk_full: space.free_bytes < floor_bytes, are_short: !(deletion && startup) })
 }
 
-/// Takes only space that new blocks could take, because compaction needs the rest.
-fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<()> {
+/// Takes only space that new blocks could take, because compaction needs the rest. Returns whether the reserve is
+/// complete.
+fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<bool> {
     let space = space_at(dir)?;
     let store_reserve = StoreSettings::with_capacity(0).reserve_on(space);
     let path = dir.join(name);
@@ -86,7 +112,7 @@ fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<()> {
             return Err(io::ErrorKind::Unsupported.into());
         }
     }
-    Ok(())
+    Ok(bytes == wanted_bytes)
 }
 
 pub(super) fn space_at(dir: &Path) -> io::Result<Space> {
