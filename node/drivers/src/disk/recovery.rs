@@ -20,7 +20,7 @@ use super::options::Resources;
 use super::rebuild::{SALVAGING_DIR, sync_parent};
 use super::salvage;
 use super::sync_mark::{SyncMark, wal_numbers, wal_path};
-use super::tuning::{for_file_system, index_options, map_options};
+use super::tuning::{for_file_system, index_options, map_options, unused_family};
 
 /// While this file exists, synced WAL data was discarded on purpose and the WAL sizes in RocksDB's
 /// manifest are out of date. It is a file so that it survives a crash during recovery.
@@ -198,7 +198,9 @@ fn invalid_tail(dir: &Path) -> io::Result<Option<InvalidTail>> {
 
 fn families(database: Database, resources: &Resources) -> Vec<ColumnFamilyDescriptor> {
     let maps = Map::ALL.into_iter().filter(|map| map.database() == database);
-    maps.map(|map| ColumnFamilyDescriptor::new(map.name(), map_options(map, resources))).collect()
+    maps.map(|map| ColumnFamilyDescriptor::new(map.name(), map_options(map, resources)))
+        .chain([unused_family()])
+        .collect()
 }
 
 #[cfg(test)]

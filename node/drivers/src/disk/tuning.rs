@@ -4,7 +4,8 @@ use std::path::Path;
 
 use node_runtime::env::{Database, Map, SideTable};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, ChecksumType, DBCompressionType, LogLevel, Options,
+    BlockBasedIndexType, BlockBasedOptions, ChecksumType, ColumnFamilyDescriptor,
+    DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME, LogLevel, Options,
 };
 
 use super::options::Resources;
@@ -80,6 +81,16 @@ fn level_zero_tables_max(device_bytes: u64, table_bytes: usize) -> u8 {
     let reserve_tables = (device_bytes / 100).min(1 << 30) / (table_bytes as u64).max(1);
     let fits = |n: u64| n + n * (n + 4) / 4 <= reserve_tables;
     (6..=36).rev().find(|&n| fits(n.into())).unwrap_or(6)
+}
+
+/// Describes the default column family, which stays empty.
+///
+/// After a write has found the disk full, RocksDB resumes only when the largest write buffer of any family would fit.
+/// The default of 64 MiB is more than the deletion reserve frees.
+pub(super) fn unused_family() -> ColumnFamilyDescriptor {
+    let mut options = Options::default();
+    options.set_write_buffer_size(1 << 20);
+    ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options)
 }
 
 /// Returns the options of one column family.

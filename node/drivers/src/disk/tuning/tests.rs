@@ -76,6 +76,23 @@ fn reading_a_flushed_small_block_skips_the_write_buffer() {
     assert_eq!(counters.metric(PerfMetric::BloomMemtableMissCount), 100);
 }
 
+/// RocksDB needs this much free space to resume after a full disk.
+#[test]
+fn no_write_buffer_exceeds_the_deletion_reserve() {
+    for (device_bytes, reserve_bytes) in [(320 << 20, 20 << 20), (1 << 40, 64 << 20)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut resources = Resources::new(&DiskOptions::default());
+        resources.device_bytes = device_bytes;
+        drop(Index::open(Database::Blocks, dir.path(), &resources, Health::default()).unwrap());
+        let files = std::fs::read_dir(dir.path()).unwrap().map(Result::unwrap);
+        let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("OPTIONS"));
+        let text: String = files.map(|it| std::fs::read_to_string(it.path()).unwrap()).collect();
+        let sizes = text.lines().filter_map(|it| it.trim().strip_prefix("write_buffer_size="));
+        let largest = sizes.map(|size| size.parse::<u64>().unwrap()).max().unwrap();
+        assert!(largest < reserve_bytes, "{largest} bytes on a device of {device_bytes}");
+    }
+}
+
 /// Returns the size of the files in `dir`. RocksDB may delete one at any moment.
 fn used_bytes(dir: &std::path::Path) -> u64 {
     let files = std::fs::read_dir(dir).unwrap().filter_map(|it| it.ok()?.metadata().ok());
