@@ -240,7 +240,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     tokio::spawn(format::follow(node.clone(), settings.data_dir.clone(), config.compress));
     tokio::spawn(node.meta().clone().declare_encryption());
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
-    tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone()));
+    tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone(), config.memory));
     let store = node.objects().store.clone();
     tokio::spawn(disk_locks::follow(store, config.blocks_dirs.clone(), blocks_dir.into_locks()));
     let rescue_copies = RescueCopies::start(&node, &config, &key)?;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use node_drivers::disk::deletion_floor_bytes;
-use node_runtime::env::Space;
+use node_runtime::env::{MemoryBudget, Space};
 use node_services::store::StoreSettings;
 use protocol_base::limits::DISK_RESERVE_BYTES_MAX;
 use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
@@ -51,11 +51,15 @@ fn release_below(dir: &Path, name: &str, free_bytes: u64) -> io::Result<()> {
 }
 
 /// Grows both reserves as space allows, and frees the one for deletions when the block index would refuse them.
-pub(super) async fn refill(dir: PathBuf) {
+pub(super) async fn refill(dir: PathBuf, memory: MemoryBudget) {
+    // After a full disk, RocksDB resumes by flushing its write buffers.
+    let deletion_bytes_max = DISK_RESERVE_BYTES_MAX.max(memory.write_buffer_bytes as u64);
     let mut full_for = Duration::ZERO;
     loop {
         let dir = dir.clone();
-        let adjusted = tokio::task::spawn_blocking(move || adjust(&dir, full_for >= RELEASE_DELAY));
+        let adjusted = tokio::task::spawn_blocking(move || {
+            adjust(&dir, deletion_bytes_max, full_for >= RELEASE_DELAY)
+        });
         let mut interval = POLL_INTERVAL;
         match adjusted.await {
             Ok(Ok(Reserves { is_disk_full, are_short })) => {
@@ -80,7 +84,7 @@ struct Reserves {
     are_short: bool,
 }
 
-fn adjust(dir: &Path, may_release: bool) -> io::Result<Reserves> {
+fn adjust(dir: &Path, deletion_bytes_max: u64, may_release: bool) -> io::Result<Reserves> {
     let space = space_at(dir)?;
     let floor_bytes = deletion_floor_bytes(space.total_bytes);
     if may_release {
@@ -90,7 +94,7 @@ fn adjust(dir: &Path, may_release: bool) -> io::Result<Reserves> {
     let bytes = StoreSettings::with_capacity(0).reserve_on(space).saturating_sub(floor_bytes);
     // This reserve grows first, because a start can use both.
     let deletion =
-        grow(dir, DELETION_FILE, bytes.min(DISK_RESERVE_BYTES_MAX).min(space.total_bytes / 16))?;
+        grow(dir, DELETION_FILE, bytes.min(deletion_bytes_max).min(space.total_bytes / 16))?;
     let startup = grow(dir, STARTUP_FILE, DISK_RESERVE_BYTES_MAX.min(space.total_bytes / 8))?;
     Ok(Reserves { is_disk_full: space.free_bytes < floor_bytes, are_short: !(deletion && startup) })
 }
