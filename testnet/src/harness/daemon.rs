@@ -47,7 +47,7 @@ pub fn program(name: &str) -> anyhow::Result<PathBuf> {
     let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join(name));
     beside.into_iter().find(|path| path.is_file()).with_context(|| {
         format!(
-            "{name} not found next to {}; build it with: cargo build --release --workspace",
+            "{name} not found next to {}; build it with `cargo build --workspace` and the same profile",
             own.display()
         )
     })

@@ -16,7 +16,7 @@ use super::helpers::seeds_from;
 #[test]
 #[ignore = "long"]
 fn catalogs_converge_under_faults() {
-    // The `simulation` step of `testnet/test` runs the seeds before this one.
+    // `testnet/test --full` also runs the seeds before this one.
     let outcome = run(3, &Options::default()).unwrap();
     assert_eq!(outcome.violations, [], "{outcome:?}");
     assert!(outcome.changes > 10 && outcome.faults > 5, "{outcome:?}");

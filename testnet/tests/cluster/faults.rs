@@ -9,7 +9,7 @@ use shoal_testnet::sim::scenario::{InjectedBug, Options, Outcome, run};
 
 use super::helpers::seeds_from;
 
-/// The `simulation` step of `testnet/test` runs the seeds before these.
+/// `testnet/test --full` also runs the seeds before these.
 const SEEDS: RangeInclusive<u64> = 21..=24;
 /// Number of seeds within which an injected bug must be detected.
 const SEARCH_SEEDS: u64 = 300;

@@ -143,7 +143,7 @@ async fn write_garbage(node: &Node<SimEnv>, table: SideTable, version: u8, root:
 #[ignore = "long"]
 fn the_scenario_passes_and_is_deterministic() {
     let options = storage::Options::default();
-    // The `simulation` step of `testnet/test` runs the seeds before these.
+    // `testnet/test --full` also runs the seeds before these.
     let outcomes = [21, 22, 22].map(|seed| texts::run(seed, &options).unwrap());
     for outcome in &outcomes {
         assert!(outcome.violations.is_empty(), "{outcome:?}");

@@ -13,7 +13,7 @@ fn seed_determines_the_run() {
     assert_ne!(first[0].digest, first[1].digest);
 }
 
-/// The `simulation` step of `testnet/test` runs the seeds before these.
+/// `testnet/test --full` also runs the seeds before these.
 #[test]
 #[ignore = "long"]
 fn no_lost_writes_or_stale_reads_under_faults() {
