@@ -79,6 +79,14 @@ impl Default for UpOptions {
     }
 }
 
+/// The options of a new network that the released [`UpOptions`] cannot hold.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Setup {
+    pub(crate) uses_tls: bool,
+    /// Whether the clusters start without each other's addresses.
+    pub(crate) is_unlinked: bool,
+}
+
 /// A network of real daemons, with its state in one directory.
 #[derive(Debug)]
 pub struct Testnet {
@@ -118,7 +126,15 @@ impl Testnet {
 
     /// Like [`Self::up`], with every node serving HTTPS on loopback. See [`Self::ca_cert`].
     pub async fn up_with_tls(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::create(dir, options, true, None).await?.complete().await
+        Self::up_with(dir, options, Setup { uses_tls: true, ..Setup::default() }).await
+    }
+
+    pub(crate) async fn up_with(
+        dir: &Path,
+        options: &UpOptions,
+        setup: Setup,
+    ) -> anyhow::Result<Self> {
+        Self::create(dir, options, setup, None).await?.complete().await
     }
 
     /// Like [`Self::up`], with one node on each host of `network`.
@@ -128,7 +144,7 @@ impl Testnet {
         options: &UpOptions,
         network: &cables::ShapedNetwork,
     ) -> anyhow::Result<Self> {
-        Self::create(dir, options, false, Some(network.cables())).await?.complete().await
+        Self::create(dir, options, Setup::default(), Some(network.cables())).await?.complete().await
     }
 
     /// Returns the CA certificate that clients must trust, if the nodes serve HTTPS.
@@ -174,13 +190,13 @@ impl Testnet {
 
     /// Like [`Self::up`], but does not wait for nodes to discover each other.
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::create(dir, options, false, None).await
+        Self::create(dir, options, Setup::default(), None).await
     }
 
     async fn create(
         dir: &Path,
         options: &UpOptions,
-        uses_tls: bool,
+        setup: Setup,
         prepared: Option<Cables>,
     ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -191,11 +207,11 @@ impl Testnet {
         }
         let state = State { clusters: Vec::new() };
         let cables = if options.cables { Some(Cables::new(options.lined)?) } else { prepared };
-        if uses_tls {
+        if setup.uses_tls {
             tls::create(&dir).context("cannot create TLS certificates")?;
         }
         let mut net = Self { client: client(&dir)?, dir, state, cables, _lock: lock };
-        match net.start_all(options).await {
+        match net.start_all(options, setup).await {
             Ok(()) => Ok(net),
             Err(fault) => {
                 net.clear();
