@@ -29,11 +29,13 @@ import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
 import { pinsPage } from "./pages/files/pins.js";
 import { startingAtHome } from "./pages/files/start.js";
+import { friendsPage } from "./pages/friends/page.js";
 import { invitationPage } from "./pages/invitation.js";
 import { objectPage } from "./pages/object/page.js";
 import { callbackPage, captureCallback } from "./pages/oidc/callback.js";
 import { oidcPage } from "./pages/oidc/settings.js";
 import { photosPage } from "./pages/photos/page.js";
+import { remoteFilePage } from "./pages/remote/file.js";
 import { searchPage } from "./pages/search/page.js";
 import { sharedPage } from "./pages/shared/page.js";
 import { signInPage } from "./pages/sign-in.js";
@@ -61,6 +63,9 @@ const ROUTES = new Map([
   ["photos", { section: "Photos", page: photosPage }],
   ["shared", { section: "Shared", page: sharedPage }],
   ["links", { section: "Shared", page: sharedPage }],
+  ["friends", { section: "Shared", page: friendsPage }],
+  ["remote", { section: "Shared", page: folderPage }],
+  ["remote-file", { section: "Shared", page: remoteFilePage }],
   ["settings", { section: "Settings", page: toolsPage }],
   ["devices", { section: "Connect a device", page: devicesPage }],
   ["pins", { section: "Pins", page: pinsPage }],

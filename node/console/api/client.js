@@ -113,6 +113,8 @@ function failure(status, problem) {
  * @property {AbortSignal} [signal]
  * @property {() => void} [onSingleCopy] Called if the write was stored with only one copy.
  * @property {boolean} [keepalive] Whether the request may outlive the tab.
+ * @property {boolean} [isRemote] Whether the bytes come from another cluster, whose link may be slow.
+ *   The peer ends such a request when it stalls.
  */
 
 /**
@@ -131,9 +133,13 @@ function withTimeout(signal) {
  * @param {string} url
  * @param {Options} options
  */
-export async function send(method, url, { body, headers, signal, keepalive, onSingleCopy } = {}) {
+export async function send(
+  method,
+  url,
+  { body, headers, signal, keepalive, isRemote, onSingleCopy } = {},
+) {
   // A change gets no timeout, because aborting it would leave its outcome unknown.
-  if (method === "GET") signal = withTimeout(signal);
+  if (method === "GET" && !isRemote) signal = withTimeout(signal);
   const response = await fetch(url, {
     method,
     headers: { ...CSRF_HEADER, ...(body && { "Content-Type": "application/json" }), ...headers },

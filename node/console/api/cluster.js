@@ -38,7 +38,7 @@ export function getOptions(signal) {
   return request("GET", apiUrl(["cluster", "options"]), { signal });
 }
 
-/** @param {{ url?: string, degraded_writes?: boolean, wait_for_zones?: boolean }} body An empty `url` removes it. */
+/** @param {Partial<ClusterOptions>} body An empty `url` removes it. */
 export function setOptions(body) {
   return request("PATCH", apiUrl(["cluster", "options"]), { body });
 }

@@ -3,7 +3,7 @@
 import { linkOrigin } from "./addresses.js";
 import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js";
 
-/** @import { Bucket, BucketSettings, ClassPreview, Hit, Listing, ObjectName, PageOf, StoredObject, Tags } from "./types.js" */
+/** @import { Bucket, BucketSettings, ClassPreview, Hit, Listing, ObjectName, PageOf, RemoteCatalog, StoredObject, Tags } from "./types.js" */
 /** @import { Query } from "../lib/routes.js" */
 
 /** The most rows that a peer returns at once. */
@@ -54,9 +54,35 @@ export function updateBucket(name, body) {
 /**
  * @param {string} name
  * @param {boolean} isPublic
+ * @param {string} [prefix] Limits the change to one folder.
  */
-export function setBucketPublic(name, isPublic) {
-  return request(isPublic ? "PUT" : "DELETE", apiUrl(["buckets", name, "public"]));
+export function setBucketPublic(name, isPublic, prefix) {
+  return request(isPublic ? "PUT" : "DELETE", apiUrl(["buckets", name, "public"], { prefix }));
+}
+
+/**
+ * Returns the prefixes of a bucket's published folders, outermost first.
+ * @param {Bucket} bucket
+ */
+export function publishedFolders(bucket) {
+  return [...(bucket.public ? [""] : []), ...(bucket.public_folders ?? [])].sort();
+}
+
+/**
+ * Returns the prefix of the outermost published folder that holds a path, if any.
+ * @param {Bucket} bucket
+ * @param {string} path
+ */
+export function publishedFolder(bucket, path) {
+  return publishedFolders(bucket).find((prefix) => path.startsWith(prefix));
+}
+
+/**
+ * @param {Bucket} bucket
+ * @param {string} path
+ */
+export function isPublishedAt(bucket, path) {
+  return publishedFolder(bucket, path) !== undefined;
 }
 
 /**
@@ -99,10 +125,11 @@ export function deleteBucket(name) {
 
 /**
  * The key is sent as one path segment, because browsers resolve `..` between slashes.
- * @param {ObjectName} name
+ * @param {ObjectName & { cid?: string | null }} name
  * @param {Query} [query]
  */
-export function objectUrl({ bucket, key }, query) {
+export function objectUrl({ origin, bucket, key, cid }, query) {
+  if (origin) return apiUrl(["content", cid ?? ""], { ...query, version: null });
   return apiUrl(["objects", bucket, key], query);
 }
 
@@ -134,13 +161,21 @@ export function precondition(expected) {
 }
 
 /**
+ * With `origin`, lists what that cluster has published. Its buckets are the folders of bucket "".
  * @param {string} bucket
- * @param {{ prefix: string, delimiter?: string, owner?: string, after?: string | null, limit?: number, metadata?: boolean }} query
+ * @param {{ origin?: string, prefix: string, delimiter?: string, owner?: string, after?: string | null, limit?: number, metadata?: boolean }} query
  * @param {AbortSignal} [signal]
  * @returns {Promise<Listing>}
  */
-export function listObjects(bucket, query, signal) {
-  return request("GET", apiUrl(["objects", bucket], { limit: PAGE_ROWS, ...query }), { signal });
+export async function listObjects(bucket, { origin, owner, metadata, ...range }, signal) {
+  const query = { limit: PAGE_ROWS, ...range };
+  if (!origin) {
+    return request("GET", apiUrl(["objects", bucket], { ...query, owner, metadata }), { signal });
+  }
+  const url = apiUrl(bucket ? ["remote", origin, bucket] : ["remote", origin], query);
+  /** @type {Listing & RemoteCatalog} */
+  const { objects, prefixes, next, ...catalog } = await request("GET", url, { signal });
+  return { objects: objects.map((object) => ({ ...object, origin })), prefixes, next, catalog };
 }
 
 /**
@@ -253,7 +288,7 @@ export function deleteVersion(object) {
 
 /**
  * Has the peer copy another cluster's object. The bytes do not pass through the browser.
- * @param {Hit} hit
+ * @param {Hit | StoredObject} hit
  * @param {ObjectName} to
  * @param {StoredObject | undefined} replaced
  * @param {AbortSignal} signal
@@ -263,7 +298,7 @@ export async function importHit({ cid, tags, content_type }, to, replaced, signa
   const { upload } = await request("POST", apiUrl(["uploads"]));
   try {
     /** @type {{ size: number, content_type: string }} */
-    const imported = await request("POST", apiUrl(["content", cid, "import"], { upload }), {
+    const imported = await request("POST", apiUrl(["content", cid ?? "", "import"], { upload }), {
       signal,
     });
     await change(to, replaced, {

@@ -15,7 +15,7 @@ const ENDS_IN_PLAIN_WORD = /(^|\s)[\p{L}\p{N}]{2,}$/u;
  */
 export async function search(query, signal) {
   /** @type {SearchResults} */
-  const results = await request("GET", apiUrl(["search"], query), { signal });
+  const results = await request("GET", apiUrl(["search"], { ...query, fold: true }), { signal });
   if (results.total || !ENDS_IN_PLAIN_WORD.test(query.q)) return results;
   return search({ ...query, q: `${query.q}*` }, signal);
 }

@@ -86,6 +86,7 @@ export interface Bucket {
   public: boolean;
   public_read: boolean;
   public_access: boolean;
+  public_folders?: string[];
   policy: boolean;
   website: boolean;
   index_contents?: boolean;
@@ -164,6 +165,8 @@ export interface Listeners {
 }
 
 export interface ObjectName {
+  /** The id of the cluster that published it, unless that is this one. The console adds this. */
+  origin?: string;
   bucket: string;
   key: string;
 }
@@ -201,7 +204,21 @@ export interface Pin {
   public_cid?: boolean;
 }
 
-export type Listing = PageOf<"objects", StoredObject> & { prefixes: string[] };
+export interface NamedOrigin {
+  /** A friend's local name, or else the id. */
+  cluster: string;
+  cluster_id: string;
+}
+
+export interface RemoteCatalog extends NamedOrigin {
+  warning: string | null;
+}
+
+export interface Listing extends PageOf<"objects", StoredObject> {
+  prefixes: string[];
+  /** Set by `listObjects` for another cluster's folder. */
+  catalog?: RemoteCatalog;
+}
 
 export interface Mark {
   part: "bucket" | "key" | "tag_name" | "tag_value" | "content_type";
@@ -217,6 +234,14 @@ export interface Hit extends ObjectFields {
   age_ms: number | null;
   marks: Mark[];
   snippet?: Snippet | null;
+  /** The places that have this content, starting with the hit's own. */
+  holders?: Holder[];
+}
+
+export interface Holder extends ObjectName {
+  cluster_id: string;
+  friend: string | null;
+  local: boolean;
 }
 
 export interface Snippet {
@@ -326,6 +351,7 @@ export interface ClusterOptions {
   url: string | null;
   degraded_writes: boolean;
   wait_for_zones: boolean;
+  audience: Audience;
 }
 
 export interface FsckPage extends PageOf<"problems", { state: string }> {
@@ -457,4 +483,44 @@ export interface Lock {
   owner: string;
   fence: number;
   waiting: number;
+}
+
+export type Audience = "everyone" | "friends";
+
+export interface Connectivity {
+  state: "direct" | "relayed" | "unreachable" | "unknown";
+  relays: string[];
+  advice: string | null;
+}
+
+export type Friend = ClusterName & Connectivity;
+
+export interface Friends {
+  audience: Audience;
+  own: Connectivity;
+  friends: Friend[];
+}
+
+export interface Follow extends NamedOrigin {
+  id: string;
+  /** `BUCKET/PREFIX` at the origin. */
+  from: string;
+  /** `BUCKET/PREFIX` in this cluster. */
+  to: string;
+  user: string;
+  publish: boolean;
+  max_bytes: number;
+  used_bytes: number;
+  state:
+    | "checking"
+    | "up_to_date"
+    | "behind"
+    | "needs_consent"
+    | "over_limit"
+    | "origin_silent"
+    | "failed";
+  message: string;
+  files: number;
+  pending: number;
+  local_edits: number;
 }

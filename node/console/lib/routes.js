@@ -38,6 +38,20 @@ export function folderLink(bucket, prefix = "", owner = "") {
   return withQuery("#/folder", { bucket, prefix, owner });
 }
 
+/** @param {string} path `BUCKET/PREFIX`. */
+export function splitPath(path) {
+  const [bucket = "", ...names] = path.split("/");
+  return { bucket, prefix: names.join("/") };
+}
+
+/**
+ * @param {string} path A folder, as `BUCKET/PREFIX`.
+ * @param {string} [origin] The id of its cluster, unless that is this one.
+ */
+export function pathLink(path, origin) {
+  return withQuery(origin ? "#/remote" : "#/folder", { origin, ...splitPath(path) });
+}
+
 /** @param {string} name */
 export function bucketLink(name) {
   return withQuery("#/bucket", { name });
@@ -47,8 +61,8 @@ export function bucketLink(name) {
  * @param {import("../api/types.js").ObjectName} name
  * @param {number | null} [page] The page at which a PDF opens.
  */
-export function objectLink({ bucket, key }, page) {
-  return withQuery("#/object", { bucket, key, page });
+export function objectLink({ origin, bucket, key }, page) {
+  return withQuery(origin ? "#/remote-file" : "#/object", { origin, bucket, key, page });
 }
 
 /** @param {{ bucket: string } | { user: string }} scope */

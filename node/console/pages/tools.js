@@ -37,6 +37,12 @@ const ADMINISTRATION = [
   { label: "Users", route: "users", icon: "user", hint: "Invite people and set quotas" },
   { label: "Groups", route: "groups", icon: "group", hint: "Give several people the same access" },
   {
+    label: "Friends",
+    route: "friends",
+    icon: "globe",
+    hint: "Link with other homes that run Shoal",
+  },
+  {
     label: "Single sign-on",
     route: "single-sign-on",
     icon: "lock",

@@ -1,5 +1,6 @@
 // Labelled form controls.
 
+import { BYTE_UNITS } from "../lib/format.js";
 import { html, keyed, nothing } from "../lib/lit.js";
 import { icon } from "./icons.js";
 
@@ -48,6 +49,24 @@ export function select(label, name, choices, selected) {
     <select id="field-${name}" name=${name}>
       ${options}
     </select>
+  </div>`;
+}
+
+/**
+ * A number of bytes, as the fields `size` and `power` (of 1024).
+ * @param {string} label
+ * @param {number | null} size
+ * @param {{ optional?: boolean, placeholder?: string }} options
+ */
+export function sizeField(label, size, options = {}) {
+  // The largest unit that shows the size exactly, so that saving does not round it.
+  const power = size
+    ? BYTE_UNITS.findLastIndex((_, power) => size % 1024 ** power === 0)
+    : BYTE_UNITS.indexOf("GiB");
+  const value = size && size / 1024 ** power;
+  return html`<div class="field-row">
+    ${field(label, "size", { ...options, type: "number", step: "any", value })}
+    ${select("Unit", "power", [...BYTE_UNITS.entries()], power)}
   </div>`;
 }
 

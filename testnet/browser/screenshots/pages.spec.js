@@ -95,7 +95,7 @@ test("an administrator's pages", async ({ ui, page, cluster }) => {
   await createHousehold(cluster, page);
   await ui.signIn();
   await saveRoutes(ui, "admin", [
-    ..."files settings cluster users groups single-sign-on webhooks audit buckets tokens pins"
+    ..."files friends settings cluster users groups single-sign-on webhooks audit buckets tokens pins"
       .split(" ")
       .map((route) => [route]),
     ["replace", { peer: cluster.nodes[2].peer_id }],

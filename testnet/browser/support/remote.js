@@ -1,19 +1,12 @@
-// The browser of testnet/e2e/machines. Reads one step per line as JSON, and prints each result.
+// The browser steps of testnet/e2e/machines.
 
-import { createInterface } from "node:readline";
-import { chromium, expect as defaultExpect } from "@playwright/test";
 import config from "../playwright.config.js";
 import { Console } from "./console.js";
+import { acceptInvitation, browser, expect, runSteps } from "./steps.js";
 
-const expect = defaultExpect.configure(config.expect);
 /** How long the user waits for a page before loading it again. */
 const PATIENCE_MS = 5000;
 
-const browser = await chromium.launch({
-  executablePath: process.argv[2],
-  // Names must go to the system's resolver. The network namespace has no route to the outside.
-  args: config.use.launchOptions.args.filter((it) => !it.startsWith("--host-resolver-rules")),
-});
 const owner = new Console(await browser.newPage());
 const visitor = new Console(await browser.newPage());
 
@@ -30,14 +23,8 @@ async function load(page, url, content) {
   return address;
 }
 
-const steps = {
-  async acceptInvitation(link, password) {
-    await owner.page.goto(link);
-    await owner.page.getByLabel("New password").fill(password);
-    await owner.page.getByLabel("Repeat it").fill(password);
-    await owner.click("Set password");
-    await expect(owner.page.getByRole("banner")).toContainText("admin");
-  },
+await runSteps({
+  acceptInvitation: (link, password) => acceptInvitation(owner, link, password),
 
   async createBucket(name) {
     await owner.click("New bucket");
@@ -68,18 +55,4 @@ const steps = {
     const { bytes } = await visitor.download(() => visitor.link("Download").click());
     return { address, text: bytes.toString() };
   },
-};
-
-try {
-  for await (const line of createInterface({ input: process.stdin })) {
-    const [name, ...parameters] = JSON.parse(line);
-    console.log(JSON.stringify((await steps[name](...parameters)) ?? null));
-  }
-} catch (error) {
-  for (const { page } of [owner, visitor]) {
-    console.error(page.url(), JSON.stringify(await page.innerText("body").catch(String)));
-  }
-  throw error;
-} finally {
-  await browser.close();
-}
+});

@@ -39,9 +39,9 @@ test("a misspelt search finds, downloads and imports another cluster's file", as
 
   await expect.poll(() => cluster.hitCount("bathymetry")).toBe(2);
   await page.getByLabel("Search terms").fill("bathy");
-  await expect(hits).toHaveCount(2);
+  await expect(hits).toContainText("Also at");
   await page.getByRole("combobox").selectOption({ label: "a" });
-  await expect(hits).toHaveCount(1);
+  await expect(hits).not.toContainText("Also at");
   await hits.getByRole("link").click();
   await expect(ui.region("Tags")).toContainText("sea=baltic");
 });

@@ -7,6 +7,7 @@ import { getSetting } from "../../api/settings.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
+import { isFriendsOnly, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card, facts, loaded, pageHeader, userText } from "../../ui/elements.js";
 import { isBucketPublic } from "../files/badges.js";
@@ -90,8 +91,8 @@ function visibilityCard(bucket, reload) {
     "Visibility",
     facts({
       Downloads: bucket.public
-        ? "Public. Anyone can download every file."
-        : `Private, except for files that are public individually${bucket.public_access ? " or by the policy" : ""}.`,
+        ? `${isFriendsOnly(bucket) ? "Published. Your friends" : "Public. Anyone"} can download every file.`
+        : `Private, except for files that are public individually${bucket.public_folders ? " or in a published folder" : ""}${bucket.public_access ? " or by the policy" : ""}.`,
       "S3 listing": bucket.public_read
         ? "Public. Anyone can list the files, because the bucket has the public-read ACL."
         : `Private${bucket.public_access ? ", unless the policy or ACL allows it" : ""}.`,
@@ -113,19 +114,21 @@ export function publishAction(bucket) {
 /** @param {Bucket} bucket */
 export function publishDialog(bucket) {
   const action = publishAction(bucket);
-  const effects = isBucketPublic(bucket)
-    ? [
-        bucket.public ? "Its public links will stop working. " : "",
-        bucket.public_read ? "Anonymous S3 clients will no longer be able to list it. " : "",
-        bucket.public_access && bucket.policy ? "Whatever its policy allows stays allowed. " : "",
-        "Files that are public individually stay public, and copies that others have made are not affected.",
-      ]
-    : `Anyone who can reach this cluster will be able to download every file in it, including later uploads. Other clusters will see their names and tags${bucket.index_contents ? ", and can search their text" : ""}.`;
+  const effects = () =>
+    isBucketPublic(bucket)
+      ? [
+          bucket.public ? "Its public links will stop working. " : "",
+          bucket.public_read ? "Anonymous S3 clients will no longer be able to list it. " : "",
+          bucket.public_access && bucket.policy ? "Whatever its policy allows stays allowed. " : "",
+          bucket.public_folders ? "Its published folders will be unpublished too. " : "",
+          "Files that are public individually stay public, and copies that others have made are not affected.",
+        ]
+      : `${readers(bucket)} will be able to download every file in it, including later uploads. ${isFriendsOnly() ? "They" : "Other clusters"} will see their names and tags${bucket.index_contents ? ", and can search their text" : ""}.`;
   return formDialog({
     title: `${action} bucket`,
     action,
     danger: true,
-    body: () => html`<p>${action} <b>${bucket.name}</b>? ${effects}</p>`,
+    body: () => html`<p>${action} <b>${bucket.name}</b>? ${effects()}</p>`,
     submit: () => setBucketPublic(bucket.name, !isBucketPublic(bucket)),
   });
 }

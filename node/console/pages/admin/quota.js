@@ -1,10 +1,10 @@
 // The dialog that shows a user's usage and edits their quota.
 
 import { getQuota, setQuota } from "../../api/access.js";
-import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
+import { bytes, number } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
-import { field, select } from "../../ui/forms.js";
+import { field, sizeField } from "../../ui/forms.js";
 import { toastError } from "../../ui/toast.js";
 
 /** @import { Quota } from "../../api/types.js" */
@@ -29,10 +29,6 @@ export async function quotaDialog(name) {
 
 /** @param {Quota} quota */
 function quotaFields({ user, quota_bytes, quota_buckets, ...used }) {
-  // The largest unit that shows the quota exactly, so that saving does not round it.
-  const power = quota_bytes
-    ? BYTE_UNITS.findLastIndex((_, power) => quota_bytes % 1024 ** power === 0)
-    : BYTE_UNITS.indexOf("GiB");
   const limit = /** @type {const} */ ({ type: "number", optional: true, placeholder: "Unlimited" });
   return html`
     <p>
@@ -40,10 +36,7 @@ function quotaFields({ user, quota_bytes, quota_buckets, ...used }) {
       ${bytes(used.pin_bytes)} in pins and ${bytes(used.part_bytes + used.upload_bytes)} in uploads.
       ${used.counting ? "Existing data is still being counted." : ""}
     </p>
-    <div class="field-row">
-      ${field("Size quota", "size", { ...limit, step: "any", value: quota_bytes && quota_bytes / 1024 ** power })}
-      ${select("Unit", "power", [...BYTE_UNITS.entries()], power)}
-    </div>
+    ${sizeField("Size quota", quota_bytes, limit)}
     ${field("Bucket quota", "buckets", { ...limit, value: quota_buckets, hint: `Owns ${number(used.buckets)} now. 0 allows none.` })}
   `;
 }

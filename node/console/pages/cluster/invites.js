@@ -1,4 +1,4 @@
-// Invitations: single-use tickets with which a new peer joins.
+// Invitations: single-use tickets with which a new peer joins, or a cluster becomes a friend.
 
 import { revokeInvite } from "../../api/cluster.js";
 import { date } from "../../lib/format.js";
@@ -13,7 +13,7 @@ import { table } from "../../ui/table.js";
  * @param {Invite[]} invites
  * @param {() => unknown} reload
  */
-export function inviteTable(invites, reload) {
+export function inviteTable(invites, reload, revoke = revokeInvite) {
   if (!invites.length) return html`<p class="padded muted">No open invitations.</p>`;
   return table(invites, (invite) => invite.id, [
     { title: "Label", kind: "name", cell: labelOf },
@@ -22,7 +22,7 @@ export function inviteTable(invites, reload) {
       title: "Actions",
       kind: "controls",
       cell: (invite) =>
-        button("Revoke", () => revokeDialog(invite).then(reload), { style: "small" }),
+        button("Revoke", () => revokeDialog(invite, revoke).then(reload), { style: "small" }),
     },
   ]);
 }
@@ -32,13 +32,16 @@ function labelOf({ label, id }) {
   return userText(label || `Invitation ${id}`);
 }
 
-/** @param {Invite} invite */
-function revokeDialog(invite) {
+/**
+ * @param {Invite} invite
+ * @param {(id: string) => unknown} revoke
+ */
+function revokeDialog(invite, revoke) {
   return formDialog({
     title: "Revoke invitation",
     action: "Revoke",
     danger: true,
-    body: () => html`<p>No peer will be able to join with <b>${labelOf(invite)}</b>.</p>`,
-    submit: () => revokeInvite(invite.id),
+    body: () => html`<p>Nobody will be able to use the invitation <b>${labelOf(invite)}</b>.</p>`,
+    submit: () => revoke(invite.id),
   });
 }

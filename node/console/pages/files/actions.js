@@ -7,6 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { downloadZip } from "../../ui/download-zip.js";
 import { download } from "../../ui/download.js";
 import { button, iconButton } from "../../ui/elements.js";
+import { importDialog } from "../remote/import.js";
 import { shareDialog } from "../shared/dialog.js";
 import { deleteDialog, renameDialog } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
@@ -17,7 +18,7 @@ import { renameFolderDialog, transferDialog } from "./transfer.js";
 
 /** @param {Entry} entry */
 export function canDownload(entry) {
-  return !("key" in entry) || isDownloadable(entry);
+  return "key" in entry ? isDownloadable(entry) : !entry.origin;
 }
 
 /**
@@ -48,18 +49,27 @@ function renameEntry(entry, bucket) {
 /**
  * The menu of one entry.
  * @param {Entry} entry
- * @param {Bucket} bucket
+ * @param {Bucket | undefined} bucket Undefined in another cluster's folder.
  * @param {() => unknown} reload
  * @returns {(import("../../ui/menu.js").Action | false)[]}
  */
 export function entryActions(entry, bucket, reload) {
-  const [isReadable, isWritable] = [canDownload(entry), canWrite(bucket)];
+  const isReadable = canDownload(entry);
+  /** @type {import("../../ui/menu.js").Action} */
+  const save = { label: "Download", icon: "download", run: () => downloadEntries([entry]) };
+  if (!bucket) {
+    return [
+      isReadable && save,
+      "key" in entry && { label: "Import", icon: "copy", run: () => importDialog(entry) },
+    ];
+  }
+  const isWritable = canWrite(bucket);
   /** @param {"Copy" | "Move"} operation */
   const transfer = (operation) => () => transferDialog(operation, [entry], bucket).then(reload);
   const rename = () => renameEntry(entry, bucket).then(reload);
   const remove = () => deleteDialog([entry], bucket).then(reload);
   return [
-    isReadable && { label: "Download", icon: "download", run: () => downloadEntries([entry]) },
+    isReadable && save,
     isReadable && !bucket.share && { label: "Share", icon: "share", run: () => shareEntry(entry) },
     { label: "Copy", icon: "copy", run: transfer("Copy") },
     isWritable && { label: "Move", icon: "move", run: transfer("Move") },

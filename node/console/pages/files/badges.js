@@ -1,8 +1,10 @@
 // Badges that say who can read a bucket or a version, and what protects it.
 
+import { isPublishedAt } from "../../api/objects.js";
 import { isTechnical } from "../../api/session.js";
 import { count } from "../../lib/format.js";
 import { nothing } from "../../lib/lit.js";
+import { publishedLabel } from "../../ui/audience.js";
 import { badge } from "../../ui/elements.js";
 
 /** @import { Bucket, StoredObject } from "../../api/types.js" */
@@ -17,11 +19,21 @@ export function bucketBadges(bucket) {
   const label = isTechnical() ? "Public bucket" : "Public folder";
   const published = bucket.scanning ? "Public, updating the catalog" : label;
   return [
-    bucket.public ? badge(published, "info") : nothing,
+    bucket.public ? badge(publishedLabel(published), "info") : nothing,
     bucket.public_read ? badge("Public listing (S3)", "info") : nothing,
     bucket.public_access ? badge("Public access (S3)", "info") : nothing,
     bucket.website ? badge("Website") : nothing,
   ];
+}
+
+/**
+ * A bucket that is published as a whole has its own badge.
+ * @param {Bucket} bucket
+ * @param {string} prefix
+ */
+export function folderBadge(bucket, prefix) {
+  if (bucket.public || !isPublishedAt(bucket, prefix)) return nothing;
+  return badge(publishedLabel("Public folder"), "info");
 }
 
 /** @param {Bucket} bucket */
@@ -46,7 +58,7 @@ export function objectBadges(object) {
   // An older version keeps its `public` field, but is no longer served.
   const isPublished = (object.public && object.current) || object.public_bucket;
   return [
-    isPublished ? badge("Public", "info") : nothing,
+    isPublished ? badge(publishedLabel(), "info") : nothing,
     object.public_read ? badge("Public (S3)", "info") : nothing,
     object.public_policy ? badge("Public by policy", "info") : nothing,
     object.customer_key ? badge("Customer key") : nothing,

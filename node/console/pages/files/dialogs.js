@@ -21,6 +21,7 @@ import { userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { toast } from "../../ui/toast.js";
 import { Batch } from "./batch.js";
+import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
 /** @import { Entry } from "./listing.js" */
@@ -177,6 +178,9 @@ export function deleteDialog(entries, bucket) {
       html`${sample(entries, describe)}
         <p>${modeOf(bucket).remove}</p>
         ${batch.view()}`,
-    submit: (_value, signal) => batch.run(signal, ({ object }) => deleteObject(object)),
+    async submit(_value, signal) {
+      await vacateFolders(entries, bucket, signal);
+      await batch.run(signal, ({ object }) => deleteObject(object));
+    },
   });
 }

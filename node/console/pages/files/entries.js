@@ -1,4 +1,5 @@
-// The files and subfolders of a folder, as a table or a grid.
+// The files and subfolders of a folder, as a table or a grid. Another cluster's folder has no
+// `bucket`, and its entries cannot be selected.
 
 import { fileDate } from "../../api/objects.js";
 import { homeBucket } from "../../api/places.js";
@@ -10,7 +11,7 @@ import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
 import { table } from "../../ui/table.js";
 import { canDownload, downloadEntries, entryActions, shareEntry } from "./actions.js";
-import { objectBadges } from "./badges.js";
+import { folderBadge, objectBadges } from "./badges.js";
 import { entryLink, nameOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
 import { viewOnClick } from "./viewer.js";
@@ -25,9 +26,18 @@ function labelOf(entry) {
   return nameOf(entry) || "(no name)";
 }
 
-/** @param {Bucket} bucket */
+/** @param {Bucket | undefined} bucket */
 function viewerActions(bucket) {
-  return bucket.share ? {} : { share: shareEntry };
+  return !bucket || bucket.share ? {} : { share: shareEntry };
+}
+
+/**
+ * @param {Entry} entry
+ * @param {Bucket | undefined} bucket
+ */
+function entryBadges(entry, bucket) {
+  if (!bucket) return nothing;
+  return "key" in entry ? objectBadges(entry) : folderBadge(bucket, entry.prefix);
 }
 
 /**
@@ -66,7 +76,7 @@ function entryCheckbox(entry, entries, selection) {
 
 /**
  * @param {Entry} entry
- * @param {Bucket} bucket
+ * @param {Bucket | undefined} bucket
  * @param {() => unknown} reload
  */
 function entryMenu(entry, bucket, reload) {
@@ -75,7 +85,7 @@ function entryMenu(entry, bucket, reload) {
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket: Bucket, all: Entry[], selection: Selection, reload: () => unknown, order: Order,
+ * @param {{ bucket?: Bucket, all: Entry[], selection: Selection, reload: () => unknown, order: Order,
  *   sortBy: (order: Order) => unknown }} folder
  */
 export function entryTable(entries, { bucket, all, selection, reload, order, sortBy }) {
@@ -87,7 +97,7 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
       ${thumbnail(entry)}
       <div class="tags">
         <a href=${entryLink(entry)} @click=${onClick}>${userText(labelOf(entry))}</a>
-        ${"key" in entry ? objectBadges(entry) : nothing}
+        ${entryBadges(entry, bucket)}
       </div>
     </div>`;
   }
@@ -98,7 +108,9 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
     const shortcuts = html`<span class="shortcuts"
       >${[
         iconButton("download", `Download ${name}`, () => downloadEntries([entry])),
-        bucket.share ? nothing : iconButton("share", `Share ${name}`, () => shareEntry(entry)),
+        !bucket || bucket.share
+          ? nothing
+          : iconButton("share", `Share ${name}`, () => shareEntry(entry)),
       ]}</span
     >`;
     return [canDownload(entry) ? shortcuts : nothing, entryMenu(entry, bucket, reload)];
@@ -127,26 +139,28 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
   const ofFile = (cell) => (entry) => ("key" in entry ? cell(entry) : nothing);
   const selected = selection.among(entries).length;
   const isPersonal =
-    bucket.name === homeBucket() &&
+    bucket?.name === homeBucket() &&
     entries.every((entry) => !("key" in entry) || entry.owner === bucket.owner);
   const isAll = selected === entries.length;
 
+  /** @type {import("../../ui/table.js").Column<Entry>} */
+  const checkboxes = {
+    title: "Select",
+    kind: "select",
+    header: checkbox("Select all on this page", isAll || (selected > 0 && "mixed"), () =>
+      selection.set(entries, !isAll),
+    ),
+    cell: (entry) => entryCheckbox(entry, entries, selection),
+  };
   return table(entries, entryLink, [
-    {
-      title: "Select",
-      kind: "select",
-      header: checkbox("Select all on this page", isAll || (selected > 0 && "mixed"), () =>
-        selection.set(entries, !isAll),
-      ),
-      cell: (entry) => entryCheckbox(entry, entries, selection),
-    },
+    ...(bucket ? [checkboxes] : []),
     { ...sortable("Name", "name", "-name"), kind: "name", cell: link },
     {
       ...sortable("Size", "-size", "size"),
       kind: "number",
       cell: ofFile((file) => bytes(file.size)),
     },
-    ...(isPersonal ? [] : [{ title: "Owner", cell: ofFile((file) => file.owner) }]),
+    ...(isPersonal || !bucket ? [] : [{ title: "Owner", cell: ofFile((file) => file.owner) }]),
     {
       ...sortable("Modified", "-modified", "modified"),
       cell: ofFile((file) => date(fileDate(file))),
@@ -157,7 +171,7 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket: Bucket, all: Entry[], selection: Selection, reload: () => unknown }} folder
+ * @param {{ bucket?: Bucket, all: Entry[], selection: Selection, reload: () => unknown }} folder
  */
 export function entryGrid(entries, { bucket, all, selection, reload }) {
   /** @param {Entry} entry */
@@ -167,7 +181,7 @@ export function entryGrid(entries, { bucket, all, selection, reload }) {
      * @param {MouseEvent} event
      */
     function onClick(event) {
-      if (selection.isEmpty || !event.detail) {
+      if (!bucket || selection.isEmpty || !event.detail) {
         viewOnClick(event, entry, all, viewerActions(bucket));
         return;
       }
@@ -181,9 +195,9 @@ export function entryGrid(entries, { bucket, all, selection, reload }) {
       </a>
       <div class="tags">
         <small>${"key" in entry ? bytes(entry.size) : "Folder"}</small>
-        ${"key" in entry ? objectBadges(entry) : nothing}
+        ${entryBadges(entry, bucket)}
       </div>
-      ${entryCheckbox(entry, entries, selection)} ${entryMenu(entry, bucket, reload)}
+      ${bucket && entryCheckbox(entry, entries, selection)} ${entryMenu(entry, bucket, reload)}
     </li>`;
   }
   return html`<ul class="grid" aria-label="Folder contents">

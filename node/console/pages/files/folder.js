@@ -1,4 +1,4 @@
-// One folder of a bucket, a page at a time.
+// One folder of a bucket, a page at a time. With `origin`, it is another cluster's, and has no settings.
 
 import { PAGE_ROWS } from "../../api/client.js";
 import { listBuckets } from "../../api/objects.js";
@@ -24,10 +24,13 @@ import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
 import { enqueue, uploadEvents } from "../../uploads/queue.js";
 import { acceptDrops, pick } from "../../uploads/sources.js";
+import { emptyRemoteFolder, remoteHeader } from "../remote/folder.js";
+import { STATUS_POLL_MS, followsAt } from "../remote/follows.js";
 import { shareDialog } from "../shared/dialog.js";
+import { publishEvents } from "../shared/publish.js";
 import { folderHistoryActions } from "../trash/links.js";
 import { selectionBar } from "./actions.js";
-import { bucketBadges, ruleBadges } from "./badges.js";
+import { bucketBadges, folderBadge, ruleBadges } from "./badges.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entryGrid, entryTable } from "./entries.js";
 import { SORTED_ENTRIES_MAX, listFolder } from "./listing.js";
@@ -44,13 +47,16 @@ const DROP_HINT = html`<small class="drop-hint">Drop files or folders here to up
 export function folderPage(params, signal) {
   const bucket = params.get("bucket") ?? "";
   const prefix = params.get("prefix") ?? "";
+  const origin = params.get("origin") ?? "";
+  const path = bucket && `${bucket}/${prefix}`;
+  const follows = followsAt(origin, path, signal);
   const filters = { name: params.get("name") ?? "", owner: params.get("owner") ?? "" };
   const selection = new Selection();
-  const isTopOfHome = bucket === homeBucket() && !prefix;
+  const isTopOfHome = !origin && bucket === homeBucket() && !prefix;
   const places = isTopOfHome
     ? new Resource(signal, (signal) => listBuckets(undefined, signal))
     : undefined;
-  const showsOwnerFilter = isTechnical() || filters.owner !== "";
+  const showsOwnerFilter = !origin && (isTechnical() || filters.owner !== "");
 
   /**
    * One listing serves several pages. A cursor is `OFFSET/AFTER`: a page within a listing.
@@ -62,13 +68,13 @@ export function folderPage(params, signal) {
   const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
     const offset = parseInt(cursor, 10);
     const after = cursor.slice(cursor.indexOf("/") + 1);
-    const query = { bucket, prefix, name: filters.name, owner: filters.owner.trim() };
+    const query = { origin, bucket, prefix, name: filters.name, owner: filters.owner.trim() };
     // The same cursor again is a reload.
     const reusable = shown?.after === after && shown.cursor !== cursor ? shown.listing : undefined;
-    const feedCursor = reusable ? "" : await currentCursor(query, signal);
+    const feedCursor = reusable || origin ? "" : await currentCursor(query, signal);
     const [listing, settings] = await Promise.all([
       reusable ?? listFolder(query, after, signal),
-      openPlace(bucket, prefix, signal),
+      origin ? undefined : openPlace(bucket, prefix, signal),
     ]);
     signal.throwIfAborted();
     shown = { cursor, after, listing };
@@ -80,6 +86,12 @@ export function folderPage(params, signal) {
     return { listing, entries: listing.entries.slice(offset, end), next, settings };
   });
   reloadDuringUploads(pages, signal);
+  publishEvents.addEventListener("change", pages.reload, { signal });
+  // A catalog has no change feed, and a new friend's may still be arriving.
+  every(STATUS_POLL_MS, signal, () => {
+    const { catalog, entries } = pages.value?.listing ?? {};
+    if (catalog && (catalog.warning || !entries?.length)) pages.poll();
+  });
 
   /**
    * @param {import("./listing.js").FolderListing} listing
@@ -93,8 +105,9 @@ export function folderPage(params, signal) {
   }
 
   /** @type {import("../../uploads/sources.js").OnFile} */
-  const upload = (path, file) => pages.value && enqueue(pages.value.settings, prefix + path, file);
-  const canUpload = () => pages.value !== undefined && canWrite(pages.value.settings);
+  const upload = (path, file) =>
+    pages.value?.settings && enqueue(pages.value.settings, prefix + path, file);
+  const canUpload = () => pages.value?.settings !== undefined && canWrite(pages.value.settings);
   const isDragging = acceptDrops(signal, canUpload, upload);
 
   function restart() {
@@ -109,7 +122,7 @@ export function folderPage(params, signal) {
   }
 
   const applyFilters = debounce(200, signal, () => {
-    saveQuery({ bucket, prefix, ...filters });
+    saveQuery({ origin, bucket, prefix, ...filters });
     restart();
   });
 
@@ -134,8 +147,8 @@ export function folderPage(params, signal) {
   }
 
   function actions() {
-    if (!pages.value) return nothing;
-    const { settings } = pages.value;
+    const settings = pages.value?.settings;
+    if (!settings) return nothing;
     const writing = [
       button("New folder", () => newFolderDialog(bucket, prefix), { icon: "folderPlus" }),
       button("Upload files", () => pick("files", upload), { icon: "upload", style: "primary" }),
@@ -172,7 +185,7 @@ export function folderPage(params, signal) {
     return html`<div class="tags">
       ${isTopOfHome ? homeLinks() : settings || isTechnical() ? breadcrumbs(bucket, prefix, filters.owner) : nothing}
       ${settings?.share ? badge(`From ${settings.share.owner}`, "info") : nothing}
-      ${settings && [bucketBadges(settings), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
+      ${settings && [bucketBadges(settings), folderBadge(settings, prefix), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
     </div>`;
   }
 
@@ -191,7 +204,7 @@ export function folderPage(params, signal) {
           ${options}
         </select>
         ${iconButton(other, `Show as ${other}`, () => prefer({ layout: other }))}
-        ${pages.value && !pages.value.settings.share ? iconButton("share", "Share this folder", () => shareDialog(bucket, prefix)) : nothing}
+        ${pages.value?.settings && !pages.value.settings.share ? iconButton("share", "Share this folder", () => shareDialog(bucket, prefix)) : nothing}
         ${iconButton("refresh", "Refresh", pages.reload)}
       </div>
     </div>`;
@@ -223,7 +236,7 @@ export function folderPage(params, signal) {
     const { listing, entries, settings } = pages.value;
     async function remove() {
       const selected = selection.among(listing.entries);
-      if (selected.length && canWrite(settings)) {
+      if (selected.length && settings && canWrite(settings)) {
         await finish(await deleteDialog(selected, settings));
       }
     }
@@ -252,6 +265,8 @@ export function folderPage(params, signal) {
         `A name must start with the text${filters.owner ? ", and the owner must match exactly" : ""}.`,
       );
     }
+    const catalog = pages.value?.listing.catalog;
+    if (catalog) return emptyRemoteFolder(catalog);
     const hint = canUpload()
       ? "Files that you upload or drop here appear in this list."
       : "To upload here, ask the owner to let you edit this folder.";
@@ -263,8 +278,14 @@ export function folderPage(params, signal) {
     );
   }
 
+  function header() {
+    if (origin) return remoteHeader(pages.value?.listing.catalog, path, follows.exists());
+    const title = userText(foldersTo(bucket, prefix).at(-1)?.label ?? "");
+    return pageHeader(title, description(), actions());
+  }
+
   return () => html`
-    ${pageHeader(userText(foldersTo(bucket, prefix).at(-1)?.label ?? ""), description(), actions())}
+    ${header()} ${follows.view()}
     <div class="card files folder" @keydown=${onKey}>
       ${bars()} ${loaded(pages, "this folder", content)} ${pager(pages)}
     </div>

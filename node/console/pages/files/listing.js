@@ -3,16 +3,17 @@
 import { LISTING_ROWS_MAX, fileDate, isFolderMarker, listObjects } from "../../api/objects.js";
 import { openPlace } from "../../api/places.js";
 import { sessionEvents } from "../../api/session.js";
-import { folderLink, objectLink } from "../../lib/routes.js";
+import { folderLink, objectLink, pathLink } from "../../lib/routes.js";
 import { preferences } from "./preferences.js";
 import { compareKeys, storedSpellings } from "./spellings.js";
 
-/** @import { ObjectName, StoredObject } from "../../api/types.js" */
+/** @import { ObjectName, RemoteCatalog, StoredObject } from "../../api/types.js" */
 /** @import { Order } from "./preferences.js" */
 
 /**
  * The files below a prefix. With an owner filter, only that owner's files are part of it.
- * @typedef {{ bucket: string, prefix: string, owner: string }} Folder
+ * `origin` is the id of the cluster that published them, unless that is this one.
+ * @typedef {{ origin?: string, bucket: string, prefix: string, owner: string }} Folder
  */
 /** @typedef {Folder | StoredObject} Entry */
 /** @typedef {Folder & { name: string }} FolderQuery `name` is the start of the names to list. */
@@ -23,6 +24,7 @@ import { compareKeys, storedSpellings } from "./spellings.js";
  * @property {Entry[]} entries
  * @property {boolean} isWhole If not, the folder is too large to sort, and this is a part of it.
  * @property {string | null} next Where the following part starts.
+ * @property {RemoteCatalog} [catalog]
  */
 
 export const SORTED_ENTRIES_MAX = 10 * LISTING_ROWS_MAX;
@@ -47,7 +49,10 @@ export function pathOf(entry) {
  * @param {Entry} entry
  */
 export function entryLink(entry) {
-  return "key" in entry ? objectLink(entry) : folderLink(entry.bucket, entry.prefix, entry.owner);
+  if ("key" in entry) return objectLink(entry);
+  const { origin, bucket, prefix, owner } = entry;
+  if (origin) return pathLink(bucket ? `${bucket}/${prefix}` : prefix, origin);
+  return folderLink(bucket, prefix, owner);
 }
 
 /**
@@ -96,22 +101,33 @@ function sorted(entries, order) {
  * @returns {Promise<FolderListing>}
  */
 async function listPart(query, after, signal) {
-  const { bucket, owner } = query;
+  const { origin, bucket, owner } = query;
+  let catalog;
   /** @type {Entry[]} */
   const entries = [];
   for (const prefix of await storedSpellings(query, signal)) {
     const start = after.startsWith(prefix) ? after : "";
     if (!start && compareKeys(prefix, after) < 0) continue;
-    const { prefixes, objects, next } = await listObjects(
+    const page = await listObjects(
       bucket,
-      { prefix, delimiter: "/", owner, after: start, limit: LISTING_ROWS_MAX, metadata: true },
+      {
+        origin,
+        prefix,
+        delimiter: "/",
+        owner,
+        after: start,
+        limit: LISTING_ROWS_MAX,
+        metadata: true,
+      },
       signal,
     );
-    entries.push(...prefixes.map((prefix) => ({ bucket, prefix, owner })));
+    const { prefixes, objects, next } = page;
+    catalog = page.catalog;
+    entries.push(...prefixes.map((prefix) => ({ origin, bucket, prefix, owner })));
     entries.push(...objects.filter((object) => !isFolderMarker(object)));
-    if (next) return { query, entries, isWhole: false, next };
+    if (next) return { query, entries, isWhole: false, next, catalog };
   }
-  return { query, entries, isWhole: false, next: null };
+  return { query, entries, isWhole: false, next: null, catalog };
 }
 
 /**
@@ -132,7 +148,8 @@ export async function listFolder(query, after, signal) {
     next = part.next;
   }
   signal.throwIfAborted();
-  recent = after || next ? first : { query, entries: sorted(entries, order), isWhole: true, next };
+  recent =
+    after || next ? first : { ...first, entries: sorted(entries, order), isWhole: true, next };
   return recent;
 }
 
@@ -143,6 +160,7 @@ export async function listFolder(query, after, signal) {
 function contains(listing, { bucket, key }) {
   return (
     listing?.query.bucket === bucket &&
+    !listing.query.origin &&
     listing.entries.some((entry) => "key" in entry && entry.key === key)
   );
 }

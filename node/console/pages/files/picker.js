@@ -1,6 +1,6 @@
 // Chooses a folder in any bucket or share that the user can write to.
 
-import { LISTING_ROWS_MAX, listBuckets, listObjects } from "../../api/objects.js";
+import { LISTING_ROWS_MAX, isPublishedAt, listBuckets, listObjects } from "../../api/objects.js";
 import { foldersTo, homeBucket, loadShares, openPlace } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -130,7 +130,8 @@ export function folderPicker(start, isExcluded, signal, isConfined) {
 
   function view() {
     const { settings } = contents.value ?? {};
-    const isPublic = settings?.public || settings?.public_access;
+    const isPublic =
+      settings && (isPublishedAt(settings, current.prefix) || settings.public_access);
     return html`<div class="picker" role="group" aria-label="Destination" tabindex="-1">
         <header>
           <ol class="breadcrumbs grow">

@@ -5,6 +5,7 @@ import { currentSession, isAdmin } from "../../api/session.js";
 import { bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
+import { readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, emptyState, iconButton, loaded, pageHeader } from "../../ui/elements.js";
 import { pager, table } from "../../ui/table.js";
@@ -64,14 +65,15 @@ function visibility(pin) {
 /** @param {Pin} pin */
 function publishDialog(pin) {
   const action = pin.public ? "Unpublish" : "Publish";
-  const effect = pin.public
-    ? "Its link will stop working, unless a file or another pin publishes the same content. Copies that others have made are not affected."
-    : "Anyone who can reach this cluster and knows the CID will be able to download it.";
+  const effect = () =>
+    pin.public
+      ? "Its link will stop working, unless a file or another pin publishes the same content. Copies that others have made are not affected."
+      : `${readers()} will be able to download it by its CID.`;
   return formDialog({
     title: `${action} pin`,
     action,
     danger: pin.public,
-    body: () => html`<p>${action} <code>${pin.cid}</code>? ${effect}</p>`,
+    body: () => html`<p>${action} <code>${pin.cid}</code>? ${effect()}</p>`,
     submit: () => setPinPublic(pin.cid, !pin.public),
   });
 }

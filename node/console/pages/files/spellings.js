@@ -17,16 +17,20 @@ export function compareKeys(a, b) {
 /**
  * Returns the prefixes under which a folder may have names that start with `name`, in any case and
  * Unicode form. They are in listing order. The requests depend on the name, not the folder's size.
- * @param {{ bucket: string, prefix: string, name: string }} query
+ * @param {{ origin?: string, bucket: string, prefix: string, name: string }} query
  * @param {AbortSignal} signal
  */
-export async function storedSpellings({ bucket, prefix, name }, signal) {
+export async function storedSpellings({ origin, bucket, prefix, name }, signal) {
   /** @type {string[]} */
   const knownKeys = [];
   /** @param {string} start */
   async function exists(start) {
     if (knownKeys.some((key) => key.startsWith(start))) return true;
-    const page = await listObjects(bucket, { prefix: start, delimiter: "/", limit: 1 }, signal);
+    const page = await listObjects(
+      bucket,
+      { origin, prefix: start, delimiter: "/", limit: 1 },
+      signal,
+    );
     const keys = [...page.prefixes, ...page.objects.map(({ key }) => key)];
     knownKeys.push(...keys);
     return keys.length > 0;

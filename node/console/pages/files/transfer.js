@@ -6,6 +6,7 @@ import {
   findObject,
   getBucket,
   isFolderMarker,
+  isPublishedAt,
   listObjects,
   moveObject,
   walkObjects,
@@ -23,6 +24,7 @@ import { Batch } from "./batch.js";
 import { asPrefix, describe, dialogWithHistoryNote, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
 import { folderPicker } from "./picker.js";
+import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, StoredObject } from "../../api/types.js" */
 /** @import { Item } from "./batch.js" */
@@ -232,7 +234,9 @@ export function transferDialog(operation, entries, source) {
    * @type {Map<Entry, string> | undefined}
    */
   let duplicates;
-  const hasLinks = source.public || entries.some((entry) => "key" in entry && entry.public);
+  const hasLinks = entries.some(
+    (entry) => isPublishedAt(source, pathOf(entry)) || ("key" in entry && entry.public),
+  );
   const note = html`<p class="muted">Public links of moved files will change.</p>`;
   function departureNote() {
     if (operation === "Copy" || ["", source.name].includes(picker.place().bucket)) return nothing;
@@ -264,6 +268,7 @@ export function transferDialog(operation, entries, source) {
         new Map(entries.map((entry) => [entry, prefix + nameOf(entry)]));
       const steps = await plan(batch, bucket, paths, signal);
       await resolveConflicts(batch, bucket, steps, signal);
+      if (operation === "Move") await vacateFolders(entries, source, signal);
       await perform(operation, batch, bucket, steps, signal);
       if (operation === "Move") await moveShares(bucket, paths, signal);
     },
@@ -299,6 +304,7 @@ export function renameFolderDialog(folder, settings) {
           `${relativePath(bucket, taken.key)} already exists. Rename or delete it, then try again.`,
         );
       }
+      await vacateFolders([folder], settings, signal);
       await perform("Move", batch, bucket, steps, signal);
       await moveShares(bucket, paths, signal);
     },

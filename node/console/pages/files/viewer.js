@@ -7,12 +7,12 @@ import { listCursor, openViewer } from "../../gallery/viewer.js";
 import { baseName, date } from "../../lib/format.js";
 import { objectLink } from "../../lib/routes.js";
 import { download } from "../../ui/download.js";
-import { mediaSources, previewType } from "./media.js";
+import { IMAGE_BYTES_MAX, mediaSources, previewType } from "./media.js";
 
 /** @import { StoredObject } from "../../api/types.js" */
 /** @import { MediaFile, MediaSources, Slide } from "../../gallery/types.js" */
 /** @import { Entry } from "./listing.js" */
-/** @typedef {MediaFile & { bucket: string, cid: string | null, version?: string }} StoredMedia */
+/** @typedef {MediaFile & { origin?: string, bucket: string, cid: string | null, version?: string }} StoredMedia */
 
 /** @param {StoredObject} object */
 export function isViewable(object) {
@@ -25,6 +25,13 @@ export function isViewable(object) {
  */
 export function sourcesOf(file) {
   const { bucket, key, version, cid } = file;
+  if (file.origin) {
+    // Originals do not stand in for thumbnails, because a page of them would fill a home's uplink.
+    const type = previewType(file);
+    const original = objectUrl(file, { type });
+    if (type.startsWith("video/")) return { thumbnails: [], images: [], video: original };
+    return { thumbnails: [], images: file.size <= IMAGE_BYTES_MAX ? [original] : [] };
+  }
   if (!isAddressable(key)) return { thumbnails: [], images: [] };
   return mediaSources(file, {
     small: apiUrl(["thumbnails", bucket, key], { version, cid }),

@@ -19,7 +19,7 @@ const TEXT_BYTES_MAX = 128 * 1024;
  * @param {StoredObject} object
  */
 export function reducedUrl(object) {
-  return isShownReduced(object) ? thumbnailUrl(object, true) : undefined;
+  return !object.origin && isShownReduced(object) ? thumbnailUrl(object, true) : undefined;
 }
 
 /**
@@ -31,7 +31,7 @@ export function createPreview(signal, page) {
   /** @type {{ version: string, view: View } | undefined} */
   let shown;
   return (/** @type {StoredObject} */ object) => {
-    if (shown?.version !== object.version) {
+    if (!shown || shown.version !== object.version) {
       shown = { version: object.version, view: previewOf(object, page, signal) };
     }
     return keyed(shown, html`<div class="preview">${shown.view()}</div>`);
@@ -68,7 +68,7 @@ function previewOf(object, page, signal) {
   const reduced = reducedUrl(object);
   if (reduced) return photoPreview(reduced, url);
   if (kind === "image" || kind === "audio" || kind === "video") return mediaPreview(kind, url);
-  if (type !== "application/pdf") return textPreview(url, size, signal);
+  if (type !== "application/pdf") return textPreview(url, object, signal);
   if (!navigator.pdfViewerEnabled) {
     return () => unavailable("This browser has no PDF viewer. Download the file to read it.");
   }
@@ -121,14 +121,15 @@ function mediaPreview(kind, url) {
 /**
  * Source code and logs often have no text media type, so the content decides.
  * @param {string} url
- * @param {number} size
+ * @param {StoredObject} object
  * @param {AbortSignal} pageSignal
  */
-function textPreview(url, size, pageSignal) {
+function textPreview(url, { size, origin }, pageSignal) {
   const truncated = size > TEXT_BYTES_MAX;
   const start = new Resource(pageSignal, async (signal) => {
     const response = await send("GET", url, {
       headers: { Range: `bytes=0-${TEXT_BYTES_MAX - 1}` },
+      isRemote: Boolean(origin),
       signal,
     });
     // Streaming mode drops a character that the range cuts in half.

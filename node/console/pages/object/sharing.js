@@ -1,6 +1,6 @@
 // Who can read a file besides its owner, and the controls that change it.
 
-import { isTree, publicUrl, setObjectPublic } from "../../api/objects.js";
+import { isPublishedAt, isTree, publicUrl, setObjectPublic } from "../../api/objects.js";
 import { listGiven } from "../../api/people.js";
 import { homeBucket } from "../../api/places.js";
 import { listShares } from "../../api/shares.js";
@@ -8,6 +8,7 @@ import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { bucketLink } from "../../lib/routes.js";
+import { isFriendsOnly, publishedLabel, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card } from "../../ui/elements.js";
 import { copyField } from "../../ui/forms.js";
@@ -72,22 +73,23 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   const isPublic = Boolean(current?.public || hasAcl);
   const isInHome = bucket.name === homeBucket();
   const action = isPublic ? "Unpublish" : "Publish";
-  const effects = isPublic
-    ? [
-        current?.public ? "The public link will stop working. " : "",
-        hasAcl ? "The S3 public-read ACL will be removed from every version. " : "",
-        current?.public_policy
-          ? "The bucket's policy will still let anyone download it over S3. "
-          : "",
-        "Copies that others have made are not affected.",
-      ]
-    : `Anyone who can reach this cluster will be able to download this file. Other clusters will see its name and tags${bucket.index_contents ? ", and can search its text" : ""}.`;
+  const effects = () =>
+    isPublic
+      ? [
+          current?.public ? "The public link will stop working. " : "",
+          hasAcl ? "The S3 public-read ACL will be removed from every version. " : "",
+          current?.public_policy
+            ? "The bucket's policy will still let anyone download it over S3. "
+            : "",
+          "Copies that others have made are not affected.",
+        ]
+      : `${readers(bucket)} will be able to download this file. ${isFriendsOnly() ? "They" : "Other clusters"} will see its name and tags${bucket.index_contents ? ", and can search its text" : ""}.`;
   const toggle = () =>
     formDialog({
       title: `${action} file`,
       action,
       danger: isPublic,
-      body: () => html`<p>${effects}</p>`,
+      body: () => html`<p>${effects()}</p>`,
       submit: () => setObjectPublic(name, current, !isPublic),
     }).then(reload);
 
@@ -98,8 +100,8 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   if (current) statements.push(...sharedAccess(sharesOf(current), name));
   if (!statements.length) {
     const exception = bucket.access === "manage" ? "" : ", unless another user has shared it";
-    const readers = isInHome ? "you and administrators" : "signed-in users";
-    statements.push(note(`Private. Only ${readers} can read it${exception}.`));
+    const users = isInHome ? "you and administrators" : "signed-in users";
+    statements.push(note(`Private. Only ${users} can read it${exception}.`));
   }
   if (bucket.public_read) {
     statements.push(
@@ -111,7 +113,9 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   }
   return card("Sharing", html`<div class="padded stack">${statements}</div>`, [
     current ? shareButton(current, "small") : nothing,
-    writable && !bucket.public && (isPublic || !(isInHome || current?.customer_key))
+    writable &&
+    !isPublishedAt(bucket, name.key) &&
+    (isPublic || !(isInHome || current?.customer_key))
       ? button(action, toggle, { style: "small" })
       : nothing,
   ]);
@@ -148,11 +152,13 @@ function settings({ name }, label) {
 function publicAccess(object, bucket) {
   /** @type {unknown[]} */
   const statements = [];
-  if ((object.public || bucket.public) && !object.customer_key) {
-    const reason = bucket.public
-      ? html`Public, like every file in ${settings(bucket, "this bucket")}.`
-      : "Public.";
-    if (isTree(object)) {
+  const isInherited = isPublishedAt(bucket, object.key);
+  if ((object.public || isInherited) && !object.customer_key) {
+    const place = bucket.public ? settings(bucket, "this bucket") : "its folder";
+    const reason = [publishedLabel(), isInherited ? html`, like every file in ${place}.` : "."];
+    if (isFriendsOnly()) {
+      statements.push(note([reason, bucket.website ? " Its website shows it to anyone." : ""]));
+    } else if (isTree(object)) {
       statements.push(note([reason, " Other clusters can find and import it."]));
     } else {
       statements.push(
@@ -163,7 +169,7 @@ function publicAccess(object, bucket) {
   } else if (object.public_cid) {
     statements.push(
       note(
-        "Anyone can download the content by its CID, because another file or pin with the same content is published.",
+        `${isFriendsOnly() ? "Your friends" : "Anyone"} can download the content by its CID, because another file or pin with the same content is published.`,
       ),
     );
   }

@@ -78,7 +78,7 @@ function label(object) {
  * @param {Bucket} bucket
  */
 function restoreDialog(old, current, bucket) {
-  const becomesPrivate = !bucket.public && (current?.public || current?.public_read);
+  const becomesPrivate = !current?.public_bucket && (current?.public || current?.public_read);
   return formDialog({
     title: `Restore version ${old.version}`,
     action: "Restore",

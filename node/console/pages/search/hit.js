@@ -1,22 +1,19 @@
 // One search result, with its download and import actions.
 
-import { apiUrl } from "../../api/client.js";
-import { importHit, isTree, listBuckets, objectUrl } from "../../api/objects.js";
-import { displayPath, foldersTo, homeBucket, relativePath } from "../../api/places.js";
-import { canWrite, currentSession, isTechnical } from "../../api/session.js";
+import { isTree, objectUrl } from "../../api/objects.js";
+import { displayPath, foldersTo, relativePath } from "../../api/places.js";
+import { currentSession, isTechnical } from "../../api/session.js";
 import { bytes, date, duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { Resource } from "../../lib/resource.js";
-import { objectLink } from "../../lib/routes.js";
-import { formDialog } from "../../ui/dialog.js";
+import { objectLink, pathLink } from "../../lib/routes.js";
 import { download, downloadAs } from "../../ui/download.js";
 import { badge, button, iconButton, userText } from "../../ui/elements.js";
-import { field } from "../../ui/forms.js";
 import { fileIcon } from "../../ui/icons.js";
-import { toast } from "../../ui/toast.js";
-import { confirmTarget } from "../files/dialogs.js";
+import { parentOf } from "../files/listing.js";
+import { importDialog } from "../remote/import.js";
+import { originName } from "../remote/location.js";
 
-/** @import { Hit, Mark, Snippet } from "../../api/types.js" */
+/** @import { Hit, Holder, Mark, Snippet } from "../../api/types.js" */
 
 /**
  * Mark offsets count code points, whereas string indexes count UTF-16 units.
@@ -60,9 +57,29 @@ function localPath({ bucket, key, marks }) {
   return [highlight(root, rootMarks), "/", highlight(shown, keyMarks)];
 }
 
+/**
+ * Links to the places that have the same content as a hit.
+ * @param {Holder[]} holders
+ */
+function otherHolders(holders) {
+  if (!holders.length) return nothing;
+  const links = holders.map(({ local, friend, cluster_id, bucket, key }, index) => {
+    const href = local
+      ? objectLink({ bucket, key })
+      : pathLink(`${bucket}/${parentOf({ bucket, key })}`, cluster_id);
+    const label = local
+      ? displayPath(bucket, key)
+      : originName({ cluster: friend ?? cluster_id, cluster_id });
+    return html`${index ? ", " : ""}<a href=${href}>${userText(label)}</a>`;
+  });
+  return html`<small class="holders">Also at ${links}</small>`;
+}
+
 /** @param {Hit} hit */
 export function hitView(hit) {
   const isLocal = hit.cluster_id === currentSession()?.cluster.id;
+  const file = { ...hit, origin: isLocal ? undefined : hit.cluster_id };
+  const [holder, ...others] = hit.holders ?? [];
   /** @type {(part: Mark["part"], text: string, tag?: string) => unknown} */
   const marked = (part, text, tag) =>
     highlight(
@@ -70,8 +87,7 @@ export function hitView(hit) {
       hit.marks.filter((mark) => mark.part === part && mark.tag === tag),
     );
   /** @param {string} download */
-  const urlFor = (download) =>
-    isLocal ? objectUrl(hit, { download }) : apiUrl(["content", hit.cid], { download });
+  const urlFor = (download) => objectUrl(file, { download });
 
   const path = isLocal
     ? localPath(hit)
@@ -80,9 +96,10 @@ export function hitView(hit) {
     badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
   );
   const age = hit.age_ms === null ? "catalog age unknown" : `catalog ${duration(hit.age_ms)} old`;
+  const name = holder?.friend ? `Friend ${holder.friend}` : `Cluster ${hit.cluster}`;
   const source = isLocal
     ? badge("This cluster", "good")
-    : badge(["Cluster ", userText(hit.cluster), ` · ${age}`], "info");
+    : badge([userText(name), ` · ${age}`], "info");
   const downloads = [
     isTechnical()
       ? button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" })
@@ -93,54 +110,25 @@ export function hitView(hit) {
       () => download(hit.key, urlFor),
     ),
   ];
+  const openFolder = () => location.assign(pathLink(`${hit.bucket}/${parentOf(hit)}`, file.origin));
+  const remoteActions = [
+    button("Open folder", openFolder, { style: "small" }),
+    button("Import", () => importDialog(hit), { style: "small" }),
+  ];
   return html`<li>
     ${fileIcon(hit.content_type)}
     <div class="grow">
-      <strong
-        >${isLocal ? html`<a href=${objectLink(hit, hit.snippet?.page)}>${path}</a>` : path}</strong
-      >
+      <strong><a href=${objectLink(file, hit.snippet?.page)}>${path}</a></strong>
       <small
         >${bytes(hit.size)} · ${marked("content_type", hit.content_type)} ·
         ${date(hit.modified)}</small
       >
       ${hit.snippet ? snippetView(hit.snippet) : nothing}
       <div class="tags">${isLocal && !isTechnical() ? nothing : source}${tags}</div>
+      ${otherHolders(others)}
     </div>
     <div class="actions">
-      ${isLocal ? nothing : button("Import", () => importDialog(hit), { style: "small" })}
-      ${isTree(hit) ? nothing : downloads}
+      ${isLocal ? nothing : remoteActions} ${isTree(hit) ? nothing : downloads}
     </div>
   </li>`;
-}
-
-/** @param {Hit} hit */
-async function importDialog(hit) {
-  const closed = new AbortController();
-  const suggestions = new Resource(closed.signal, async (signal) => {
-    const { buckets } = await listBuckets(undefined, signal);
-    return buckets.filter(canWrite).map(({ name }) => name);
-  });
-  const home = isTechnical() ? "" : homeBucket();
-  const destination = () =>
-    home
-      ? html`<p>Store a copy (${bytes(hit.size)}) in My files.</p>`
-      : html`<p>
-            Store a copy (${bytes(hit.size)}) in this cluster. It is private unless the bucket is
-            public.
-          </p>
-          ${field("Bucket", "bucket", { list: "buckets", hint: "An existing bucket that you can write to." })}
-          <datalist id="buckets">
-            ${suggestions.value?.map((name) => html`<option>${name}</option>`)}
-          </datalist>`;
-  await formDialog({
-    title: isTree(hit) ? "Import directory" : "Import file",
-    action: "Import",
-    body: () => [destination(), field("Path", "key", { value: hit.key })],
-    async submit(value, signal) {
-      const to = { bucket: home || value("bucket").trim(), key: value("key") };
-      await importHit(hit, to, await confirmTarget(to, signal), signal);
-      toast(`Imported as ${displayPath(to.bucket, to.key)}`);
-    },
-  });
-  closed.abort();
 }

@@ -1,6 +1,7 @@
 // Search as you type, across this cluster and the catalogs of others.
 
 import { storageAddresses } from "../../api/addresses.js";
+import { listFriends } from "../../api/friends.js";
 import { listBuckets } from "../../api/objects.js";
 import { loadShares } from "../../api/places.js";
 import { isMissingIndex, listCatalogs, search } from "../../api/search.js";
@@ -42,6 +43,7 @@ export function searchPage(params, signal) {
   const query = { q: params.get("q") ?? "", cluster: params.get("cluster") ?? "" };
   const catalogs = new Resource(signal, listCatalogs);
   every(5000, signal, catalogs.poll);
+  const friends = new Resource(signal, listFriends);
   const buckets = new Resource(signal, (signal) => listBuckets(undefined, signal));
   // Hits in a newly received share are shown under its name.
   new Resource(signal, loadShares);
@@ -92,10 +94,11 @@ export function searchPage(params, signal) {
 
   function clusterOptions() {
     const known = catalogs.value?.own ? [catalogs.value.own, ...catalogs.value.clusters] : [];
-    return known.map(
-      ({ id, name }) =>
-        html`<option value=${id} .selected=${id === query.cluster}>${visible(name)}</option>`,
-    );
+    return known.map(({ id, name }) => {
+      const friend = friends.value?.friends.find((friend) => friend.id === id);
+      const label = visible(friend ? `Friend ${friend.name}` : name);
+      return html`<option value=${id} .selected=${id === query.cluster}>${label}</option>`;
+    });
   }
 
   return () => html`

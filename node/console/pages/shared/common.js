@@ -2,10 +2,10 @@
 
 import { placeName } from "../../api/places.js";
 import { asSentence, baseName, errorText } from "../../lib/format.js";
-import { nothing } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { withQuery } from "../../lib/routes.js";
 import { redraw } from "../../lib/view.js";
-import { badge, notice } from "../../ui/elements.js";
+import { badge, notice, pageHeader } from "../../ui/elements.js";
 
 /** @typedef {{ bucket: string, key: string }} ShareTarget A folder's key is empty or ends in a slash. */
 
@@ -42,6 +42,21 @@ export function targetName({ bucket, key }) {
  */
 export function givenLink({ bucket, key }) {
   return withQuery("#/shared", { by: "me", bucket, key });
+}
+
+/** @param {string} current The label of the open tab. */
+export function sharedHeader(current) {
+  const tabs = {
+    "Shared with me": "#/shared",
+    "Shared by me": givenLink({}),
+    Friends: "#/friends",
+  };
+  const links = Object.entries(tabs).map(
+    ([label, href]) =>
+      html`<a href=${href} aria-current=${label === current ? "page" : nothing}>${label}</a>`,
+  );
+  return html`${pageHeader("Shared", "")}
+    <nav class="share-tabs" aria-label="Shares">${links}</nav>`;
 }
 
 /** Applies the changes of one section of the share dialog in order, and keeps the last error. */

@@ -8,6 +8,7 @@ import { toastError } from "../../ui/toast.js";
 import { isFolder, targetName } from "./common.js";
 import { linksSection } from "./links.js";
 import { peopleSection } from "./people.js";
+import { publishSection } from "./publish.js";
 
 /**
  * Resolves when the dialog has closed and its changes have ended.
@@ -19,11 +20,12 @@ export async function shareDialog(bucket, key) {
   const kind = isFolder(target) ? "folder" : "file";
   const closed = new AbortController();
   const sections = [peopleSection(target, closed.signal), linksSection(target, closed.signal)];
+  const publishing = isFolder(target) ? publishSection(target, closed.signal) : undefined;
   await liveDialog(
     `Share ${kind}`,
     () => html`
       <p class="entry share-target">${icon(kind)}<b>${userText(targetName(target))}</b></p>
-      ${sections.map(({ view }) => view())}
+      ${sections.map(({ view }) => view())} ${publishing?.()}
     `,
   );
   closed.abort();

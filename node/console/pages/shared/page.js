@@ -9,14 +9,16 @@ import { bytes, count, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { currentRoute, folderLink, objectLink } from "../../lib/routes.js";
+import { isFriendsOnly } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
-import { card, emptyState, iconButton, loaded, pageHeader, userText } from "../../ui/elements.js";
+import { card, emptyState, iconButton, loaded, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
-import { givenLink, isFolder, stateBadge, targetName } from "./common.js";
+import { givenLink, isFolder, sharedHeader, stateBadge, targetName } from "./common.js";
 import { shareDialog } from "./dialog.js";
 import { revokeDialog, showLink } from "./links.js";
 import { ACCESS_LABELS, recipientName } from "./people.js";
+import { listPublished, unpublishDialog } from "./publish.js";
 
 /** @import { GivenShare, ReceivedShare } from "../../api/people.js" */
 /** @import { Share } from "../../api/shares.js" */
@@ -28,14 +30,7 @@ export function sharedPage(params, signal) {
   const isByMe = params.get("by") === "me" || currentRoute().name === "links";
   const filter = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
   const content = isByMe ? givenView(filter, signal) : receivedView(signal);
-  return () => html`
-    ${pageHeader("Shared", "")}
-    <nav class="share-tabs" aria-label="Shares">
-      <a href="#/shared" aria-current=${isByMe ? nothing : "page"}>Shared with me</a>
-      <a href=${givenLink({})} aria-current=${isByMe ? "page" : nothing}>Shared by me</a>
-    </nav>
-    ${content()}
-  `;
+  return () => [sharedHeader(isByMe ? "Shared by me" : "Shared with me"), content()];
 }
 
 /** @param {AbortSignal} signal */
@@ -90,7 +85,17 @@ function givenView(filter, signal) {
   const links = new PagedResource(signal, (after, signal) =>
     listShares({ ...filter, after }, signal),
   );
-  const reload = () => Promise.all([people.reload(), links.reload()]);
+  const published = new Resource(signal, async (signal) =>
+    (await listPublished(signal)).filter(
+      ({ bucket, key }) =>
+        !filter.bucket || (bucket === filter.bucket && (!filter.key || filter.key.startsWith(key))),
+    ),
+  );
+  const reload = () => Promise.all([people.reload(), links.reload(), published.reload()]);
+
+  /** @param {ShareTarget[]} rows */
+  const publishedTable = (rows) =>
+    table(rows, ({ bucket, key }) => `${bucket}/${key}`, publishedColumns(reload));
 
   /** @param {GivenShare[]} rows */
   const peopleTable = (rows) =>
@@ -113,6 +118,26 @@ function givenView(filter, signal) {
       : nothing,
     card("People", loaded(people, "shares", peopleTable)),
     card("Links", [loaded(links, "links", linksTable), pager(links)]),
+    published.error || published.value?.length
+      ? card("Published folders", loaded(published, "published folders", publishedTable))
+      : nothing,
+  ];
+}
+
+/**
+ * @param {() => unknown} reload
+ * @returns {Column<ShareTarget>[]}
+ */
+function publishedColumns(reload) {
+  /** @param {ShareTarget} folder */
+  const controls = (folder) =>
+    iconButton("close", `Unpublish ${targetName(folder)}`, () =>
+      unpublishDialog(folder).then(reload),
+    );
+  return [
+    { title: "Name", kind: "name", cell: givenEntry },
+    { title: "With", cell: () => (isFriendsOnly() ? "Friends" : "Everyone") },
+    { title: "Actions", kind: "controls", cell: controls },
   ];
 }
 
@@ -190,11 +215,11 @@ function entry(target, name, note = "") {
   </div>`;
 }
 
-/** @param {ShareTarget & { creator: string, label?: string }} share */
+/** @param {ShareTarget & { creator?: string, label?: string }} share */
 function givenEntry(share) {
   const { bucket, key, label, creator } = share;
   const parent = displayPath(bucket, key).split("/").filter(Boolean).slice(0, -1).join("/");
-  const isOwn = creator === currentSession()?.user.name;
+  const isOwn = !creator || creator === currentSession()?.user.name;
   const notes = [parent && `In ${parent}`, label, isOwn ? "" : `Created by ${creator}`];
   return entry(share, targetName(share), notes.filter(Boolean).join(" · "));
 }

@@ -1,0 +1,130 @@
+// The dialogs in which an administrator changes the friends and the audience.
+
+import { setOptions } from "../../api/cluster.js";
+import {
+  addFriend,
+  getExposure,
+  inviteFriend,
+  removeFriend,
+  renameFriend,
+} from "../../api/friends.js";
+import { date } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { refreshAudience } from "../../ui/audience.js";
+import { formDialog, secretDialog } from "../../ui/dialog.js";
+import { loaded, notice, userText } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+
+/** @import { Audience, Connectivity, Friend } from "../../api/types.js" */
+
+const FRIENDSHIP = html`<p>
+  Friends can browse and copy the folders that each of them publishes. Your other files stay
+  private.
+</p>`;
+
+function nameField(value = "") {
+  const hint = "One word without accents, such as grandma. Your friend does not see it.";
+  return field("Friend's name", "name", { value, hint });
+}
+
+/** @param {Connectivity | undefined} own */
+export async function inviteDialog(own) {
+  let invite = { ticket: "", expires: "" };
+  const warning =
+    "Other homes may not be able to reach yours. If your friend cannot accept the invitation, ask them to invite you instead.";
+  const isCreated = await formDialog({
+    title: "Invite a friend",
+    action: "Create invitation",
+    body: () => [FRIENDSHIP, nameField()],
+    submit: async (value) => (invite = await inviteFriend(value("name").trim())),
+  });
+  if (!isCreated) return;
+  await secretDialog({
+    title: "Send this to your friend",
+    hint: `In their own Shoal, they open Shared, then Friends, and choose Accept an invitation. It works once, for whoever has it, until ${date(invite.expires)}.`,
+    label: "Invitation",
+    secret: invite.ticket,
+    extra: own?.state === "unreachable" ? notice("warn", warning) : nothing,
+  });
+}
+
+export function acceptDialog() {
+  return formDialog({
+    title: "Accept an invitation",
+    action: "Add friend",
+    body: () => [
+      FRIENDSHIP,
+      field("Invitation", "ticket", { hint: "Paste the text that your friend sent you." }),
+      nameField(),
+    ],
+    // Mail programs wrap long lines.
+    submit: (value) =>
+      addFriend({ ticket: value("ticket").replace(/\s/g, ""), name: value("name").trim() }),
+  });
+}
+
+/** @param {Friend} friend */
+export function renameDialog(friend) {
+  return formDialog({
+    title: "Rename friend",
+    action: "Rename",
+    body: () => nameField(friend.name),
+    submit: (value) => renameFriend(friend, value("name").trim()),
+  });
+}
+
+/**
+ * @param {Friend} friend
+ * @param {Audience} audience
+ */
+export function removeDialog(friend, audience) {
+  const access =
+    audience === "friends"
+      ? "They will no longer be able to download what you publish."
+      : "You publish to everyone, so they may still be able to download what you publish.";
+  return formDialog({
+    title: "Remove friend",
+    action: "Remove",
+    danger: true,
+    body: () =>
+      html`<p>Remove <b>${userText(friend.name)}</b>? ${access}</p>
+        <p>You both keep the files that you have copied. Followed folders may stop updating.</p>`,
+    submit: () => removeFriend(friend),
+  });
+}
+
+/** @param {AbortSignal} signal */
+export function friendsOnlyDialog(signal) {
+  const exposure = new Resource(signal, getExposure);
+  /** @param {{ open: string[] }} exposure */
+  const list = ({ open }) =>
+    html`<ul class="exposure">
+      ${open.map((text) => html`<li class="sentence">${userText(text)}</li>`)}
+    </ul>`;
+  return formDialog({
+    title: "Publish to friends only",
+    action: "Limit to friends",
+    body: () =>
+      html`<p>
+          Only friends will be able to find and download published files, and public links to those
+          files will stop working. The following stays open to others:
+        </p>
+        ${loaded(exposure, "what stays open", list)}`,
+    submit: () => setOptions({ audience: "friends" }).finally(refreshAudience),
+  });
+}
+
+export function everyoneDialog() {
+  return formDialog({
+    title: "Publish to everyone",
+    action: "Open to everyone",
+    danger: true,
+    body: () =>
+      html`<p>
+        Anyone who can reach this cluster will be able to find and download every published file.
+        <b>That includes the files that you and other users have already published to friends.</b>
+      </p>`,
+    submit: () => setOptions({ audience: "everyone" }).finally(refreshAudience),
+  });
+}
