@@ -1,17 +1,16 @@
 //! The inverted index of one summary field: its words and the names that contain each.
 //!
 //! The encoding lists the words in sorted order, each with its shared prefix omitted and followed
-//! by its posting list. In memory, a finite-state transducer maps words to their lists. It is built
-//! locally from the decoded words, because one from a remote peer could not be trusted.
+//! by its posting list.
 
 use std::collections::BTreeMap;
 
 use fst::automaton::{Automaton, Str};
-use fst::{IntoStreamer as _, Map, MapBuilder, Streamer as _};
-use protocol_base::limits::{SUMMARY_WORD_BYTES_MAX, SUMMARY_WORDS_MAX};
+use protocol_base::limits::{SUMMARIES_BYTES_MAX, SUMMARY_WORD_BYTES_MAX, SUMMARY_WORDS_MAX};
 
 use super::COUNT_BITS;
 use super::bits::{BitReader, BitWriter};
+use super::words::SortedWords;
 
 /// Appended to a word to list the names that contain it more than once. No word contains this byte.
 const REPEAT_MARKER: u8 = 0;
@@ -106,8 +105,7 @@ fn take_letter(reader: &mut BitReader<'_>, before: Option<u8>) -> Option<Option<
 /// One decoded field of a summary.
 #[derive(Clone, Debug)]
 pub(super) struct Field {
-    /// Maps each word to its index.
-    words: Map<Vec<u8>>,
+    words: SortedWords,
     /// The bit offset of each word's posting list.
     starts: Vec<u32>,
     /// Number of words in each name.
@@ -119,14 +117,14 @@ pub(super) struct Field {
 impl Field {
     pub(super) fn read(names: u32, reader: &mut BitReader<'_>) -> Option<Self> {
         let count = reader.take(COUNT_BITS)?;
-        let mut words = MapBuilder::memory();
+        let mut words = SortedWords::default();
         let mut starts = Vec::new();
         let mut lengths = vec![0_u8; names as usize];
         let mut length = 0;
         // A run of names costs no bits, so the input size does not bound the total.
         let length_max = u64::from(names) * SUMMARY_WORDS_MAX as u64;
         let mut word: Vec<u8> = Vec::new();
-        for index in 0..count {
+        for _ in 0..count {
             let dropped = usize::try_from(reader.take_number()?).ok()?;
             word.truncate(word.len().checked_sub(dropped)?);
             while let Some(letter) = take_letter(reader, word.last().copied())? {
@@ -136,12 +134,12 @@ impl Field {
                     return None;
                 }
             }
-            // This rejects unsorted and duplicate words.
-            words.insert(&word, index).ok()?;
+            words.push(&word)?;
             starts.push(u32::try_from(reader.at).ok()?);
             let count = take_count(reader)?;
             length += u64::from(count);
-            if length > length_max {
+            // A shared prefix costs no bits either, so stop at what the cache could hold.
+            if length > length_max || words.memory() + 4 * starts.len() > SUMMARIES_BYTES_MAX / 2 {
                 return None;
             }
             reader.take_set(count, 0, names, &mut |from, to| {
@@ -149,12 +147,11 @@ impl Field {
                 all.iter_mut().for_each(|length| *length = length.saturating_add(1));
             })?;
         }
-        let words = Map::new(words.into_inner().ok()?).ok()?;
         Some(Self { words, starts, lengths, length })
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.words.as_fst().size() + 4 * self.starts.len() + self.lengths.len()
+        self.words.memory() + 4 * self.starts.len() + self.lengths.len()
     }
 
     /// Returns the number of words in a name.
@@ -164,18 +161,21 @@ impl Field {
 
     /// Returns how many names contain `word`.
     pub(super) fn count(&self, bytes: &[u8], word: &str) -> u32 {
-        let at = self.words.get(kept(word)).and_then(|index| self.names_at(bytes, index));
+        let at = self
+            .words
+            .index_of(kept(word).as_bytes())
+            .and_then(|index| self.names_at(bytes, index));
         at.map_or(0, |(count, _)| count)
     }
 
-    fn names_at<'a>(&self, bytes: &'a [u8], index: u64) -> Option<(u32, BitReader<'a>)> {
-        let start = self.starts.get(usize::try_from(index).ok()?)?;
+    fn names_at<'a>(&self, bytes: &'a [u8], index: usize) -> Option<(u32, BitReader<'a>)> {
+        let start = self.starts.get(index)?;
         let mut reader = BitReader::new(bytes, *start as usize);
         Some((take_count(&mut reader)?, reader))
     }
 
     /// Calls `found` with each half-open range of names in a word's posting list.
-    fn each(&self, bytes: &[u8], index: Option<u64>, mut found: impl FnMut(u32, u32)) {
+    fn each(&self, bytes: &[u8], index: Option<usize>, mut found: impl FnMut(u32, u32)) {
         let names = u32::try_from(self.lengths.len()).unwrap_or(u32::MAX);
         if let Some((count, mut reader)) = index.and_then(|index| self.names_at(bytes, index)) {
             // Cannot fail, because the list was validated when the field was read.
@@ -188,10 +188,10 @@ impl Field {
     pub(super) fn names_of(&self, bytes: &[u8], word: &str, mut found: impl FnMut(u32, bool)) {
         let word = kept(word).as_bytes();
         let mut again = Vec::new();
-        let more = self.words.get([word, &[REPEAT_MARKER]].concat());
+        let more = self.words.index_of(&[word, &[REPEAT_MARKER]].concat());
         self.each(bytes, more, |from, to| again.extend(from..to));
         let mut again = again.into_iter().peekable();
-        self.each(bytes, self.words.get(word), |from, to| {
+        self.each(bytes, self.words.index_of(word), |from, to| {
             (from..to).for_each(|name| found(name, again.next_if_eq(&name).is_some()));
         });
     }
@@ -204,12 +204,11 @@ impl Field {
     /// Returns for each name whether it has a word that the automaton accepts.
     pub(super) fn names_matching(&self, bytes: &[u8], like: impl Automaton) -> Vec<bool> {
         let mut found = vec![false; self.lengths.len()];
-        let mut words = self.words.search(like).into_stream();
-        while let Some((_, index)) = words.next() {
+        self.words.search(&like, |index| {
             self.each(bytes, Some(index), |from, to| {
                 found.get_mut(from as usize..to as usize).unwrap_or_default().fill(true);
             });
-        }
+        });
         found
     }
 }

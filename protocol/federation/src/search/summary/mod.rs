@@ -8,6 +8,7 @@
 mod bits;
 mod estimate;
 mod field;
+mod words;
 
 use bytes::Bytes;
 use protocol_base::format::FormatError;
@@ -92,7 +93,7 @@ const NAME_BYTES_MIN: usize = 24;
 /// similar word. At eight words per name, both minimums are equal.
 const WORD_BYTES_MIN: u64 = 3;
 
-/// A decoded catalog summary. It uses about twice its encoded size.
+/// A decoded catalog summary. It uses two to three times its encoded size.
 #[derive(Clone, Debug)]
 pub struct Summary {
     bytes: Bytes,
