@@ -21,6 +21,7 @@ pub const SIGNATURE_BYTES: usize = 64;
 pub enum Signed {
     Head,
     Entry,
+    Roster,
 }
 
 impl Signed {
@@ -28,6 +29,7 @@ impl Signed {
         match self {
             Self::Head => b"shoal catalog head 1\0",
             Self::Entry => b"shoal catalog entry 1\0",
+            Self::Roster => b"shoal roster 1\0",
         }
     }
 

@@ -19,8 +19,11 @@ use crate::topology::Zone;
 use crate::wire::is_address;
 use crate::{Cid, ClusterId, Codec, PeerId, WallTime};
 
-/// The prefix of every ticket, which includes its format version.
+/// The prefix of a join ticket, which includes its format version.
 const TICKET_PREFIX: &str = "shoal1";
+
+/// The prefix of a ticket that links two clusters as friends.
+const FRIEND_PREFIX: &str = "shoalfriend1";
 
 /// Size of the ticket's checksum. It detects copying mistakes, not tampering.
 const CHECK_BYTES: usize = 4;
@@ -44,7 +47,7 @@ pub enum TicketError {
     Damaged,
 }
 
-/// An invitation for one peer to join a cluster.
+/// An invitation for one peer to join a cluster, or for another cluster to become its friend.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
     pub cluster: ClusterId,
@@ -66,11 +69,19 @@ struct TicketBytes {
 
 impl Ticket {
     /// Returns the ticket as an alphanumeric string.
-    ///
-    /// # Panics
-    /// Does not panic, because these fields can always be encoded.
     #[must_use]
     pub fn to_text(&self) -> String {
+        self.with_prefix(TICKET_PREFIX)
+    }
+
+    /// Returns the text of a friend's ticket.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_friend_text(&self) -> String {
+        self.with_prefix(FRIEND_PREFIX)
+    }
+
+    fn with_prefix(&self, prefix: &str) -> String {
         let bytes = TicketBytes {
             cluster: *self.cluster.as_bytes(),
             expires_millis: self.expires.as_unix_millis(),
@@ -80,13 +91,29 @@ impl Ticket {
         let mut bytes = postcard::to_allocvec(&bytes).expect("plain data can always be encoded");
         let check = check(&bytes);
         bytes.extend_from_slice(&check);
-        format!("{TICKET_PREFIX}{}", bs58::encode(bytes).into_string())
+        format!("{prefix}{}", bs58::encode(bytes).into_string())
     }
 
     /// Parses a ticket, ignoring surrounding whitespace.
     pub fn from_text(text: &str) -> Result<Self, TicketError> {
-        let text = text.trim();
-        let digits = text.strip_prefix(TICKET_PREFIX).ok_or(TicketError::Other)?;
+        Self::from_digits(text.trim().strip_prefix(TICKET_PREFIX).ok_or(TicketError::Other)?)
+    }
+
+    /// Parses a friend's ticket. All whitespace is ignored, because mail programs wrap long lines.
+    #[doc(hidden)]
+    pub fn from_friend_text(text: &str) -> Result<Self, Fault> {
+        let text: String = text.split_whitespace().collect();
+        let problem = match text.strip_prefix(FRIEND_PREFIX).map(Self::from_digits) {
+            Some(Ok(ticket)) => return Ok(ticket),
+            Some(Err(_)) => "the ticket is damaged or incomplete",
+            None if text.starts_with(TICKET_PREFIX) => "this ticket adds a peer, not a friend",
+            None => "this is not a friend's ticket",
+        };
+        let detail = format!("{problem}; copy the whole ticket from `shoal friend invite`");
+        Err(Fault::new(Kind::Invalid, detail))
+    }
+
+    fn from_digits(digits: &str) -> Result<Self, TicketError> {
         if digits.len() > TICKET_CHARS_MAX {
             return Err(TicketError::Damaged);
         }
@@ -325,6 +352,16 @@ mod tests {
         bytes.extend(super::check(&bytes));
         let text = format!("shoal1{}", bs58::encode(bytes).into_string());
         assert_eq!(Ticket::from_text(&text), Err(TicketError::Damaged));
+    }
+
+    #[test]
+    fn a_friend_ticket_survives_line_breaks_and_is_not_a_join_ticket() {
+        let mut text = ticket().to_friend_text();
+        assert_eq!(Ticket::from_text(&text), Err(TicketError::Other));
+        text.insert_str(72, "\r\n");
+        assert_eq!(Ticket::from_friend_text(&text), Ok(ticket()));
+        assert!(Ticket::from_friend_text(&text[..72]).unwrap_err().detail.contains("incomplete"));
+        assert!(Ticket::from_friend_text(&ticket().to_text()).unwrap_err().detail.contains("peer"));
     }
 
     #[test]

@@ -4,19 +4,22 @@
 pub mod catalog {
     pub use protocol_federation::catalog::{
         CatalogError, CatalogRegistry, CatalogVersion, ClusterKey, ClusterRecord, ClusterSeed,
-        ClusterStatus, Entry, EntryId, Head, HeadOutcome, Heads, Items, OverlayRequest,
-        OverlayResponse, ProviderKey, PublicKey, Pull, PullOutcome, Reachability, Reconciler,
-        RegistryLimits, RemainingEntries, SIGNATURE_BYTES, SetDifference, SignedEntry,
-        SourceOutcome, Sources, Tally, next_issued, provide_pause, refresh_period,
+        ClusterStatus, Entry, EntryId, Head, HeadOutcome, Heads, Items, ProviderKey, PublicKey,
+        Pull, PullOutcome, Reachability, Reconciler, RegistryLimits, RemainingEntries,
+        SIGNATURE_BYTES, SetDifference, SignedEntry, SourceOutcome, Sources, Tally, next_issued,
+        provide_pause, refresh_period,
     };
     #[doc(hidden)]
     pub use protocol_federation::catalog::{
         CatalogRegistry as Book, CatalogVersion as Standing, ClusterRecord as Kept,
-        ClusterStatus as Known, HeadOutcome as Heard, OverlayRequest as Question,
-        OverlayResponse as Answer, PullOutcome as Pulled, Reachability as Reach,
+        ClusterStatus as Known, HeadOutcome as Heard, PullOutcome as Pulled, Reachability as Reach,
         Reconciler as Pulling, RegistryLimits as BookLimits, RemainingEntries as Left,
         SetDifference as Differs, SourceOutcome as Answered,
     };
+
+    pub use crate::released::overlay::{OverlayRequest, OverlayResponse};
+    #[doc(hidden)]
+    pub use crate::released::overlay::{OverlayRequest as Question, OverlayResponse as Answer};
 }
 
 /// Query parsing, relevance scores and the routing of searches to remote clusters.

@@ -4,4 +4,5 @@
 pub(crate) mod accounts;
 pub(crate) mod buckets;
 pub(crate) mod objects;
+pub(crate) mod overlay;
 pub(crate) mod status;

@@ -5,13 +5,41 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, Stream, StreamExt as _};
 use node_runtime::env::{Env, GuestProtocol, Net};
-use protocol_base::PeerId;
+use protocol_base::limits::SUMMARY_BYTES_MAX;
+use protocol_base::{Instant, PeerId};
 use protocol_federation::catalog::{CatalogError, OverlayRequest, OverlayResponse};
 
 use super::FederationContext;
 
 /// Timeout for a liveness probe. It exceeds the time for which a busy peer holds a request.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The time that a pull may take beyond what its bytes need at [`PULL_RATE_MIN`].
+const PULL_GRACE: Duration = Duration::from_secs(60);
+
+/// The lowest average rate, in bytes per second, at which a pull keeps its slot.
+const PULL_RATE_MIN: u64 = 2 << 10;
+
+/// Bytes after which a pull stops, so that they are charged. The next pull resumes it.
+const PULL_BYTES_MAX: u64 = 2 * SUMMARY_BYTES_MAX as u64;
+
+/// The progress of one download of a catalog or summary.
+pub(super) struct PullMeter {
+    started: Instant,
+    pub(super) bytes: u64,
+}
+
+impl PullMeter {
+    pub(super) const fn new(started: Instant) -> Self {
+        Self { started, bytes: 0 }
+    }
+
+    /// Returns whether another request may start.
+    pub(super) fn may_continue(&self, now: Instant) -> bool {
+        let allowed = PULL_GRACE + Duration::from_secs(self.bytes / PULL_RATE_MIN);
+        self.bytes < PULL_BYTES_MAX && now.since(self.started) <= allowed
+    }
+}
 
 /// Why a request produced no usable response.
 pub(super) enum RequestError {
@@ -61,6 +89,7 @@ pub(super) async fn first_responsive<E: Env>(env: &E, addresses: Vec<String>) ->
 /// Distinguishes no response from a malformed one, which counts as misbehaviour.
 pub(super) async fn send_pull_request<E: Env>(
     context: &FederationContext<E>,
+    meter: &mut PullMeter,
     address: String,
     request: &OverlayRequest,
 ) -> Result<OverlayResponse, RequestError> {
@@ -68,6 +97,7 @@ pub(super) async fn send_pull_request<E: Env>(
     context.metrics.pull_request_bytes.inc_by(request.len() as u64);
     let reply = send_bytes(&context.env, vec![address], request).await;
     let (_, response) = reply.ok_or(RequestError::NoResponse)?;
+    meter.bytes += response.len() as u64;
     context.metrics.pulled_bytes.inc_by(response.len() as u64);
     OverlayResponse::decode(&response).map_err(RequestError::Malformed)
 }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use node_runtime::env::Env;
-use node_services::meta::Meta;
+use node_services::meta::{Freshness, Meta};
 use node_services::peers::Peers;
+use protocol_base::PeerId;
 use protocol_base::fault_injection::Bugs;
+use protocol_metadata::metadata::friends::{Audience, query};
 
 use super::FederationMetrics;
 use crate::objects::ObjectContext;
@@ -19,4 +21,24 @@ pub(crate) struct FederationContext<E: Env> {
     pub(crate) objects: Arc<ObjectContext<E>>,
     pub(crate) metrics: FederationMetrics,
     pub(crate) bugs: Bugs,
+}
+
+impl<E: Env> FederationContext<E> {
+    /// Returns the peer that acts for the cluster: the leader or, because a witness has no catalogs,
+    /// the first online storage peer.
+    pub(crate) fn coordinator(&self) -> Option<PeerId> {
+        let leader = self.meta.status().leader?.1?;
+        let view = self.peers.view();
+        let storage = view.peers().values().filter(|it| it.capacity_bytes > 0).map(|it| it.id);
+        storage.filter(|peer| view.is_online(*peer)).min_by_key(|peer| *peer != leader)
+    }
+
+    pub(crate) fn is_coordinator(&self) -> bool {
+        self.coordinator() == Some(self.peers.view().own())
+    }
+
+    /// Returns whether this cluster is known to publish to everyone.
+    pub(super) async fn is_open(&self) -> bool {
+        self.meta.read(Freshness::Local, query::audience).await == Ok(Audience::Everyone)
+    }
 }

@@ -1,7 +1,8 @@
 //! The local catalog: its entries, its signed head, and announcing the head by gossip.
 //!
 //! Every member derives the same catalog from the public objects in the replicated metadata, but
-//! only the leader announces it. A cluster that has never published stays silent. The entry list is
+//! only the coordinator gossips it, and only if the audience is everyone.
+//! A cluster that has never published stays silent. The entry list is
 //! cached and rebuilt when stale.
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,8 +29,8 @@ use super::{Catalogs, FederationContext};
 /// How long changes are batched into one announcement.
 const BATCH_DELAY: Duration = Duration::from_secs(1);
 
-/// How often a peer checks whether it has become the leader.
-const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a peer checks whether it has become the coordinator.
+const COORDINATOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a signed head is reused in responses.
 const HEAD_TTL: Duration = Duration::from_secs(5);
@@ -158,8 +159,9 @@ impl LocalCatalog {
         if let Some((.., head)) = cached.filter(is_fresh) {
             return Ok(Some(head));
         }
-        let is_leader = context.meta.status().is_leader;
-        let issued = self.issue(context.env.wall(), is_leader);
+        // Without gossip, the other members cannot follow the coordinator's clock.
+        let uses_own_clock = context.is_coordinator() || !context.is_open().await;
+        let issued = self.issue(context.env.wall(), uses_own_clock);
         let signed = sign(context, catalog, standing, issued).await?;
         if let Some(head) = &signed {
             let mut cached = self.head.lock().unwrap_or_else(PoisonError::into_inner);
@@ -175,9 +177,9 @@ impl LocalCatalog {
     }
 
     /// Returns the timestamp for a new head.
-    fn issue(&self, wall: WallTime, is_leader: bool) -> WallTime {
+    fn issue(&self, wall: WallTime, uses_own_clock: bool) -> WallTime {
         let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
-        *issued = next_issued(*issued, wall, is_leader);
+        *issued = next_issued(*issued, wall, uses_own_clock);
         *issued
     }
 
@@ -343,11 +345,13 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
     loop {
         // Read before announcing, so that any later change triggers another announcement.
         let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
-        let is_leader = context.meta.status().is_leader;
-        if is_leader {
+        let is_coordinator = context.is_coordinator();
+        if is_coordinator {
             match own.head(&context).await {
                 Ok(Some(head)) => {
-                    context.env.net().gossip(head);
+                    if context.is_open().await {
+                        context.env.net().gossip(head);
+                    }
                 }
                 Ok(None) => {}
                 Err(err) => debug!(%err, "cannot announce the catalog"),
@@ -368,9 +372,9 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                     }
                     None => return,
                 },
-                () = context.env.sleep_until(refresh.min(context.env.now().after(LEADER_POLL_INTERVAL))) => {
-                    // The previous leader may have stopped before announcing a change.
-                    let has_changed = context.meta.status().is_leader != is_leader;
+                () = context.env.sleep_until(refresh.min(context.env.now().after(COORDINATOR_POLL_INTERVAL))) => {
+                    // The previous coordinator may have stopped before announcing a change.
+                    let has_changed = context.is_coordinator() != is_coordinator;
                     if has_changed || context.env.now() >= refresh {
                         break;
                     }

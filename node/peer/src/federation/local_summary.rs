@@ -31,8 +31,8 @@ const TTL_FACTOR: u32 = 100;
 /// Replaces [`TTL_FACTOR`] once an entry has been withdrawn from the catalog.
 const TTL_FACTOR_WITHDRAWN: u32 = 10;
 
-/// Extra lifetime for a summary whose download has already started.
-const DOWNLOAD_GRACE: Duration = Duration::from_secs(60);
+/// How long a download may pause between two parts, which is what one takes on the slowest link.
+const DOWNLOAD_GRACE: Duration = Duration::from_secs(240);
 
 #[derive(Clone, Debug)]
 struct CachedSummary {
@@ -41,6 +41,8 @@ struct CachedSummary {
     /// Empty if the summary would exceed the size limit.
     bytes: Bytes,
     at: Instant,
+    /// When a part was last requested.
+    served_at: Instant,
     /// Build time.
     took: Duration,
 }
@@ -54,8 +56,8 @@ impl CachedSummary {
             && changes.is_some()
             && changes == catalog.entries.checked_sub(self.of.entries);
         let times = if has_only_grown { TTL_FACTOR } else { TTL_FACTOR_WITHDRAWN };
-        let more = if is_resuming { DOWNLOAD_GRACE } else { Duration::ZERO };
-        now.since(self.at) < TTL_MIN.max(self.took * times) + more
+        now.since(self.at) < TTL_MIN.max(self.took * times)
+            || is_resuming && now.since(self.served_at) < DOWNLOAD_GRACE
     }
 }
 
@@ -83,13 +85,10 @@ impl LocalSummary {
         let now = context.env.now();
         let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let cached = match cached.filter(|cached| cached.is_fresh(now, &catalog, from > 0)) {
-            Some(cached) => cached,
-            None => {
-                let cached = build(context, catalog).await?;
-                *self.cached.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached.clone());
-                cached
-            }
+            Some(cached) => CachedSummary { served_at: now, ..cached },
+            None => build(context, catalog).await?,
         };
+        *self.cached.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached.clone());
         if cached.bytes.is_empty() {
             return Ok(OverlayResponse::NotFound);
         }
@@ -134,5 +133,5 @@ async fn build<E: Env>(
         Bytes::new()
     });
     let at = context.env.now();
-    Ok(CachedSummary { of: catalog, bytes, at, took: at.since(began) })
+    Ok(CachedSummary { of: catalog, bytes, at, served_at: at, took: at.since(began) })
 }

@@ -10,13 +10,20 @@
 //! remote content from the peers that `sources` finds, and `import` stores it locally.
 //!
 //! `content_client` and `content_server` are the two sides of a search inside published documents.
+//!
+//! `friends` links this cluster with others, and keeps in contact with them.
 
+mod block_cache;
+mod block_client;
+mod block_server;
+mod browse;
 mod client;
 mod content_client;
 mod content_server;
 mod content_summary;
 mod context;
 mod fetch;
+mod friends;
 mod head_sync;
 mod import;
 mod local_catalog;
@@ -29,7 +36,7 @@ mod remote_summary;
 mod server;
 mod sources;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -38,15 +45,19 @@ use bytes::Bytes;
 use lru::LruCache;
 use protocol_base::limits::PROVIDER_SEARCHES_MAX;
 use protocol_base::{Cid, ClusterId, Instant};
-use protocol_federation::catalog::{ClusterStatus, Heads};
+use protocol_federation::catalog::{ClusterStatus, Heads, StoredVersion};
 use protocol_federation::search::{ContentRoutes, Summaries, Summary};
 use tokio::sync::Semaphore;
 
+pub use browse::RemoteListing;
+pub(crate) use browse::{browse, resolve};
 pub(crate) use client::send_request;
 pub(crate) use content_client::{probe_contents, query_contents};
 pub(crate) use context::FederationContext;
 pub(crate) use fetch::{fetch, fetch_block};
-pub(crate) use import::{ImportTarget, import};
+pub use friends::{FriendLink, FriendStatus};
+pub(crate) use friends::{new_ticket, redeem, run_friends};
+pub(crate) use import::{ImportOptions, ImportTarget, import};
 pub(crate) use local_catalog::announce_catalog;
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;
@@ -55,9 +66,12 @@ pub(crate) use server::{PublicSearch, serve};
 
 use node_services::index::{Document, Index};
 
+use block_client::BlockClient;
+use block_server::BlockServer;
 use content_server::ContentServer;
+use friends::Links;
 use local_catalog::LocalCatalog;
-use sources::{PROBE_ROUNDS_MAX, SharedSources};
+use sources::SharedSources;
 
 /// Roots with cached sources: more than clients read concurrently.
 const CACHED_ROOTS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
@@ -72,18 +86,21 @@ const REMOTE_HITS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("10,000 i
 pub struct Catalogs {
     index: Option<Index>,
     snapshot: Arc<Mutex<RegistrySnapshot>>,
+    pub(crate) links: Links,
     own: LocalCatalog,
     /// Sources for content that clients read block by block.
     cached_sources: Arc<Mutex<LruCache<Cid, SharedSources>>>,
     /// Limits concurrent provider lookups.
     lookups: Arc<Semaphore>,
-    /// Limits concurrent probes of sources.
-    probe_slots: Arc<Semaphore>,
+    block_client: BlockClient,
+    block_server: BlockServer,
     /// Roots for which a recent lookup found no provider.
     missed: Arc<Mutex<LruCache<Cid, Instant>>>,
     /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
+    /// Limits the decoding of summaries to one core.
+    decoding: Arc<tokio::sync::Mutex<()>>,
     content_routes: Arc<Mutex<ContentRoutes>>,
     content_server: ContentServer,
     /// Remote search hits by root CID, so that any displayed result can be fetched.
@@ -99,6 +116,7 @@ struct RegistrySnapshot {
     heads: Arc<Vec<Bytes>>,
     /// All heads, for reconciliation. `None` until the first snapshot.
     all: Option<Arc<Heads>>,
+    stored: BTreeMap<ClusterId, StoredVersion>,
 }
 
 impl Catalogs {
@@ -111,18 +129,20 @@ impl Catalogs {
         let own = LocalCatalog::default();
         let used = Arc::default();
         let lookups = Arc::new(Semaphore::new(PROVIDER_SEARCHES_MAX));
-        let probe_slots = Arc::new(Semaphore::new(PROBE_ROUNDS_MAX));
         let summaries = Arc::default();
         Self {
             index,
             snapshot,
+            links: Links::default(),
             own,
             cached_sources,
             lookups,
-            probe_slots,
+            block_client: BlockClient::default(),
+            block_server: BlockServer::default(),
             missed,
             used,
             summaries,
+            decoding: Arc::default(),
             content_routes: Arc::default(),
             content_server: ContentServer::default(),
             remote_hit,
@@ -142,6 +162,12 @@ impl Catalogs {
     #[must_use]
     pub fn known(&self) -> Arc<Vec<ClusterStatus>> {
         Arc::clone(&self.snapshot().known)
+    }
+
+    /// Returns the version of a catalog if the index holds all of it. The result becomes `None`
+    /// before the entries change, so equal results around a scan prove that it was consistent.
+    pub(crate) fn stored_version(&self, cluster: ClusterId) -> Option<StoredVersion> {
+        self.snapshot().stored.get(&cluster).copied()
     }
 
     /// Returns whether federation is enabled.
@@ -250,13 +276,6 @@ impl Catalogs {
     /// Returns the number of known clusters, including this one.
     fn clusters(&self) -> usize {
         self.snapshot().clusters.max(1)
-    }
-
-    fn publish(&self, known: Vec<ClusterStatus>, clusters: usize, heads: Vec<Bytes>, all: Heads) {
-        let known = Arc::new(known);
-        let heads = Arc::new(heads);
-        let all = Some(Arc::new(all));
-        *self.snapshot() = RegistrySnapshot { known, clusters, heads, all };
     }
 
     fn snapshot(&self) -> MutexGuard<'_, RegistrySnapshot> {

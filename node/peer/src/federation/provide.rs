@@ -110,60 +110,60 @@ pub(crate) async fn provide<E: Env>(context: FederationContext<E>) {
     loop {
         let next = if fresh.is_empty() { free_at.max(round_at) } else { free_at };
         tokio::select! {
-                    biased; // completions free slots; then events; then the pacing timer
-                    Some(((root, tries), announced)) = in_flight.next(), if !in_flight.is_empty() => {
-                        context.metrics.roots_announced.inc_by(u64::from(announced));
-                        if !announced && tries > 1 && fresh.len() < FRESH_MAX {
-                            fresh.push_back((root, tries - 1));
-                        }
-                    }
-                    change = effects.next() => match change {
-                        Some(EffectEvent::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
-                            // Include new roots when pacing the next round.
-                            round.count += 1;
-                            fresh.push_back((root, ATTEMPTS_MAX));
-                        }
-                        Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
-                            round = ProvideRound::first(context.env.now());
-                            round_at = free_at;
-                        }
-                        None => return,
-                    },
-                    () = context.env.sleep_until(next), if in_flight.len() < PROVIDING_MAX => {
-                        let now = context.env.now();
-                        if context.env.net().strangers().is_empty() {
-                            // Start a full round once a remote peer appears.
-                            fresh.clear();
-                            (round, free_at, round_at) = (ProvideRound::first(now), now.after(IDLE_INTERVAL), now);
-                            continue;
-                        }
-                        let root = match fresh.pop_front() {
-                            Some(root) => Some(root),
-                            None => {
-                                let (root, at) = match round.next(&context).await {
-                                    Ok(RoundStep::Root(root)) => (Some((root, ATTEMPTS_MAX)), now.after(round.pause)),
-                                    Ok(RoundStep::Page) => (None, now),
-                                    Ok(RoundStep::Rest(until)) => (None, until),
-                                    Err(err) => {
-                                        debug!(%err, "cannot read public roots");
-                                        (None, now.after(IDLE_INTERVAL))
-                                    }
-                                };
-                                round_at = at;
-                                root
+            biased; // completions free slots; then events; then the pacing timer
+            Some(((root, tries), announced)) = in_flight.next(), if !in_flight.is_empty() => {
+                context.metrics.roots_announced.inc_by(u64::from(announced));
+                if !announced && tries > 1 && fresh.len() < FRESH_MAX {
+                    fresh.push_back((root, tries - 1));
+                }
+            }
+            change = effects.next() => match change {
+                Some(EffectEvent::Effect(Effect::RootPublished { root })) if fresh.len() < FRESH_MAX => {
+                    // Include new roots when pacing the next round.
+                    round.count += 1;
+                    fresh.push_back((root, ATTEMPTS_MAX));
+                }
+                Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
+                    round = ProvideRound::first(context.env.now());
+                    round_at = free_at;
+                }
+                None => return,
+            },
+            () = context.env.sleep_until(next), if in_flight.len() < PROVIDING_MAX => {
+                let now = context.env.now();
+                if context.env.net().strangers().is_empty() || !context.is_open().await {
+                    // Start a full round once there is someone to tell.
+                    fresh.clear();
+                    (round, free_at, round_at) = (ProvideRound::first(now), now.after(IDLE_INTERVAL), now);
+                    continue;
+                }
+                let root = match fresh.pop_front() {
+                    Some(root) => Some(root),
+                    None => {
+                        let (root, at) = match round.next(&context).await {
+                            Ok(RoundStep::Root(root)) => (Some((root, ATTEMPTS_MAX)), now.after(round.pause)),
+                            Ok(RoundStep::Page) => (None, now),
+                            Ok(RoundStep::Rest(until)) => (None, until),
+                            Err(err) => {
+                                debug!(%err, "cannot read public roots");
+                                (None, now.after(IDLE_INTERVAL))
                             }
                         };
-                        if let Some((root, tries)) = root
-                            && should_announce(&context, root).await
-                        {
-                            free_at = now.after(PROVIDE_PAUSE);
-        let net = context.env.net().clone();
-        let name = ProviderKey::of(&root);
-                            let announce = async move { ((root, tries), net.provide(name).await) };
-                            in_flight.push(Box::pin(announce));
-                        }
+                        round_at = at;
+                        root
                     }
+                };
+                if let Some((root, tries)) = root
+                    && should_announce(&context, root).await
+                {
+                    free_at = now.after(PROVIDE_PAUSE);
+                    let net = context.env.net().clone();
+                    let name = ProviderKey::of(&root);
+                    let announce = async move { ((root, tries), net.provide(name).await) };
+                    in_flight.push(Box::pin(announce));
                 }
+            }
+        }
     }
 }
 
@@ -172,11 +172,13 @@ async fn should_announce<E: Env>(context: &FederationContext<E>, root: Cid) -> b
     let (own, online) = online(context);
     let is_public =
         context.meta.read(Freshness::Local, move |state| query::is_public(state, &root));
-    ProviderKey::of(&root).is_announced_by(own, &online) && is_public.await.unwrap_or(false)
+    ProviderKey::of(&root).is_announced_by(own, &online)
+        && is_public.await.unwrap_or(false)
+        && context.is_open().await
 }
 
 /// Returns this peer's ID and the online members.
-fn online<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
+pub(super) fn online<E: Env>(context: &FederationContext<E>) -> (PeerId, Vec<PeerId>) {
     let view = context.peers.view();
     let online = view.peers().keys().copied().filter(|peer| view.is_online(*peer)).collect();
     (view.own(), online)

@@ -17,7 +17,7 @@ use node_services::index::{Document, Id, Index, IndexChange, guarded};
 use protocol_base::fault_injection::Bug;
 use protocol_base::format::FormatError;
 use protocol_base::limits::{LIST_ROWS_MAX, OVERLAY_IDS_MAX};
-use protocol_base::{ClusterId, Fault, Instant, WallTime};
+use protocol_base::{ClusterId, Fault, WallTime};
 use protocol_federation::catalog::{
     CatalogError, CatalogVersion, Entry, EntryId, Head, Items, OverlayRequest, OverlayResponse,
     Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
@@ -26,7 +26,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, warn};
 
 use super::FederationContext;
-use super::client::{RequestError, send_pull_request};
+use super::client::{PullMeter, RequestError, send_pull_request};
 use super::registry::RegistryEvent;
 
 /// Attempts per request, rotating through the contacts.
@@ -34,10 +34,10 @@ const ATTEMPTS_MAX: u32 = 4;
 /// The delay between attempts of one request in a pull.
 const RETRY_DELAY: Duration = Duration::from_millis(400);
 
-/// Base timeout of a pull. A slow cluster would otherwise hold a pull slot indefinitely.
-const TIMEOUT_BASE: Duration = Duration::from_secs(60);
-/// Microseconds that each received entry adds to [`TIMEOUT_BASE`].
-const TIMEOUT_PER_ENTRY_MICROS: u32 = 2_000;
+/// What an index commit costs, in the bytes of entries that take as long to store.
+const COMMIT_COST_BYTES: u64 = 16 << 10;
+/// What reading the id of a stored entry costs, in the same unit.
+const SCAN_COST_BYTES: u64 = 4;
 
 /// Entries per index commit. A commit takes about 15 ms, and an entry up to 16 KiB of memory.
 const BATCH_MAX: usize = 512;
@@ -60,6 +60,8 @@ pub(super) struct PullResult {
     pub(super) held: Option<u64>,
     /// Entries received.
     pub(super) taken: u64,
+    /// Bytes received, plus the equivalent of other work.
+    pub(super) bytes: u64,
     pub(super) head: Option<Bytes>,
 }
 
@@ -67,7 +69,7 @@ impl PullResult {
     /// Returns the result for a cluster that did not respond.
     pub(super) const fn silent(cluster: ClusterId) -> Self {
         let pulled = PullOutcome::Unreached;
-        Self { cluster, pulled, cursor: None, held: None, taken: 0, head: None }
+        Self { cluster, pulled, cursor: None, held: None, taken: 0, bytes: 0, head: None }
     }
 }
 
@@ -103,7 +105,7 @@ pub(super) async fn pull<E: Env>(
     cursor: Option<PullCursor>,
 ) -> PullResult {
     let cluster = pull.cluster;
-    let deadline = context.env.now().after(TIMEOUT_BASE);
+    let meter = PullMeter::new(context.env.now());
     let held = cursor.map(|cursor| cursor.tally.count);
     let pending = Vec::new();
     let mut puller = CatalogPull {
@@ -116,7 +118,7 @@ pub(super) async fn pull<E: Env>(
         held,
         taken: 0,
         pending,
-        deadline,
+        meter,
         last_head: None,
     };
     let ended = puller.run().await;
@@ -138,7 +140,15 @@ pub(super) async fn pull<E: Env>(
         }
     };
     let cursor = puller.cursor.filter(|_| matches!(pulled, PullOutcome::Whole { .. }));
-    PullResult { cluster, pulled, cursor, held, taken: puller.taken, head: puller.last_head }
+    PullResult {
+        cluster,
+        pulled,
+        cursor,
+        held,
+        taken: puller.taken,
+        bytes: puller.meter.bytes,
+        head: puller.last_head,
+    }
 }
 
 struct CatalogPull<E: Env> {
@@ -155,8 +165,7 @@ struct CatalogPull<E: Env> {
     taken: u64,
     /// Changes for the next index commit.
     pending: Vec<IndexChange>,
-    /// No request starts after this time.
-    deadline: Instant,
+    meter: PullMeter,
     /// The last head seen.
     last_head: Option<Bytes>,
 }
@@ -236,6 +245,7 @@ impl<E: Env> CatalogPull<E> {
                 Some(_) | None => break,
             }
         }
+        self.meter.bytes += all.len() as u64 * SCAN_COST_BYTES;
         self.held = Some(all.len() as u64);
         Ok(all)
     }
@@ -336,7 +346,7 @@ impl<E: Env> CatalogPull<E> {
     /// Tries the contacts until one responds.
     async fn request(&mut self, request: &OverlayRequest) -> Result<OverlayResponse, PullError> {
         for attempt in 0..ATTEMPTS_MAX {
-            if self.context.env.now() > self.deadline {
+            if !self.meter.may_continue(self.context.env.now()) {
                 break;
             }
             if attempt > 0 {
@@ -344,7 +354,7 @@ impl<E: Env> CatalogPull<E> {
             }
             let Some(contact) = self.pull.contacts.first().cloned() else { break };
             let was_last = attempt as usize + 1 >= self.pull.contacts.len();
-            match send_pull_request(&self.context, contact, request).await {
+            match send_pull_request(&self.context, &mut self.meter, contact, request).await {
                 Ok(OverlayResponse::Busy { retry_after_ms }) => {
                     let pause = Duration::from_millis(u64::from(retry_after_ms.min(5_000)));
                     self.context.env.sleep_until(self.context.env.now().after(pause)).await;
@@ -387,7 +397,7 @@ impl<E: Env> CatalogPull<E> {
         let less = less.count() as u64;
         let more = pending.len() as u64 - less;
         self.taken += more;
-        self.deadline = self.deadline.after(Duration::from_micros(more) * TIMEOUT_PER_ENTRY_MICROS);
+        self.meter.bytes += COMMIT_COST_BYTES;
         self.write(pending).await?;
         self.held = self.held.map(|held| (held + more).saturating_sub(less));
         Ok(())

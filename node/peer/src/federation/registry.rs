@@ -14,7 +14,9 @@ use lru::LruCache;
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Gossip, GossipVerdict, Map, Net};
 use node_services::index::{Index, IndexChange};
 use protocol_base::format::{Blob, FORMAT_VERSION, FormatError};
-use protocol_base::limits::{CATALOG_ASK_PAUSE, HEADS_PER_RESPONSE_MAX, LIST_ROWS_MAX};
+use protocol_base::limits::{
+    CATALOG_ASK_PAUSE, CATALOG_PULLS_MAX, HEADS_PER_RESPONSE_MAX, LIST_ROWS_MAX,
+};
 use protocol_base::{ClusterId, Fault, Instant, Kind, PeerId};
 use protocol_federation::catalog::{
     CatalogError, CatalogRegistry, ClusterRecord, HeadOutcome, RegistryLimits,
@@ -26,10 +28,7 @@ use super::client::first_responsive;
 use super::head_sync::sync_heads;
 use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
-use super::{Catalogs, FederationContext};
-
-/// Concurrent catalog pulls.
-const PULLS_MAX: usize = 8;
+use super::{Catalogs, FederationContext, RegistrySnapshot};
 
 /// Delay before changes are persisted and published to readers.
 const FLUSH_DELAY: Duration = Duration::from_millis(500);
@@ -72,7 +71,7 @@ pub(crate) async fn run_registry<E: Env>(
     let now = context.env.now();
     index.monitor(&context.env);
     // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
-    let (events, mut inbox) = mpsc::channel(PULLS_MAX + HEAD_SYNCS_MAX + 1);
+    let (events, mut inbox) = mpsc::channel(2 * CATALOG_PULLS_MAX + HEAD_SYNCS_MAX + 1);
     let mut registry = RegistryTask {
         catalog_registry: CatalogRegistry::new(limits.clone()),
         limits,
@@ -124,6 +123,8 @@ impl<E: Env> RegistryTask<E> {
     /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     async fn open(&mut self) -> Result<(), Fault> {
         let now = self.context.env.now();
+        self.catalogs.links.load(&self.context).await?;
+        self.catalog_registry.prefer(now, self.catalogs.links.preferred());
         let found = clusters_of(&self.context, &self.index).await?;
         let mut unwanted = Batch::default();
         let mut known = BTreeSet::new();
@@ -160,6 +161,7 @@ impl<E: Env> RegistryTask<E> {
 
     /// Rebuilds a corrupt index, then reloads the registry so that lost catalogs are pulled again.
     async fn repair_index(&mut self) {
+        self.catalogs.snapshot().stored.clear();
         self.index.repair(&self.context.env).await;
         self.cursors.clear();
         self.catalog_registry = CatalogRegistry::new(self.limits.clone());
@@ -175,7 +177,7 @@ impl<E: Env> RegistryTask<E> {
     ) {
         loop {
             self.start_pulls();
-            let can_pull = self.pulls < PULLS_MAX && !self.is_evicting && !self.index.is_corrupt();
+            let can_pull = !self.is_evicting && !self.index.is_corrupt();
             let is_idle = self.pulls == 0 && !self.is_evicting;
             let pull_at = self.catalog_registry.next_deadline().filter(|_| can_pull);
             let flush_at = self.flush_at;
@@ -194,6 +196,7 @@ impl<E: Env> RegistryTask<E> {
                     }
                 }
                 () = self.index.corrupted(), if is_idle => self.repair_index().await,
+                () = self.catalogs.links.changed() => self.on_links_changed(),
                 gossiped = gossip.recv() => {
                     let Some(gossip) = gossiped else { return };
                     self.on_gossip(gossip);
@@ -208,7 +211,7 @@ impl<E: Env> RegistryTask<E> {
         loop {
             self.start_eviction();
             // Do not pull during an eviction, which could remove the new entries.
-            if self.pulls >= PULLS_MAX || self.is_evicting || self.index.is_corrupt() {
+            if self.is_evicting || self.index.is_corrupt() {
                 return;
             }
             let gone = self.catalog_registry.give_way(now, self.context.env.wall());
@@ -227,7 +230,10 @@ impl<E: Env> RegistryTask<E> {
             let registry = self.events.clone();
             let catalogs = self.catalogs.clone();
             self.spawn("catalog.pull", async move {
-                context.env.prng().shuffle(&mut next.contacts);
+                // A friend's first contact is the one that responded last.
+                if !catalogs.links.is_friend(next.cluster) {
+                    context.env.prng().shuffle(&mut next.contacts);
+                }
                 // Probe first, so that an unresponsive cluster does not hold a pull slot for long.
                 if next.is_unproven {
                     let found = first_responsive(&context.env, next.contacts.clone()).await;
@@ -277,6 +283,15 @@ impl<E: Env> RegistryTask<E> {
         }
     }
 
+    fn on_links_changed(&mut self) {
+        // Take the heads first, so that the audience of each is known when it is recorded.
+        let heads = self.catalogs.links.take_heads();
+        self.catalog_registry.prefer(self.context.env.now(), self.catalogs.links.preferred());
+        self.catalog_registry.expire(self.context.env.wall());
+        heads.iter().for_each(|head| self.learn(head));
+        self.schedule_flush();
+    }
+
     fn on_gossip(&mut self, Gossip { from, bytes, verdict }: Gossip) {
         let decision = if self.is_rate_limited(from) {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
@@ -324,6 +339,7 @@ impl<E: Env> RegistryTask<E> {
             return;
         }
         self.is_evicting = true;
+        self.publish();
         let gone = std::mem::take(&mut self.to_evict);
         // This includes clusters that lost their entries but remain registered.
         self.cursors.retain(|cluster, _| !gone.contains(cluster));
@@ -369,7 +385,7 @@ impl<E: Env> RegistryTask<E> {
 
     fn on_pull_finished(
         &mut self,
-        PullResult { cluster, pulled, cursor, held, taken, head }: PullResult,
+        PullResult { cluster, pulled, cursor, held, taken, bytes, head }: PullResult,
     ) {
         self.cursors.extend(cursor.map(|cursor| (cluster, cursor)));
         if let Some(head) = head {
@@ -377,6 +393,7 @@ impl<E: Env> RegistryTask<E> {
         }
         debug!(%cluster, ?pulled, "catalog pull finished");
         let now = (self.context.env.now(), self.context.env.wall());
+        self.catalog_registry.charge(now.0, cluster, bytes);
         self.catalog_registry.pulled(now, cluster, pulled, (held, taken));
         // Persist now, because the index already holds this version.
         self.flush_at = Some(self.context.env.now());
@@ -423,7 +440,8 @@ impl<E: Env> RegistryTask<E> {
     async fn flush(&mut self) -> Result<(), Fault> {
         let waiting = std::mem::take(&mut self.flush_waiters);
         let changed = self.catalog_registry.take_changed();
-        if !changed.is_empty() {
+        // A waiting pull is about to change the index, which readers must learn first.
+        if !changed.is_empty() || !waiting.is_empty() {
             self.publish();
         }
         // Heads lost in a power cut arrive again, so sync only when a pull is waiting. A sync also
@@ -473,12 +491,14 @@ impl<E: Env> RegistryTask<E> {
         drop(summaries);
         let known = self.catalog_registry.known(self.context.env.now());
         let latest = self.catalog_registry.heads(HEADS_PER_RESPONSE_MAX - 1);
-        self.catalogs.publish(
-            known,
-            self.catalog_registry.clusters(),
-            latest,
-            self.catalog_registry.all_heads(),
-        );
+        let snapshot = RegistrySnapshot {
+            known: Arc::new(known),
+            clusters: self.catalog_registry.clusters(),
+            heads: Arc::new(latest),
+            all: Some(Arc::new(self.catalog_registry.all_heads())),
+            stored: self.catalog_registry.stored_versions(),
+        };
+        *self.catalogs.snapshot() = snapshot;
     }
 }
 

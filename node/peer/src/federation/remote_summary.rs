@@ -6,26 +6,21 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use node_runtime::env::Env;
+use protocol_base::ClusterId;
 use protocol_base::format::FormatError;
 use protocol_base::limits::SUMMARY_BYTES_MAX;
-use protocol_base::{ClusterId, Instant};
 use protocol_federation::catalog::{
     CatalogVersion, OverlayRequest, OverlayResponse, Pull, PullOutcome,
 };
 use protocol_federation::search::Summary;
 use tracing::{debug, info, warn};
 
-use super::client::send_request;
+use super::client::{PullMeter, send_pull_request};
 use super::pull::PullResult;
 use super::{Catalogs, FederationContext};
 
 /// Retries per summary. The download restarts if the remote peer rebuilds the summary.
 const ATTEMPTS_MAX: u32 = 8;
-
-/// Base timeout of a summary download. A slow cluster would otherwise hold a pull slot indefinitely.
-const TIMEOUT_BASE: Duration = Duration::from_secs(60);
-/// The time that each received KiB adds to [`TIMEOUT_BASE`].
-const TIMEOUT_PER_KIB: Duration = Duration::from_millis(10);
 
 /// Retry delay while the remote peer builds its summary.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -37,16 +32,24 @@ pub(super) async fn fetch_summary<E: Env>(
     pull: Pull,
 ) -> PullResult {
     let cluster = pull.cluster;
-    let started = context.env.now();
+    let mut meter = PullMeter::new(context.env.now());
     let mut pulled = PullOutcome::Unreached;
     for contact in &pull.contacts {
-        if let Some(ended) = fetch(&context, &catalogs, cluster, contact, started).await {
+        if let Some(ended) = fetch(&context, &catalogs, cluster, contact, &mut meter).await {
             pulled = ended;
             break;
         }
     }
     catalogs.summaries().settle(cluster);
-    PullResult { cluster, pulled, cursor: None, held: None, taken: 0, head: None }
+    PullResult {
+        cluster,
+        pulled,
+        cursor: None,
+        held: None,
+        taken: 0,
+        bytes: meter.bytes,
+        head: None,
+    }
 }
 
 /// Fetches from one contact. Returns `None` if the next contact should be tried.
@@ -55,22 +58,19 @@ async fn fetch<E: Env>(
     catalogs: &Catalogs,
     cluster: ClusterId,
     contact: &str,
-    started: Instant,
+    meter: &mut PullMeter,
 ) -> Option<PullOutcome> {
     let (mut all, mut of): (BytesMut, Option<(CatalogVersion, u64)>) = (BytesMut::new(), None);
     let mut tries = 0;
     loop {
-        let time =
-            TIMEOUT_BASE + TIMEOUT_PER_KIB * u32::try_from(all.len() >> 10).unwrap_or(u32::MAX);
-        if context.env.now() > started.after(time) {
+        if !meter.may_continue(context.env.now()) {
             return None;
         }
         let request = OverlayRequest::Summary { cluster, from: all.len() as u64 };
-        let response = send_request(&context.env, vec![contact.to_owned()], &request).await;
-        let Some((_, OverlayResponse::Summary { standing, length, part })) = response else {
+        let response = send_pull_request(context, meter, contact.to_owned(), &request).await;
+        let Ok(OverlayResponse::Summary { standing, length, part }) = response else {
             tries += 1;
-            if tries > ATTEMPTS_MAX || !matches!(response, Some((_, OverlayResponse::Busy { .. })))
-            {
+            if tries > ATTEMPTS_MAX || !matches!(response, Ok(OverlayResponse::Busy { .. })) {
                 return None;
             }
             context.env.sleep_until(context.env.now().after(RETRY_DELAY)).await;
@@ -98,6 +98,7 @@ async fn fetch<E: Env>(
         all.extend_from_slice(&part);
         if all.len() == bytes {
             let all = all.freeze();
+            let _turn = catalogs.decoding.lock().await;
             return match context.env.compute(move || Summary::decode(all)).await {
                 Ok(summary) => {
                     debug!(%cluster, bytes, names = summary.names(), "catalog summary fetched");

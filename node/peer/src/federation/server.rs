@@ -3,8 +3,10 @@
 //! Every request checks visibility against the replicated metadata, so an object stops being served
 //! as soon as this peer applies its withdrawal. A disconnected or lagging peer responds `busy`.
 //! Responses never reveal whether a private block exists.
+//!
+//! Friends have their own request slots. Strangers share theirs, and an allowance of CPU time.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,18 +14,19 @@ use node_runtime::env::{Env, GuestRequest};
 use node_services::index::ContentIndex;
 use node_services::meta::Freshness;
 use protocol_base::format::Blob;
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::catalog::{
-    Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
+    Allowance, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
 use protocol_federation::search::{ContentRequest, Query};
 use protocol_federation::text::Text;
-use protocol_metadata::metadata::query;
+use protocol_metadata::metadata::friends::{Audience, query as friends_query};
+use protocol_metadata::metadata::{Source, query};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
 use super::local_catalog::{EntryList, LocalCatalog, signed};
-use super::{Catalogs, FederationContext};
+use super::{Catalogs, FederationContext, friends};
 use crate::objects::block_at_path;
 
 /// Requests served concurrently.
@@ -37,6 +40,11 @@ const APPLY_LAG_MAX: u64 = 1_000;
 
 /// Concurrent reconciliations and entry lookups. Each takes a core away from transfer hashing.
 const COMPARING_MAX: usize = 2;
+
+/// Strangers' costly requests may run for one second in this many, after a burst.
+const STRANGER_TIME_DIVISOR: u32 = 4;
+/// The length of that burst, in which a peer can serve a large catalog several times.
+const STRANGER_TIME_BURST: Duration = Duration::from_secs(120);
 
 /// Retry delay sent with a `busy` response.
 pub(super) const BUSY_MS: u32 = 1_000;
@@ -57,6 +65,51 @@ pub(crate) trait PublicSearch: Clone + Send + Sync + 'static {
     fn text(&self, root: Cid) -> impl Future<Output = Result<Option<Text>, Fault>> + Send;
 }
 
+/// The capacity that either all friends or all strangers share.
+struct Capacity {
+    slots: Arc<Semaphore>,
+    comparing: Semaphore,
+    /// `None` if the time for costly requests is unlimited.
+    time: Option<Mutex<Allowance>>,
+}
+
+impl Capacity {
+    fn new(time: Option<Allowance>) -> Arc<Self> {
+        Arc::new(Self {
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            comparing: Semaphore::new(COMPARING_MAX),
+            time: time.map(Mutex::new),
+        })
+    }
+
+    /// Runs a costly request in its turn.
+    async fn run(
+        &self,
+        env: &impl Env,
+        request: impl Future<Output = Result<OverlayResponse, Fault>>,
+    ) -> Result<OverlayResponse, Fault> {
+        let _permit = self.comparing.acquire().await;
+        self.metered(env, Box::pin(request)).await
+    }
+
+    /// Charges a request's duration, or responds `busy` if the allowance is spent.
+    async fn metered(
+        &self,
+        env: &impl Env,
+        request: impl Future<Output = Result<OverlayResponse, Fault>>,
+    ) -> Result<OverlayResponse, Fault> {
+        let Some(time) = &self.time else { return request.await };
+        let allowance = || time.lock().unwrap_or_else(PoisonError::into_inner);
+        let started = env.now();
+        if started < allowance().open_at() {
+            return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
+        }
+        let response = request.await;
+        allowance().charge(started, env.now().since(started) * STRANGER_TIME_DIVISOR);
+        response
+    }
+}
+
 /// Serves requests until the peer stops.
 pub(crate) async fn serve<E: Env>(
     context: FederationContext<E>,
@@ -64,10 +117,13 @@ pub(crate) async fn serve<E: Env>(
     search: impl PublicSearch,
     mut requests: mpsc::Receiver<GuestRequest>,
 ) {
-    let slots = Arc::new(Semaphore::new(REQUESTS_MAX));
-    let comparing = Arc::new(Semaphore::new(COMPARING_MAX));
+    let for_friends = Capacity::new(None);
+    let for_strangers =
+        Capacity::new(Some(Allowance::new(STRANGER_TIME_BURST * STRANGER_TIME_DIVISOR)));
     while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
-        let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else {
+        let is_friend = catalogs.links.is_friend_peer(from);
+        let capacity = Arc::clone(if is_friend { &for_friends } else { &for_strangers });
+        let Ok(permit) = Arc::clone(&capacity.slots).try_acquire_owned() else {
             let busy = OverlayResponse::Busy { retry_after_ms: BUSY_MS };
             // The requester may have disconnected.
             drop(busy.encode().map(|busy| reply.send(busy)));
@@ -76,13 +132,11 @@ pub(crate) async fn serve<E: Env>(
         let context = context.clone();
         let catalogs = catalogs.clone();
         let search = search.clone();
-        let comparing = Arc::clone(&comparing);
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();
             let result = match OverlayRequest::decode(&question) {
                 Ok(question) => {
-                    let result = respond(&context, &catalogs, &search, &comparing, question);
-                    result.await
+                    Box::pin(respond(&context, &catalogs, &search, &capacity, from, question)).await
                 }
                 Err(err) => {
                     debug!(peer = %from, %err, "cannot decode request from remote cluster");
@@ -106,7 +160,8 @@ async fn respond<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     search: &impl PublicSearch,
-    comparing: &Semaphore,
+    capacity: &Capacity,
+    from: PeerId,
     question: OverlayRequest,
 ) -> Result<OverlayResponse, Fault> {
     // A stale peer could serve objects that have been withdrawn.
@@ -117,12 +172,23 @@ async fn respond<E: Env>(
     if is_behind || is_disconnected {
         return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
     }
+    let is_admitted = move |state: &dyn Source| {
+        Ok(friends_query::audience(state)? == Audience::Everyone
+            || friends_query::is_friend_peer(state, from)?)
+    };
+    let has_ticket = matches!(question, OverlayRequest::Befriend { .. });
+    if !has_ticket && !context.meta.read(Freshness::Local, is_admitted).await? {
+        return Ok(OverlayResponse::NotFound);
+    }
+    let env = &context.env;
     let content_request = ContentRequest::from_overlay(&question)
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
     if let Some((cluster, request)) = content_request
         && cluster == context.meta.cluster()
     {
-        return catalogs.content_server.respond(context, search, request).await;
+        let is_search = matches!(request, ContentRequest::Search { .. });
+        let response = Box::pin(catalogs.content_server.respond(context, search, request));
+        return if is_search { capacity.metered(env, response).await } else { response.await };
     }
     if question.catalog().is_some_and(|cluster| cluster != context.meta.cluster()) {
         return Ok(OverlayResponse::NotFound);
@@ -140,30 +206,38 @@ async fn respond<E: Env>(
             Ok(OverlayResponse::Heads(heads.into_iter().map(Blob).collect()))
         }
         OverlayRequest::CompareHeads { message } => {
-            let _permit = comparing.acquire().await;
             let Some(all) = catalogs.all_heads() else { return Ok(OverlayResponse::NotFound) };
-            let result = context.env.compute(move || all.answer(&message)).await;
-            result
-                .map(OverlayResponse::Compared)
-                .map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
+            let compare = async {
+                let result = env.compute(move || all.answer(&message)).await;
+                result
+                    .map(OverlayResponse::Compared)
+                    .map_err(|err| Fault::new(Kind::Invalid, err.to_string()))
+            };
+            capacity.run(env, compare).await
         }
         OverlayRequest::Reconcile { message, .. } => {
-            let _permit = comparing.acquire().await;
-            reconcile(context, own, message).await
+            capacity.run(env, reconcile(context, own, message)).await
         }
         OverlayRequest::Entries { ids, .. } => {
-            let _permit = comparing.acquire().await;
-            Ok(OverlayResponse::Entries(own.entries(context, ids).await?))
+            let entries = async { own.entries(context, ids).await.map(OverlayResponse::Entries) };
+            capacity.run(env, entries).await
         }
         OverlayRequest::Block { root, path } => public_block(context, root, path).await,
+        OverlayRequest::Parts(request) => catalogs.block_server.respond(context, &request).await,
         OverlayRequest::Changes { after, has, .. } => {
-            let _permit = comparing.acquire().await;
-            changes(context, own, after, has).await
+            capacity.run(env, changes(context, own, after, has)).await
         }
         OverlayRequest::Summary { from, .. } => own.summary.part(context, from).await,
         OverlayRequest::Search { query, limit, .. } => {
-            let _permit = comparing.acquire().await;
-            Ok(OverlayResponse::Found(find(context, search, &query, limit).await?))
+            let found =
+                async { find(context, search, &query, limit).await.map(OverlayResponse::Found) };
+            capacity.run(env, found).await
+        }
+        OverlayRequest::Greet(greeting) => {
+            friends::respond(context, catalogs, from, greeting).await
+        }
+        OverlayRequest::Befriend { secret, greeting } => {
+            friends::admit(context, catalogs, from, secret, greeting).await
         }
     }
 }

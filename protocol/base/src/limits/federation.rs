@@ -120,6 +120,9 @@ pub const CATALOG_PULL_PENALTY: Duration = Duration::from_secs(60);
 /// Each failed pull adds [`CATALOG_PULL_PENALTY`] again, up to this many times.
 pub const CATALOG_PULL_PENALTIES_MAX: u32 = 8;
 
+/// Concurrent catalog pulls. Friends and followed clusters have as many slots of their own.
+pub const CATALOG_PULLS_MAX: usize = 8;
+
 /// Concurrent pulls of catalogs whose last pull yielded nothing. Half of all slots, so that
 /// unresponsive clusters cannot block the rest.
 pub const CATALOG_UNPROVEN_MAX: usize = 4;

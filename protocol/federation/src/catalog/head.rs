@@ -3,8 +3,6 @@
 //! Heads of one cluster are ordered by epoch, sequence and issue time. Only the latest counts, so
 //! replaying an old head has no effect. A head reveals nothing about individual entries.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use protocol_base::cluster_key::{ClusterKey, PublicKey, Signed};
 use protocol_base::format::{blob, decode, encode};
@@ -88,21 +86,11 @@ impl Head {
 
     /// Selects the contacts for a head from the addresses of `peers`.
     ///
-    /// It takes one address of each peer first and then further ones, because it is unknown which
-    /// network a remote peer shares with them. It skips other ports and protocols of a host already
-    /// listed.
+    /// Public and relay addresses come first, and the peers take turns. It skips other ports and
+    /// protocols of a host already listed.
     #[must_use]
     pub fn contacts_of(peers: &[(PeerId, &[String])]) -> Vec<String> {
-        let longest = peers.iter().map(|(_, addresses)| addresses.len()).max().unwrap_or(0);
-        let each = (0..longest).flat_map(|at| {
-            peers.iter().filter_map(move |(peer, addresses)| Some((*peer, addresses.get(at)?)))
-        });
-        // Relays serve only their own cluster.
-        let each = each.filter(|(_, address)| !protocol_base::address::is_relayed(address));
-        let mut named = BTreeSet::new();
-        let hosts = each.filter(|(peer, address)| named.insert((*peer, address.split('/').nth(2))));
-        let contacts = hosts.map(|(peer, address)| format!("{address}/p2p/{peer}"));
-        contacts.filter(|contact| Self::can_name(contact)).take(CATALOG_CONTACTS_MAX).collect()
+        protocol_base::address::for_contacts(peers, CATALOG_CONTACTS_MAX)
     }
 
     /// Returns whether an address is acceptable as a contact.

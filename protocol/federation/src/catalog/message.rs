@@ -12,7 +12,14 @@ use protocol_base::limits::{
 use protocol_base::{Cid, ClusterId};
 use serde::{Deserialize, Serialize};
 
-use super::{CatalogError, CatalogVersion, EntryId, RemainingEntries, SignedEntry, Tally};
+use super::parts::{PARTS_MAX, Part, PartsRequest};
+use super::{
+    CatalogError, CatalogVersion, EntryId, Greeting, RemainingEntries, SignedEntry, Tally,
+};
+
+/// [`OverlayRequest::Parts`] travels as a `Reconcile` for this reserved id. Older builds respond
+/// `NotFound` to that, whereas an unknown variant would make them look offline.
+const PARTS_MARKER: ClusterId = ClusterId::from_bytes(*b"shoal/parts/0001");
 
 /// A request from a peer of another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +82,12 @@ pub enum OverlayRequest {
         /// Maximum number of hits, from 1 to [`SEARCH_HITS_MAX`].
         limit: u32,
     },
+    /// Requests slices of public blocks.
+    Parts(PartsRequest),
+    /// Exchanges rosters with a friend.
+    Greet(Greeting),
+    /// Redeems an invitation, which makes the requester's cluster a friend.
+    Befriend { secret: [u8; 32], greeting: Greeting },
 }
 
 /// The response to a [`OverlayRequest`].
@@ -95,7 +108,8 @@ pub enum OverlayResponse {
     /// The requested entries that exist, as many as fit. There is always room for the first.
     Entries(Vec<SignedEntry>),
     Block(#[serde(with = "blob")] Bytes),
-    /// The object does not exist, is not public or does not contain the block.
+    /// The object does not exist, is not public or does not contain the block. Also the response to
+    /// a requester that would have to be a friend.
     NotFound,
     /// The responder is overloaded.
     Busy {
@@ -127,6 +141,11 @@ pub enum OverlayResponse {
     },
     /// Search hits, best first.
     Found(Vec<SignedEntry>),
+    Parts(Vec<Part>),
+    /// The responder accepts the requester as a friend.
+    Greeted(Greeting),
+    /// The invitation is valid, but the responder cannot add another friend.
+    Declined,
 }
 
 impl OverlayRequest {
@@ -139,9 +158,13 @@ impl OverlayRequest {
             | Self::Changes { cluster, .. }
             | Self::Summary { cluster, .. }
             | Self::Search { cluster, .. } => Some(*cluster),
-            Self::Heads | Self::HeadsOf { .. } | Self::CompareHeads { .. } | Self::Block { .. } => {
-                None
-            }
+            Self::Heads
+            | Self::HeadsOf { .. }
+            | Self::CompareHeads { .. }
+            | Self::Block { .. }
+            | Self::Parts(_)
+            | Self::Greet(_)
+            | Self::Befriend { .. } => None,
         }
     }
 
@@ -150,6 +173,10 @@ impl OverlayRequest {
     /// # Errors
     /// [`CatalogError::Format`] if it is too long.
     pub fn encode(&self) -> Result<Bytes, CatalogError> {
+        if let Self::Parts(request) = self {
+            let message = encode("a catalog request", request, OVERLAY_REQUEST_BYTES_MAX)?;
+            return Self::Reconcile { cluster: PARTS_MARKER, message }.encode();
+        }
         Ok(encode("a catalog request", self, OVERLAY_REQUEST_BYTES_MAX)?)
     }
 
@@ -158,7 +185,10 @@ impl OverlayRequest {
     /// # Errors
     /// [`CatalogError::Format`] if it is malformed or exceeds a protocol limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, CatalogError> {
-        let request = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
+        let mut request: Self = decode("a catalog request", bytes, OVERLAY_REQUEST_BYTES_MAX)?;
+        if let Self::Reconcile { cluster: PARTS_MARKER, message } = &request {
+            request = Self::Parts(decode("a catalog request", message, OVERLAY_REQUEST_BYTES_MAX)?);
+        }
         let exceeds_limit = match &request {
             Self::Entries { ids, .. } => ids.is_empty() || ids.len() > OVERLAY_IDS_MAX,
             Self::Block { path, .. } => path.len() > BLOCK_PATH_LENGTH_MAX,
@@ -167,7 +197,10 @@ impl OverlayRequest {
                 let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
                 query.len() > SEARCH_QUERY_BYTES_MAX || !(1..=SEARCH_HITS_MAX).contains(&limit)
             }
+            Self::Parts(request) => !request.is_valid(),
             Self::Heads
+            | Self::Greet(_)
+            | Self::Befriend { .. }
             | Self::Reconcile { .. }
             | Self::CompareHeads { .. }
             | Self::Changes { .. }
@@ -205,7 +238,10 @@ impl OverlayResponse {
                 entries.len() > OVERLAY_IDS_MAX || runs > CATALOG_RUNS_MAX
             }
             Self::Found(entries) => entries.len() > SEARCH_HITS_MAX,
+            Self::Parts(parts) => parts.len() > PARTS_MAX,
             Self::Reconcile { .. }
+            | Self::Greeted(_)
+            | Self::Declined
             | Self::Block(_)
             | Self::NotFound
             | Self::Busy { .. }

@@ -7,13 +7,16 @@
 //! The *overlay* is the network that connects peers of different clusters. A head's *contacts* are the addresses of
 //! some of its cluster's peers. A *pull* brings the local copy of one remote catalog up to date.
 
+mod allowance;
 mod changes;
 mod entry;
 mod eviction;
+mod greeting;
 mod head;
 mod heads;
 mod message;
 mod pace;
+pub mod parts;
 mod provide;
 mod reconcile;
 mod record;
@@ -22,8 +25,10 @@ mod relay;
 mod sources;
 mod state;
 
+pub use allowance::Allowance;
 pub use changes::{RemainingEntries, Tally};
 pub use entry::{Entry, EntryId, SignedEntry};
+pub use greeting::Greeting;
 pub use head::{CatalogVersion, Head};
 pub use heads::Heads;
 pub use message::{OverlayRequest, OverlayResponse};
@@ -32,9 +37,9 @@ pub use protocol_base::cluster_key::{ClusterKey, ClusterSeed, PublicKey, SIGNATU
 pub use provide::{ProviderKey, provide_pause};
 pub use reconcile::{Items, Reconciler, SetDifference};
 pub use record::ClusterRecord;
-pub use registry::{CatalogRegistry, HeadOutcome, Pull, PullOutcome, RegistryLimits};
+pub use registry::{CatalogRegistry, HeadOutcome, Preference, Pull, PullOutcome, RegistryLimits};
 pub use sources::{SourceOutcome, Sources};
-pub use state::{ClusterStatus, Reachability};
+pub use state::{ClusterStatus, Reachability, StoredVersion};
 
 use protocol_base::format::FormatError;
 

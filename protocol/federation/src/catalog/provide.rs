@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use protocol_base::cid::{Cid, Codec};
 use protocol_base::limits::{PROVIDE_EVERY, PROVIDE_PAUSE, PROVIDERS_OF_ROOT};
-use protocol_base::{PeerId, Prng};
+use protocol_base::{ClusterId, PeerId, Prng};
 
 /// The DHT key under which a root is announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,6 +21,14 @@ impl ProviderKey {
     #[must_use]
     pub fn of(root: &Cid) -> Self {
         let text = [&b"shoal provider 1\0"[..], &root.to_bytes()].concat();
+        Self(*Cid::of(Codec::Raw, &text).digest())
+    }
+
+    /// Returns the key under which a cluster announces its peers, so that friends can find them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_cluster(cluster: ClusterId) -> Self {
+        let text = [&b"shoal cluster provider 1\0"[..], cluster.as_bytes()].concat();
         Self(*Cid::of(Codec::Raw, &text).digest())
     }
 

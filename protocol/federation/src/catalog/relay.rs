@@ -12,28 +12,25 @@ use protocol_base::limits::{
 };
 use protocol_base::{ClusterId, Instant, WallTime};
 
-use super::{CatalogVersion, Head};
+use super::{Allowance, CatalogVersion, Head};
 
 /// A rate limiter that allows a burst, and then one event per `pause`.
 #[derive(Clone, Debug)]
 pub(super) struct TokenBucket {
-    burst: u32,
     pause: Duration,
-    /// When the bucket is full again.
-    full_at: Instant,
+    allowance: Allowance,
 }
 
 impl TokenBucket {
     pub(super) const fn new(burst: u32, pause: Duration) -> Self {
-        Self { burst, pause, full_at: Instant::ZERO }
+        Self { pause, allowance: Allowance::new(pause.saturating_mul(burst)) }
     }
 
     /// Takes a token, and returns whether one was available.
     pub(super) fn take(&mut self, now: Instant) -> bool {
-        let full_at = self.full_at.max(now);
-        let has_token = full_at.since(now) <= self.pause * self.burst;
+        let has_token = self.allowance.open_at() <= now;
         if has_token {
-            self.full_at = full_at.after(self.pause);
+            self.allowance.charge(now, self.pause);
         }
         has_token
     }

@@ -11,7 +11,7 @@ use protocol_base::{ClusterId, Instant, WallTime};
 use protocol_metadata::metadata::DisplayName;
 use serde::{Deserialize, Serialize};
 
-use super::{CatalogVersion, ClusterRecord, Head, PublicKey};
+use super::{CatalogVersion, ClusterRecord, Head, Preference, PublicKey};
 
 /// The reachability of a remote cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +46,15 @@ pub struct ClusterStatus {
     pub reach: Reachability,
     /// Addresses of some of the cluster's peers.
     pub contacts: Vec<String>,
+}
+
+/// The version of a catalog whose stored entries are complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StoredVersion {
+    pub version: CatalogVersion,
+    /// Whether no later version has been announced.
+    pub is_latest: bool,
 }
 
 /// One remote cluster in the registry.
@@ -85,6 +94,11 @@ pub(super) struct ClusterState {
     pub(super) is_too_large: bool,
     /// The version of the stored summary. Only catalogs that do not fit have one.
     pub(super) summed: Option<CatalogVersion>,
+    /// Whether an unfinished pull may have changed the stored entries.
+    pub(super) is_partial: bool,
+    pub(super) preference: Option<Preference>,
+    /// Whether the cluster publishes only to its friends, so its head must not be passed on.
+    pub(super) is_private: bool,
 }
 
 impl ClusterState {
@@ -114,6 +128,32 @@ impl ClusterState {
             cut_off_until: None,
             is_too_large: false,
             summed: None,
+            is_partial: false,
+            preference: None,
+            is_private: false,
+        }
+    }
+
+    pub(super) const fn is_preferred(&self) -> bool {
+        self.preference.is_some()
+    }
+
+    /// Sets the preference, and retries a pull that may succeed because of it.
+    pub(super) fn prefer(&mut self, now: Instant, preference: Option<Preference>) {
+        if let Some(Preference::Friend { is_private, .. }) = &preference {
+            self.is_private = *is_private;
+        }
+        if preference.is_some() && (!self.is_preferred() || self.failures > 0) {
+            self.summed = None;
+            self.next = now.max(self.throttled_until);
+        }
+        self.preference = preference;
+    }
+
+    pub(super) fn contacts(&self) -> Vec<String> {
+        match &self.preference {
+            Some(Preference::Friend { contacts, .. }) => contacts.clone(),
+            Some(Preference::Followed) | None => self.head.contacts.clone(),
         }
     }
 
@@ -162,7 +202,7 @@ impl ClusterState {
     /// Returns whether the cluster is in its trial period and no local user has used it.
     pub(super) fn is_newcomer(&self, now: Instant, wall: WallTime) -> bool {
         let since = self.since.map_or_else(|| now.since(self.met), |since| wall.since(since));
-        self.used_at.is_none() && since < CATALOG_TRIAL
+        !self.is_preferred() && self.used_at.is_none() && since < CATALOG_TRIAL
     }
 
     /// Returns the quota that must be free before the catalog is copied. One that did not fit needs
@@ -212,7 +252,8 @@ impl ClusterState {
 
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
     pub(super) fn known(&self, now: Instant, silent: Duration) -> ClusterStatus {
-        let is_silent = now.since(self.heard) > silent;
+        let is_silent = now.since(self.heard) > silent
+            || matches!(self.preference, Some(Preference::Friend { is_down: true, .. }));
         let reach = match self {
             _ if self.is_cut_off(now) => Reachability::CutOff,
             Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
@@ -228,7 +269,7 @@ impl ClusterState {
             held: self.held,
             current_at: self.current_at,
             reach,
-            contacts: self.head.contacts.clone(),
+            contacts: self.contacts(),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! replaced by a summary, and an unused catalog is evicted when space runs out. A cluster that
 //! violates the protocol is banned for a while, and one that stays silent expires.
 
+mod preferred;
 mod pulls;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +21,9 @@ use super::head::is_expired;
 use super::pace::silent_after;
 use super::relay::{Latest, Relay, TokenBucket};
 use super::state::{ClusterState, ClusterStatus};
-use super::{CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
+use super::{Allowance, CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
 
+pub use preferred::Preference;
 pub use pulls::{Pull, PullOutcome};
 
 /// Quotas and filters for remote catalogs.
@@ -76,6 +78,9 @@ pub struct CatalogRegistry {
     new: TokenBucket,
     states: BTreeMap<ClusterId, ClusterState>,
     relay: Relay,
+    preferred: BTreeMap<ClusterId, Preference>,
+    /// The limit on pulls from all clusters that are not preferred.
+    strangers: Allowance,
     /// Clusters changed since the last [`Self::take_changed`].
     changed: BTreeSet<ClusterId>,
 }
@@ -89,6 +94,8 @@ impl CatalogRegistry {
             new: TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
             states: BTreeMap::new(),
             relay: Relay::new(limits.clusters),
+            preferred: BTreeMap::new(),
+            strangers: Allowance::new(preferred::STRANGER_BURST),
             changed: BTreeSet::new(),
             limits,
         }
@@ -99,13 +106,17 @@ impl CatalogRegistry {
     pub fn take_in(&mut self, now: Instant, kept: ClusterRecord, is_there: bool) -> bool {
         let Ok(head) = Head::checked(&kept.head) else { return false };
         let cluster = head.cluster();
-        if !self.limits.want(cluster) || self.states.len() >= self.limits.clusters {
+        let preference = self.preferred.get(&cluster).cloned();
+        let has_room = preference.is_some() || self.states.len() < self.limits.clusters;
+        if !self.limits.want(cluster) || !has_room {
             return false;
         }
         let mut state = ClusterState::new(now, head, kept.head);
         (state.standing, state.held, state.current_at) =
             (kept.standing, kept.held, kept.current_at);
         (state.since, state.used_at) = (kept.since, kept.used_at);
+        state.is_partial = state.is_behind();
+        state.prefer(now, preference);
         if state.held > 0 && !is_there {
             state.forget_entries();
             // Persist the reset before any entries are pulled again.
@@ -161,6 +172,7 @@ impl CatalogRegistry {
         let standing = head.standing;
         let Some(state) = self.states.get_mut(&cluster) else {
             let mut state = ClusterState::new(now, head, bytes.clone());
+            state.prefer(now, self.preferred.get(&cluster).cloned());
             if is_gossip {
                 (state.forwarded_at, state.forwarded_version) = (now, Some(standing));
             }
@@ -201,10 +213,11 @@ impl CatalogRegistry {
         state: ClusterState,
     ) -> HeadOutcome {
         // Cluster ids are free to create, so a burst of new ones may be a Sybil attack.
-        if !self.new.take(now) {
+        if !state.is_preferred() && !self.new.take(now) {
             return HeadOutcome::Old;
         }
-        if self.states.len() >= self.limits.clusters && !self.evict_one(now, wall) {
+        let has_room = self.states.len() < self.limits.clusters || self.evict_one(now, wall);
+        if !has_room && !state.is_preferred() {
             return HeadOutcome::Old;
         }
         self.states.insert(cluster, state);
@@ -219,7 +232,8 @@ impl CatalogRegistry {
     /// have used last. Failing that, if newcomers exceed their share of the slots, it evicts the
     /// latest newcomer whose guaranteed time is over.
     fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
-        let idle = || self.states.iter().filter(|(_, state)| !state.is_pulling);
+        let idle =
+            || self.states.iter().filter(|(_, state)| !state.is_pulling && !state.is_preferred());
         let least = idle()
             .min_by_key(|(_, state)| (state.is_active(now), state.used_at.is_some(), state.heard));
         // An attacker with many ids must neither evict active clusters nor lock others out by
@@ -239,9 +253,13 @@ impl CatalogRegistry {
         true
     }
 
-    /// Removes the clusters that have been silent for [`protocol_base::limits::CATALOG_EXPIRY`].
+    /// Removes the clusters that have been silent for [`protocol_base::limits::CATALOG_EXPIRY`], and
+    /// former friends that publish only to their friends.
     pub fn expire(&mut self, wall: WallTime) {
-        let has_gone = |state: &ClusterState| state.head.has_expired(wall) && !state.is_pulling;
+        let has_gone = |state: &ClusterState| {
+            let is_kept = state.is_pulling || state.is_preferred();
+            !is_kept && (state.head.has_expired(wall) || state.is_private)
+        };
         let gone = self.states.iter().filter(|(_, state)| has_gone(state));
         self.changed.extend(gone.map(|(cluster, _)| *cluster));
         self.states.retain(|_, state| !has_gone(state));
@@ -274,7 +292,8 @@ impl CatalogRegistry {
     /// Returns up to `at_most` signed heads, most recently received first.
     #[must_use]
     pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
-        let mut states: Vec<&ClusterState> = self.states.values().collect();
+        let mut states: Vec<&ClusterState> =
+            self.states.values().filter(|state| !state.is_private).collect();
         states.sort_by_key(|state| core::cmp::Reverse(state.heard));
         states.into_iter().take(at_most).map(|state| state.signed.clone()).collect()
     }
@@ -282,7 +301,8 @@ impl CatalogRegistry {
     /// Returns a snapshot of all heads, for reconciliation with other peers.
     #[must_use]
     pub fn all_heads(&self) -> Heads {
-        let heads = self.states.values().map(|state| (&state.head, &state.signed));
+        let public = self.states.values().filter(|state| !state.is_private);
+        let heads = public.map(|state| (&state.head, &state.signed));
         Heads::of(self.limits.clone(), heads)
     }
 

@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use protocol_base::limits::{
     CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
-    CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_RETRY, CATALOG_SLOW,
-    CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX, SUMMARY_CROWDED_PAUSE,
-    SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
+    CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_PULLS_MAX, CATALOG_RETRY,
+    CATALOG_SLOW, CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX,
+    SUMMARY_CROWDED_PAUSE, SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
 };
 use protocol_base::{ClusterId, Instant, WallTime};
 
@@ -61,19 +61,30 @@ impl CatalogRegistry {
     /// Returns the outdated catalogs that may be pulled. Unproven and locally unused clusters are
     /// left out while their respective concurrency limits are reached.
     fn waiting(&self) -> impl Iterator<Item = (ClusterId, &ClusterState)> {
-        let pulled = || self.states.values().filter(|state| state.is_pulling);
+        let (preferred, others): (Vec<_>, Vec<_>) =
+            self.states.values().filter(|state| state.is_pulling).partition(|it| it.is_preferred());
+        let has_preferred_slot = preferred.len() < CATALOG_PULLS_MAX;
+        let has_slot = others.len() < CATALOG_PULLS_MAX;
+        let pulled = || others.iter();
         let trusts = pulled().filter(|state| state.is_unproven()).count() < CATALOG_UNPROVEN_MAX;
         let is_free = pulled().filter(|state| state.used_at.is_none()).count() < CATALOG_UNUSED_MAX;
         let waits = move |(_, state): &(&ClusterId, &ClusterState)| {
             let may = (trusts || !state.is_unproven()) && (is_free || state.used_at.is_some());
+            let may = if state.is_preferred() { has_preferred_slot } else { may && has_slot };
             may && !state.is_pulling && state.is_behind()
         };
         self.states.iter().filter(waits).map(|(cluster, state)| (*cluster, state))
     }
 
+    /// Returns the earliest time at which a catalog may be pulled.
+    fn due_at(&self, state: &ClusterState) -> Instant {
+        let at = state.cut_off_until.map_or(state.next, |until| state.next.max(until));
+        if state.is_preferred() { at } else { at.max(self.strangers.open_at()) }
+    }
+
     /// Returns the due catalog that has waited longest.
     fn due(&self, now: Instant) -> Option<ClusterId> {
-        let due = self.waiting().filter(|(_, state)| state.next <= now && !state.is_cut_off(now));
+        let due = self.waiting().filter(|(_, state)| self.due_at(state) <= now);
         // Prefer stored catalogs, then new ones, then those that failed. The penalty is bounded, so
         // none starves.
         let turn = |state: &ClusterState| {
@@ -94,6 +105,8 @@ impl CatalogRegistry {
             (false, _) => state.reserved,
         };
         let others = self.states.iter().filter(|(other, _)| **other != cluster);
+        let is_preferred = self.preferred.contains_key(&cluster);
+        let others = others.filter(|(_, state)| !is_preferred || state.is_preferred());
         let taken: u64 = others.map(|(_, state)| state.held.max(aside(state))).sum();
         self.limits.entries.saturating_sub(taken)
     }
@@ -115,20 +128,21 @@ impl CatalogRegistry {
         let Some((cluster, state)) = due else { return Vec::new() };
         let lacking = state.required_capacity().saturating_sub(self.room(*cluster));
         let may_fit = state.required_capacity() <= self.limits.entries_of_one;
-        if may_fit && lacking == 0 {
-            return Vec::new();
-        }
+        let fits = may_fit && lacking == 0;
         let mut gone = Vec::new();
-        if may_fit {
+        if fits && state.is_preferred() {
+            gone = self.displaced_by(*cluster, state.head.entries);
+        } else if may_fit && !fits && !state.is_preferred() {
             let others = self.states.iter().filter(|(other, _)| *other != cluster);
-            let held = others.filter(|(_, state)| state.held > 0 && !state.is_pulling);
+            let held = others
+                .filter(|(_, state)| state.held > 0 && !state.is_pulling && !state.is_preferred());
             let held = held.map(|(cluster, state)| holding((cluster, state), state.held)).collect();
             let wanted = holding((cluster, state), state.head.entries);
             gone = give_way(wall, self.limits.entries, &wanted, lacking, held);
         }
         // Fetch the summaries of evicted catalogs only after the pull that displaced them.
         let mut next = now.after(SUMMARY_PAUSE);
-        if gone.is_empty() && state.held > 0 {
+        if !fits && gone.is_empty() && state.held > 0 {
             gone.push(*cluster);
             next = now;
         }
@@ -151,6 +165,7 @@ impl CatalogRegistry {
         let room = self.limits.entries_of_one.min(self.room(cluster));
         let state = self.states.get_mut(&cluster)?;
         (state.is_pulling, state.asked_at) = (true, now);
+        state.is_partial = true;
         state.is_too_large = state.required_capacity() > room;
         // Allow for growth during the pull. A much larger catalog must be declared in a head first.
         let some_more = state.head.entries / 4 + CATALOG_GROWTH;
@@ -162,7 +177,7 @@ impl CatalogRegistry {
         Some(Pull {
             cluster,
             key: state.head.key,
-            contacts: state.head.contacts.clone(),
+            contacts: state.contacts(),
             // The head's version is newer than the stored version, or the pull would not be due.
             standing: state.head.standing,
             entries: state.head.entries,
@@ -175,10 +190,7 @@ impl CatalogRegistry {
     /// Returns when the next pull is due, or `None` if none is waiting.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        let at = |state: &ClusterState| {
-            state.cut_off_until.map_or(state.next, |until| state.next.max(until))
-        };
-        self.waiting().map(|(_, state)| at(state)).min()
+        self.waiting().map(|(_, state)| self.due_at(state)).min()
     }
 
     /// Records the result of a pull.
@@ -206,6 +218,7 @@ impl CatalogRegistry {
             PullOutcome::Whole { standing, entries } => {
                 (state.standing, state.held, state.current_at) =
                     (Some(standing), entries, Some(wall));
+                state.is_partial = false;
                 (state.failures, state.faults, state.cut_off_until) = (0, 0, None);
                 state.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
                 // If the contact was behind the latest head, do not retry at once.

@@ -10,6 +10,7 @@ use super::{
 };
 
 mod heads;
+mod preferred;
 mod quota;
 mod scheduling;
 

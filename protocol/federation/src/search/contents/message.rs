@@ -1,6 +1,6 @@
 //! The messages of a content search between clusters.
 //!
-//! The overlay's enums are frozen, so a request travels as the body of an
+//! A request travels as the body of an
 //! [`OverlayRequest::Reconcile`] for a reserved cluster ID, and its response as the body of an
 //! [`OverlayResponse::Compared`]. A build without content search responds `NotFound`, as it does for
 //! any catalog but its own. An undecodable request would get no response, and the requester could

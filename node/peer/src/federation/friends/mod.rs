@@ -1,0 +1,171 @@
+//! Keeps this peer in contact with friends and followed clusters.
+//!
+//! An `invitation` makes two clusters friends. Every peer then sends each friend a `greeting`
+//! periodically, which exchanges rosters and catalog heads. The coordinator also sends one after each
+//! change, because gossip is lossy and is not used for an audience of friends. `links` holds the
+//! results.
+
+mod greeting;
+mod invitation;
+mod links;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use node_runtime::env::{Env, Net};
+use node_services::meta::Freshness;
+use protocol_base::limits::{NON_MEMBER_REQUEST_TIMEOUT, PROVIDER_LOOKUP_TIMEOUT};
+use protocol_base::{ClusterId, Fault};
+use protocol_federation::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
+use protocol_metadata::metadata::friends::{Friend, Roster};
+use protocol_metadata::metadata::{Catalog, Effect, query};
+use tracing::debug;
+
+pub(super) use greeting::respond;
+pub(super) use invitation::admit;
+pub(crate) use invitation::{new_ticket, redeem};
+pub(super) use links::Links;
+pub use links::{FriendLink, FriendStatus};
+
+use self::greeting::{ask_any, by_peer, greet, own_greeting, own_roster, peer_of};
+use self::links::Contact;
+use super::provide::online;
+use super::{Catalogs, FederationContext, send_request};
+
+/// How often a peer checks for changes and for due greetings. It batches the changes.
+const TICK: Duration = Duration::from_secs(1);
+
+/// How often a peer checks whether its addresses must be announced again.
+const ANNOUNCE_CHECK: Duration = Duration::from_secs(5);
+
+/// How often unchanged addresses are announced. The peers that store them forget on a restart.
+const ANNOUNCE_EVERY: Duration = Duration::from_secs(600);
+
+/// What the coordinator last pushed, and to which friends.
+type Pushed = (Roster, Catalog, Vec<ClusterId>);
+
+/// Runs until the peer stops.
+pub(crate) async fn run_friends<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
+    let env = &context.env;
+    let links = &catalogs.links;
+    env.spawn("friends.announce", announce(context.clone(), links.clone()));
+    let mut effects = context.meta.effects(|effect| matches!(effect, Effect::MembersChanged));
+    let mut is_loaded = false;
+    let mut pushed = None;
+    loop {
+        is_loaded = is_loaded || links.load(&context).await.is_ok();
+        if let Err(err) = push_changes(&context, &catalogs, &mut pushed).await {
+            debug!(%err, "cannot tell friends about a change");
+        }
+        for (cluster, friend) in links.start_due(env.now()) {
+            env.spawn("friends.greet", check(context.clone(), catalogs.clone(), cluster, friend));
+        }
+        tokio::select! {
+            biased; // prefer events to the timer
+            effect = effects.next() => match effect {
+                Some(_) => is_loaded = false,
+                None => return,
+            },
+            () = env.sleep_until(env.now().after(TICK)), if !is_loaded || !links.is_empty() => {}
+        }
+    }
+}
+
+/// On the coordinator, greets each friend's contacts after a change. Periodic greetings repair a loss.
+async fn push_changes<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    pushed: &mut Option<Pushed>,
+) -> Result<(), Fault> {
+    let friends = catalogs.links.responsive_friends();
+    if friends.is_empty() || !context.is_coordinator() {
+        return Ok(());
+    }
+    let roster = own_roster(context, Freshness::Local).await?;
+    let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+    let current = Some((roster, catalog, friends.iter().map(|friend| friend.cluster).collect()));
+    if *pushed == current {
+        return Ok(());
+    }
+    let request = OverlayRequest::Greet(own_greeting(context, catalogs).await?);
+    *pushed = current;
+    let peers: Vec<_> = friends.iter().flat_map(|it| by_peer(&it.roster.contacts)).collect();
+    let env = context.env.clone();
+    context.env.spawn("friends.push", async move {
+        let requests = peers.into_iter().map(|addresses| send_request(&env, addresses, &request));
+        env.within(NON_MEMBER_REQUEST_TIMEOUT, join_all(requests)).await;
+    });
+    Ok(())
+}
+
+/// Contacts a friend, or a followed cluster that is not one, and schedules the next contact.
+async fn check<E: Env>(
+    context: FederationContext<E>,
+    catalogs: Catalogs,
+    cluster: ClusterId,
+    friend: Option<Friend>,
+) {
+    if let Some(friend) = friend {
+        if let Err(err) = Box::pin(reach(&context, &catalogs, &friend)).await {
+            debug!(%cluster, %err, "cannot exchange rosters with a friend");
+        }
+    } else if let Some(known) = catalogs.known().iter().find(|known| known.cluster == cluster) {
+        let request = OverlayRequest::HeadsOf { clusters: Vec::new() };
+        let response = ask_any(&context.env, &known.contacts, &request).await;
+        if let Some((_, OverlayResponse::Heads(heads))) = response {
+            catalogs.links.offer_head(cluster, heads.into_iter().next());
+        }
+    }
+    catalogs.links.schedule(cluster, context.env.now(), context.peers.view().peers().len());
+}
+
+/// Greets a friend at its stored contacts, and failing that at the addresses that it announces.
+async fn reach<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    friend: &Friend,
+) -> Result<(), Fault> {
+    let cluster = friend.cluster;
+    if greet(context, catalogs, cluster, &friend.roster.contacts).await? {
+        return Ok(());
+    }
+    catalogs.links.record(cluster, Contact::Silent);
+    let mut found = BTreeSet::new();
+    {
+        let _permit = catalogs.links.lookups.acquire().await;
+        let mut providers = context.env.net().providers(ProviderKey::of_cluster(cluster));
+        let lookup = async {
+            while let Some(address) = providers.recv().await {
+                // Anyone can announce the key.
+                if peer_of(&address).is_some_and(|peer| friend.roster.peers.contains(&peer)) {
+                    found.insert(address);
+                }
+            }
+        };
+        context.env.within(PROVIDER_LOOKUP_TIMEOUT, lookup).await;
+    }
+    greet(context, catalogs, cluster, &Vec::from_iter(found)).await.map(drop)
+}
+
+/// Announces this peer's addresses under the cluster's id, while the cluster has friends.
+async fn announce<E: Env>(context: FederationContext<E>, links: Links) {
+    let env = &context.env;
+    let key = ProviderKey::of_cluster(context.meta.cluster());
+    let mut announced = None;
+    let mut renew_at = env.now();
+    loop {
+        env.sleep_until(env.now().after(ANNOUNCE_CHECK)).await;
+        let (own, online) = online(&context);
+        let addresses = context.peers.view().peers().get(&own).map(|own| own.addresses.clone());
+        let is_due = addresses != announced || env.now() >= renew_at;
+        if is_due
+            && links.has_friends()
+            && key.is_announced_by(own, &online)
+            && env.net().provide(key).await
+        {
+            announced = addresses;
+            renew_at = env.now().after(ANNOUNCE_EVERY);
+        }
+    }
+}
