@@ -6,6 +6,7 @@
 
 mod contents;
 mod context;
+mod fold;
 mod highlight;
 mod indexer;
 mod metrics;

@@ -63,8 +63,7 @@ impl<E: Env> SearchRun<'_, E> {
         let key = RemoteQueryKey::new(&text, &clusters);
         let ask =
             remote::search_remote(context, catalogs, &search.running, index, query, text, clusters);
-        let is_next_page = self.request.page.after > 0;
-        search.remote_names.get_or(key, context.env.now(), is_next_page, Box::pin(ask)).await
+        search.remote_names.get_or(key, context.env.now(), self.is_continued, Box::pin(ask)).await
     }
 
     /// Searches the local indexes under the concurrency limit and returns each one's results.

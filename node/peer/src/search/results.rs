@@ -70,6 +70,8 @@ pub struct ContentResults {
     pub searched: Searched,
     /// One entry for each hit.
     pub snippets: Vec<Option<Snippet>>,
+    /// For each hit of a folded search, the other objects with its content. Otherwise empty.
+    pub copies: Vec<Vec<FoundHit>>,
     /// `None` if only names were asked for.
     pub coverage: Option<Coverage>,
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use node_services::index::{Page, SearchResults, Visible};
+use node_services::index::{Index, Page, SearchResults, Visible};
 use node_services::meta::Freshness;
 use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol_base::{ClusterId, Fault, Kind, WallTime};
 use protocol_federation::search::Query;
 use protocol_federation::text::Snippet;
-use protocol_metadata::metadata::query;
+use protocol_metadata::metadata::{friends, query};
+use tokio::sync::SemaphorePermit;
+use tracing::warn;
 
 use super::contents::{BucketSelection, CoveredBuckets};
 use super::highlight::highlight;
@@ -29,6 +31,8 @@ pub struct ContentSearch {
     pub scope: Scope,
     pub contents: ContentScope,
     pub page: Page,
+    /// Whether objects with equal content count as one hit.
+    pub fold: bool,
 }
 
 /// A search in progress.
@@ -40,6 +44,11 @@ pub(super) struct SearchRun<'a, E: Env> {
     pub(super) visible: Option<Visible>,
     pub(super) wanted: SelectedClusters,
     pub(super) wall: WallTime,
+    /// Whether other clusters have been asked for an earlier page, whose responses are reused.
+    pub(super) is_continued: bool,
+    own: Index,
+    /// `None` if only names are searched.
+    buckets: Option<CoveredBuckets>,
     here: Part,
 }
 
@@ -76,26 +85,35 @@ impl Search {
         let read = context.meta.read(Freshness::Local, move |state| {
             let name = query::settings(state)?.map(|settings| settings.name.to_string());
             let buckets = selection.as_ref().map(|selection| selection.read(state)).transpose()?;
-            Ok((name.unwrap_or_default(), buckets))
+            Ok((name.unwrap_or_default(), buckets, friends::query::friends(state)?))
         });
-        let (name, buckets) = read.await?;
+        let (name, buckets, friends) = read.await?;
         let here = self.own_part(context, name);
-        let wanted = select_clusters(&request.query, &request.scope, &here, &catalogs.known())?;
-        let run =
-            SearchRun { search: self, context, catalogs, request, visible, wanted, wall, here };
-        let mut results = match buckets {
-            Some(buckets) => {
-                let buckets = if run.wanted.own { buckets } else { CoveredBuckets::default() };
-                Box::pin(run.search_names_and_contents(own, open, buckets)).await?
-            }
-            None => {
-                let names = run.search_names(own).await?;
-                let snippets = vec![None; names.found.hits.len()];
-                let (searched, snippets) = run.describe(names.found, snippets, &names.parts);
-                run.note_used(&searched, searched.hits.len());
-                ContentResults { searched, snippets, coverage: None }
-            }
+        let wanted =
+            select_clusters(&request.query, &request.scope, &here, &catalogs.known(), &friends)?;
+        let buckets = buckets.map(|all| if wanted.own { all } else { CoveredBuckets::default() });
+        let is_continued = page.after > 0;
+        let mut run = SearchRun {
+            search: self,
+            context,
+            catalogs,
+            request,
+            visible,
+            wanted,
+            wall,
+            is_continued,
+            own,
+            buckets,
+            here,
         };
+        let mut results = if run.request.fold {
+            Box::pin(run.find_folded(open)).await?
+        } else {
+            Box::pin(run.find(open)).await?
+        };
+        if let Err(err) = Box::pin(run.add_snippets(&mut results)).await {
+            warn!(%err, "cannot make snippets for search hits");
+        }
         let took = context.env.now().since(now).as_micros();
         context.metrics.searches.inc();
         context.metrics.searches_micros.inc_by(u64::try_from(took).unwrap_or(u64::MAX));
@@ -114,6 +132,19 @@ impl Search {
 }
 
 impl<E: Env> SearchRun<'_, E> {
+    /// Returns the requested page, without folding.
+    pub(super) async fn find(&self, open: SemaphorePermit<'_>) -> Result<ContentResults, Fault> {
+        let own = self.own.clone();
+        if let Some(buckets) = self.buckets.clone() {
+            return Box::pin(self.search_names_and_contents(own, open, buckets)).await;
+        }
+        let names = self.search_names(own).await?;
+        let snippets = vec![None; names.found.hits.len()];
+        let (searched, snippets) = self.describe(names.found, snippets, &names.parts);
+        self.note_used(&searched, searched.hits.len());
+        Ok(ContentResults { searched, snippets, copies: Vec::new(), coverage: None })
+    }
+
     /// Lists the searched clusters, and links each hit to its own. `snippets` has one entry per hit.
     pub(super) fn describe(
         &self,

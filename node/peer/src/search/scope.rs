@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_federation::catalog::ClusterStatus;
 use protocol_federation::search::{Clause, Condition, Query};
+use protocol_metadata::metadata::friends::Friend;
 
 use super::Part;
 
@@ -45,8 +46,14 @@ pub(super) fn select_clusters(
     scope: &Scope,
     here: &Part,
     known: &[ClusterStatus],
+    friends: &[Friend],
 ) -> Result<SelectedClusters, Fault> {
     let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
+        // Any cluster can give itself a friend's name.
+        if let Some(friend) = friends.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(text))
+        {
+            return Ok([friend.cluster].into());
+        }
         let all = known.iter().map(|known| (known.cluster, known.name.as_str()));
         let all = all.chain([(here.cluster, here.name.as_str())]);
         let is_named =

@@ -164,8 +164,8 @@ impl<E: Env> IndexUpdater<E> {
                 let of = name.clone();
                 let page = self.context.meta.read(Freshness::Local, move |state| {
                     let mut page = query::list(state, &of, &listed)?;
-                    if query::is_bucket_public(state, &of)? {
-                        page.objects.iter_mut().for_each(|named| named.object.public = true);
+                    for named in &mut page.objects {
+                        named.object.public = query::is_object_public(state, &of, &named.object)?;
                     }
                     Ok(page)
                 });

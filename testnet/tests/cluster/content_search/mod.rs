@@ -96,7 +96,13 @@ async fn search_on(
 ) -> ContentResults {
     node.meta().reach(Freshness::Latest).await.expect("there is a leader");
     let query = Query::parse(text).expect("the query is valid");
-    let search = ContentSearch { query, scope: Scope::All, contents: ContentScope::Local, page };
+    let search = ContentSearch {
+        query,
+        scope: Scope::All,
+        contents: ContentScope::Local,
+        page,
+        fold: false,
+    };
     Box::pin(node.search_contents(visible, search)).await.expect("the search succeeds")
 }
 

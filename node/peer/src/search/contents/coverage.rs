@@ -27,7 +27,7 @@ pub(in crate::search) struct BucketSelection {
 }
 
 /// The selected buckets in the current metadata.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in crate::search) struct CoveredBuckets {
     pub(super) indexed: IndexedBuckets,
     pub(super) total: u64,

@@ -32,11 +32,10 @@ use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit,
 /// comparable, and no name hit on any page scores less.
 const CONTENT_SCORE: f64 = 0.0;
 
-/// What this peer's content index and text cache add to a page.
+/// What this peer's content index adds to a page.
 #[derive(Default)]
 struct LocalContents {
-    name_snippets: Vec<Option<Snippet>>,
-    hits: Vec<(Hit, Option<Snippet>)>,
+    hits: Vec<Hit>,
     total: u64,
     progress: IndexingStatus,
     /// Counted only to explain an empty result, because that takes a pass over the index.
@@ -44,7 +43,7 @@ struct LocalContents {
 }
 
 impl<E: Env> SearchRun<'_, E> {
-    /// Releases `name_permit` as soon as the names have been searched.
+    /// Releases `name_permit` as soon as the names have been searched. Local hits get no snippets yet.
     pub(in crate::search) async fn search_names_and_contents(
         &self,
         own: Index,
@@ -79,11 +78,11 @@ impl<E: Env> SearchRun<'_, E> {
         let (NameResults { mut found, positions, parts }, local) = local?;
 
         let name_hits = found.hits.len();
-        let mut snippets = local.name_snippets;
-        snippets.resize(name_hits, None);
+        let mut snippets = vec![None; name_hits];
         found.total += local.total + remote.hits.len() as u64;
         let remote_positions = on_page(self.request.page, positions + local.total);
-        for (hit, snippet) in local.hits.into_iter().chain(select(remote.hits, remote_positions)) {
+        let local_hits = local.hits.into_iter().map(|hit| (hit, None));
+        for (hit, snippet) in local_hits.chain(select(remote.hits, remote_positions)) {
             found.hits.push(Hit { score: CONTENT_SCORE, ..hit });
             snippets.push(snippet);
         }
@@ -98,7 +97,7 @@ impl<E: Env> SearchRun<'_, E> {
             unasked_clusters: others.len().saturating_sub(remote.parts.len()) as u64,
             skipped: local.skipped,
         };
-        Ok(ContentResults { searched, snippets, coverage: Some(coverage) })
+        Ok(ContentResults { searched, snippets, copies: Vec::new(), coverage: Some(coverage) })
     }
 
     async fn remote_contents(&self, clusters: Vec<ClusterStatus>) -> RemoteContents {
@@ -110,8 +109,8 @@ impl<E: Env> SearchRun<'_, E> {
         let key = RemoteQueryKey::new(&query.text, &clusters);
         let ask =
             search_remote_contents(self.context, self.catalogs, &state.running, query, clusters);
-        let is_next_page = self.request.page.after > 0;
-        let found = state.remote.get_or(key, self.context.env.now(), is_next_page, Box::pin(ask));
+        let found =
+            state.remote.get_or(key, self.context.env.now(), self.is_continued, Box::pin(ask));
         found.await.unwrap_or_else(|err| {
             warn!(%err, "remote search of contents failed");
             RemoteContents::default()
@@ -141,21 +140,33 @@ impl<E: Env> SearchRun<'_, E> {
         }
         let (hits, total) =
             self.current_hits(index, &query, on_page(self.request.page, names.positions)).await?;
+        local.hits = hits;
         local.total = total;
         if total == 0 && names.found.total == 0 {
             let index = index.clone();
             local.skipped = self.compute(move || view.progress(&index)).await?.counts.skipped;
         }
-        for object in self.recheck(&names.found.hits).await? {
-            let snippet = match object {
-                Some(mut object) => self.snippet_of(&mut object).await?,
-                None => None,
-            };
-            local.name_snippets.push(snippet);
+        Ok(local)
+    }
+
+    /// Adds the snippets of the local hits on a finished page.
+    pub(in crate::search) async fn add_snippets(
+        &self,
+        page: &mut ContentResults,
+    ) -> Result<(), Fault> {
+        let has_texts = page.coverage.is_some_and(|coverage| coverage.indexed_buckets > 0);
+        if !has_texts || !has_words(&self.request.query) {
+            return Ok(());
         }
-        for (hit, mut object) in hits {
-            let snippet = self.snippet_of(&mut object).await?;
-            if !object.has_cached_text() {
+        let _open = admit(&self.search.content_state.open)?;
+        let hits = page.searched.hits.iter();
+        let hits: Vec<Hit> =
+            hits.map(|hit| Hit { document: hit.document.clone(), score: hit.score }).collect();
+        let objects = self.recheck(&hits).await?;
+        for ((hit, object), snippet) in hits.iter().zip(objects).zip(&mut page.snippets) {
+            let Some(mut object) = object else { continue };
+            *snippet = self.snippet_of(&mut object).await?;
+            if hit.score <= CONTENT_SCORE && !object.has_cached_text() {
                 // The cache has lost the text. Indexing the object again requests it.
                 self.context
                     .meta
@@ -163,9 +174,8 @@ impl<E: Env> SearchRun<'_, E> {
                     .objects
                     .add(Backlog::Some([object.name].into()));
             }
-            local.hits.push((hit, snippet));
         }
-        Ok(local)
+        Ok(())
     }
 
     /// Returns the hits at `positions`, and the total. The hits on earlier pages are checked too, so
@@ -175,7 +185,7 @@ impl<E: Env> SearchRun<'_, E> {
         index: &ContentIndex,
         query: &Query,
         positions: Range<usize>,
-    ) -> Result<(Vec<(Hit, CurrentObject)>, u64), Fault> {
+    ) -> Result<(Vec<Hit>, u64), Fault> {
         // Only the name index has dates, so `taken:` filters are applied to the hits afterwards.
         let (dates, clauses): (Vec<Clause>, Vec<Clause>) =
             query.clauses.iter().cloned().partition(|clause| clause.wanted.taken_range().is_some());
@@ -198,7 +208,7 @@ impl<E: Env> SearchRun<'_, E> {
             let current: Vec<_> = hits
                 .into_iter()
                 .zip(objects)
-                .filter_map(|(hit, object)| Some((hit, object?)))
+                .filter_map(|(hit, object)| object.map(|_| hit))
                 .collect();
             if current.len() >= positions.end || unchecked == 0 || limit >= SEARCH_DEPTH_MAX {
                 let total = current.len() as u64 + unchecked;

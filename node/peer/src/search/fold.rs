@@ -1,0 +1,107 @@
+//! Shows equal content as one hit, with the other objects that hold it.
+//!
+//! Content takes the position of its best hit. Each page folds the ranking from its start, so no
+//! content appears on two pages. The total still counts the copies beyond the hits examined.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use node_runtime::env::Env;
+use node_services::index::{Page, guarded};
+use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
+use protocol_base::{Cid, Fault};
+use protocol_federation::text::Snippet;
+use tokio::sync::SemaphorePermit;
+
+use super::run::SearchRun;
+use super::{ContentResults, FoundHit, admit};
+
+/// Copies listed per hit.
+const COPIES_MAX: usize = 16;
+
+/// Hits with equal content, best first.
+type Group = Vec<(FoundHit, Option<Snippet>)>;
+
+impl<E: Env> SearchRun<'_, E> {
+    pub(super) async fn find_folded(
+        &mut self,
+        open: SemaphorePermit<'_>,
+    ) -> Result<ContentResults, Fault> {
+        let page = self.request.page;
+        let end = page.after + page.limit;
+        let mut limit = SEARCH_DEPTH_MAX.min(2 * end + SEARCH_HITS_MAX);
+        self.request.page = Page { after: 0, limit };
+        let mut results = self.find(open).await?;
+        let groups = loop {
+            let is_last = results.searched.total <= limit as u64 || limit == SEARCH_DEPTH_MAX;
+            let groups = take_groups(&mut results);
+            if is_last || groups.len() > end {
+                break groups;
+            }
+            limit = SEARCH_DEPTH_MAX.min(4 * limit);
+            self.request.page.limit = limit;
+            self.is_continued = true;
+            results = self.find(admit(&self.search.open)?).await?;
+        };
+        for mut group in groups.into_iter().skip(page.after).take(page.limit) {
+            let score = group[0].0.score;
+            // A stranger can list any CID under any name, so it must not hide a trusted holder.
+            group.sort_by_key(|(hit, _)| self.distance(hit));
+            let (hit, snippet) = group.remove(0);
+            results.searched.hits.push(FoundHit { score, ..hit });
+            results.snippets.push(snippet);
+            results.copies.push(group.into_iter().map(|(copy, _)| copy).collect());
+        }
+        self.add_holders(&mut results).await?;
+        Ok(results)
+    }
+
+    /// Returns a key that sorts this cluster first, then friends, then strangers.
+    fn distance(&self, hit: &FoundHit) -> Option<bool> {
+        hit.document.listed.map(|(cluster, _)| !self.catalogs.links.is_friend(cluster))
+    }
+
+    /// Adds the searched clusters that list a hit's content, whatever its name or rank there.
+    async fn add_holders(&self, results: &mut ContentResults) -> Result<(), Fault> {
+        let _permit = self.search.running.acquire().await;
+        let clusters = &results.searched.clusters;
+        for (hit, copies) in results.searched.hits.iter().zip(&mut results.copies) {
+            if let Some(index) = self.catalogs.index().cloned()
+                && let Ok(root) = hit.document.cid.parse::<Cid>()
+                && hit.document.size > 0
+            {
+                let listed = move || guarded(|| index.listed(&root, COPIES_MAX));
+                for document in self.context.env.compute(listed).await? {
+                    let holder = document.listed.map(|(cluster, _)| cluster);
+                    if let Some(part) = clusters.iter().position(|it| Some(it.cluster) == holder)
+                        && copies.iter().chain([hit]).all(|known| known.part != part)
+                    {
+                        copies.push(FoundHit { document, score: 0.0, part, marks: Vec::new() });
+                    }
+                }
+            }
+            // Name every cluster before a second copy in any of them.
+            let mut seen = BTreeSet::from([hit.part]);
+            let (mut first, further): (Vec<_>, Vec<_>) =
+                copies.drain(..).partition(|copy| seen.insert(copy.part));
+            first.sort_by_key(|copy| self.distance(copy));
+            copies.extend(first.into_iter().chain(further).take(COPIES_MAX));
+        }
+        Ok(())
+    }
+}
+
+/// Removes the hits from `results` and groups them. Empty files and folder markers stay apart.
+fn take_groups(results: &mut ContentResults) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for (hit, snippet) in results.searched.hits.drain(..).zip(results.snippets.drain(..)) {
+        let position = *positions.entry(hit.document.cid.clone()).or_insert(groups.len());
+        if position < groups.len() && hit.document.size > 0 {
+            results.searched.total = results.searched.total.saturating_sub(1);
+            groups[position].push((hit, snippet));
+        } else {
+            groups.push(vec![(hit, snippet)]);
+        }
+    }
+    groups
+}
