@@ -3,10 +3,11 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
-use shoal_testnet::harness::{Testnet, UpOptions};
+use shoal_testnet::harness::{Line, Setup, Testnet, UpOptions};
 use tokio::runtime::Runtime;
 
 /// Run local Shoal clusters, simulations, fault tests and benchmarks.
@@ -37,6 +38,15 @@ enum Command {
     Status(DirArgs),
     /// Stop all daemons and remove the files that `up` created.
     Down(DirArgs),
+    /// Run the link emulator in a namespace that the end-to-end tests created.
+    #[command(hide = true)]
+    Emulate {
+        /// Round trip between any two hosts.
+        #[arg(long)]
+        round_trip_ms: u64,
+        #[command(flatten)]
+        line: Line,
+    },
     #[cfg(feature = "fault-tests")]
     #[command(flatten)]
     Suite(crate::suites::Suite),
@@ -79,6 +89,9 @@ struct Up {
     /// Bootstrap each node from the previous node instead of the first.
     #[arg(long)]
     chain: bool,
+    /// Start the clusters without each other's addresses, so that an invitation can link them.
+    #[arg(long)]
+    unlinked: bool,
     /// Serve HTTPS with a throwaway CA, whose path is `ca_cert` in testnet.json.
     #[arg(long)]
     tls: bool,
@@ -118,11 +131,9 @@ impl Args {
                     cables: false,
                     lined: None,
                 };
-                let mut net = if up.tls {
-                    runtime.block_on(Testnet::up_with_tls(&up.network.dir, &options))?
-                } else {
-                    runtime.block_on(Testnet::up(&up.network.dir, &options))?
-                };
+                let setup = Setup { uses_tls: up.tls, is_unlinked: up.unlinked };
+                let mut net =
+                    runtime.block_on(Testnet::up_with(&up.network.dir, &options, setup))?;
                 let prepared = runtime.block_on(async {
                     net.create_s3_keys().await?;
                     if up.observe { observe(&net).await } else { Ok(()) }
@@ -148,6 +159,9 @@ impl Args {
             }
             Command::Status(network) => runtime.block_on(status(&Testnet::load(&network.dir)?)),
             Command::Down(network) => Testnet::load(&network.dir)?.down()?,
+            Command::Emulate { round_trip_ms, line } => {
+                line.emulate(Duration::from_millis(round_trip_ms))?;
+            }
             #[cfg(feature = "fault-tests")]
             Command::Suite(suite) => {
                 if !suite.run(runtime)? {

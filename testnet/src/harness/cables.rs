@@ -148,7 +148,6 @@ impl Cables {
 
     /// Puts the nodes in `laid`, and all later ones, behind emulated WAN links.
     pub(super) fn emulate_wan(&mut self, link: WanLink, laid: &[Cable]) -> anyhow::Result<()> {
-        ensure!(link.bits_per_second > 0, "the link rate must not be zero");
         ensure!(self.wan.is_none(), "the network already has WAN links");
         self.wan = Some(self.add_emulator("wan", WAN_ROUTER, link)?);
         laid.iter().try_for_each(|cable| cable.route_through(Some(WAN_ROUTER)))

@@ -81,10 +81,11 @@ impl Default for UpOptions {
 
 /// The options of a new network that the released [`UpOptions`] cannot hold.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Setup {
-    pub(crate) uses_tls: bool,
+#[doc(hidden)]
+pub struct Setup {
+    pub uses_tls: bool,
     /// Whether the clusters start without each other's addresses.
-    pub(crate) is_unlinked: bool,
+    pub is_unlinked: bool,
 }
 
 /// A network of real daemons, with its state in one directory.
@@ -129,11 +130,8 @@ impl Testnet {
         Self::up_with(dir, options, Setup { uses_tls: true, ..Setup::default() }).await
     }
 
-    pub(crate) async fn up_with(
-        dir: &Path,
-        options: &UpOptions,
-        setup: Setup,
-    ) -> anyhow::Result<Self> {
+    #[doc(hidden)]
+    pub async fn up_with(dir: &Path, options: &UpOptions, setup: Setup) -> anyhow::Result<Self> {
         Self::create(dir, options, setup, None).await?.complete().await
     }
 

@@ -10,7 +10,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use protocol_base::Prng;
 use rustix::net::{
     AddressFamily, SendFlags, SocketFlags, SocketType, eth, ipproto, sendto, socket_with, sockopt,
 };
@@ -18,7 +19,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::cables::in_namespace;
+use super::cables::{has_entered, in_namespace};
 
 /// A link drops a packet that would queue for longer, as a home router does.
 const QUEUE_MAX: Duration = Duration::from_millis(200);
@@ -36,15 +37,55 @@ pub struct WanLink {
     pub bits_per_second: u64,
 }
 
+/// One host's connection to the internet. Rates include IP headers.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, clap::Args)]
+#[non_exhaustive]
+pub struct Line {
+    /// Rate of the downlink.
+    #[arg(long)]
+    pub down_bits_per_second: u64,
+    /// Rate of the uplink.
+    #[arg(long)]
+    pub up_bits_per_second: u64,
+    /// Packets that the uplink loses at random, per million.
+    #[arg(long)]
+    pub loss_ppm: u64,
+}
+
+impl Line {
+    /// Returns a line that loses packets only when its queue is full.
+    pub(crate) const fn symmetric(rate: u64) -> Self {
+        Self { down_bits_per_second: rate, up_bits_per_second: rate, loss_ppm: 0 }
+    }
+
+    /// Puts every host that routes through this process's namespace on such a line. Returns only on failure.
+    pub fn emulate(self, round_trip: Duration) -> anyhow::Result<()> {
+        ensure!(has_entered(), "the link emulator requires a private network namespace");
+        let _emulator = Emulator::with_links(std::process::id(), Links::new(round_trip, self))?;
+        loop {
+            std::thread::park();
+        }
+    }
+}
+
 /// The forwarding thread. It stops when this is dropped.
 #[derive(Debug)]
 pub(super) struct Emulator {
-    link: watch::Sender<WanLink>,
+    round_trip: watch::Sender<Duration>,
 }
 
 impl Emulator {
     /// Starts forwarding in the namespace of process `holder`.
     pub(super) fn start(holder: u32, link: WanLink) -> anyhow::Result<Self> {
+        Self::with_links(holder, Links::new(link.round_trip, Line::symmetric(link.bits_per_second)))
+    }
+
+    pub(super) fn with_links(holder: u32, links: Links) -> anyhow::Result<Self> {
+        for line in links.lines.values().chain([&links.default_line]) {
+            let rate = line.down_bits_per_second.min(line.up_bits_per_second);
+            ensure!(rate > 0, "the link rate must not be zero");
+        }
         let (input, output) = in_namespace(holder, || {
             // A new namespace can inherit this setting from the host.
             std::fs::write("/proc/sys/net/ipv4/ip_forward", "0")?;
@@ -64,18 +105,22 @@ impl Emulator {
             // Tokio only waits for and receives datagrams, which works on a packet socket too.
             UdpSocket::from_std(input.into())?
         };
-        let (link, changes) = watch::channel(link);
-        std::thread::spawn(move || runtime.block_on(forward(changes, input, output)));
-        Ok(Self { link })
+        let (round_trip, changes) = watch::channel(links.round_trip);
+        std::thread::spawn(move || runtime.block_on(forward(links, changes, input, output)));
+        Ok(Self { round_trip })
     }
 
     pub(super) fn set_round_trip(&self, round_trip: Duration) {
-        self.link.send_modify(|link| link.round_trip = round_trip);
+        self.round_trip.send_replace(round_trip);
     }
 }
 
-async fn forward(mut link: watch::Receiver<WanLink>, input: UdpSocket, output: OwnedFd) {
-    let mut links = Links::new(*link.borrow());
+async fn forward(
+    mut links: Links,
+    mut round_trip: watch::Receiver<Duration>,
+    input: UdpSocket,
+    output: OwnedFd,
+) {
     let mut buffer = [0; MTU];
     loop {
         let next = links.next_due();
@@ -83,8 +128,8 @@ async fn forward(mut link: watch::Receiver<WanLink>, input: UdpSocket, output: O
         let is_idle = next.is_none_or(|at| at > Instant::now() + Duration::from_millis(1));
         tokio::select! {
             biased; // stop first; the rest is handled together below
-            changed = link.changed() => match changed {
-                Ok(()) => links.link = *link.borrow(),
+            changed = round_trip.changed() => match changed {
+                Ok(()) => links.round_trip = *round_trip.borrow(),
                 Err(_) => return,
             },
             () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {}
@@ -115,8 +160,12 @@ fn address(packet: &[u8], side: Side) -> Ipv4Addr {
 }
 
 /// Packets in transit. Each crosses its source's uplink and then its destination's downlink.
-struct Links {
-    link: WanLink,
+pub(super) struct Links {
+    round_trip: Duration,
+    default_line: Line,
+    /// The hosts whose lines differ from the default.
+    pub(super) lines: BTreeMap<Ipv4Addr, Line>,
+    losses: Prng,
     /// When each uplink and downlink becomes idle.
     idle_at: BTreeMap<(Ipv4Addr, Side), Instant>,
     /// Packets by due time and sequence number, with the link that they are crossing.
@@ -125,8 +174,16 @@ struct Links {
 }
 
 impl Links {
-    const fn new(link: WanLink) -> Self {
-        Self { link, idle_at: BTreeMap::new(), transit: BTreeMap::new(), sequence: 0 }
+    pub(super) fn new(round_trip: Duration, default_line: Line) -> Self {
+        Self {
+            round_trip,
+            default_line,
+            lines: BTreeMap::new(),
+            losses: Prng::new(1),
+            idle_at: BTreeMap::new(),
+            transit: BTreeMap::new(),
+            sequence: 0,
+        }
     }
 
     fn send(&mut self, now: Instant, packet: Vec<u8>) {
@@ -136,14 +193,23 @@ impl Links {
     }
 
     fn enqueue(&mut self, now: Instant, side: Side, packet: Vec<u8>) {
-        let idle_at = self.idle_at.entry((address(&packet, side), side)).or_insert(now);
+        let host = address(&packet, side);
+        let line = self.lines.get(&host).unwrap_or(&self.default_line);
+        let (rate, loss_ppm) = match side {
+            Side::Source => (line.up_bits_per_second, line.loss_ppm),
+            Side::Destination => (line.down_bits_per_second, 0),
+        };
+        let idle_at = self.idle_at.entry((host, side)).or_insert(now);
         if *idle_at > now + QUEUE_MAX {
             return;
         }
-        let nanos = packet.len() as u64 * 8_000_000_000 / self.link.bits_per_second;
+        let nanos = packet.len() as u64 * 8_000_000_000 / rate;
         *idle_at = (*idle_at).max(now) + Duration::from_nanos(nanos);
+        if self.losses.chance(loss_ppm, 1_000_000) {
+            return;
+        }
         self.sequence += 1;
-        self.transit.insert((*idle_at + self.link.round_trip / 4, self.sequence), (side, packet));
+        self.transit.insert((*idle_at + self.round_trip / 4, self.sequence), (side, packet));
     }
 
     fn next_due(&self) -> Option<Instant> {
@@ -188,17 +254,41 @@ fn sum(bytes: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, Instant, Links, WanLink};
+    use super::{Duration, Instant, Line, Links};
 
     #[test]
     fn a_burst_is_delayed_paced_and_cut_to_the_queue() {
         // One packet takes 10 ms on each of its two links.
-        let link = WanLink { round_trip: Duration::from_millis(100), bits_per_second: 800_000 };
-        let (mut links, start) = (Links::new(link), Instant::now());
+        let mut links = Links::new(Duration::from_millis(100), Line::symmetric(800_000));
+        let start = Instant::now();
         (0..100).for_each(|_| links.send(start, vec![0; 1_000]));
         let mut arrived = |millis| {
             std::iter::from_fn(|| links.deliver(start + Duration::from_millis(millis))).count()
         };
         assert_eq!([69, 70, 170, 5_000].map(&mut arrived), [0, 1, 10, 10]);
+    }
+
+    #[test]
+    fn a_line_has_two_rates_and_loses_a_share_of_what_it_sends() {
+        let line = Line {
+            down_bits_per_second: 8_000_000,
+            up_bits_per_second: 800_000,
+            loss_ppm: 100_000,
+        };
+        // Offers 2,000 packets a second for 10 s, and counts those that arrive in that time.
+        let carried = |source: u8, destination: u8| {
+            let mut links = Links::new(Duration::ZERO, Line::symmetric(u64::MAX));
+            links.lines.insert([1, 0, 0, 0].into(), line);
+            let mut packet = vec![0; 1_000];
+            (packet[12], packet[16]) = (source, destination);
+            let start = Instant::now();
+            for number in 0..20_000 {
+                links.send(start + Duration::from_micros(500) * number, packet.clone());
+            }
+            std::iter::from_fn(|| links.deliver(start + Duration::from_secs(10))).count()
+        };
+        assert!((860..940).contains(&carried(1, 2)));
+        assert_eq!(carried(2, 1), 10_000);
+        assert_eq!(carried(2, 3), 20_000);
     }
 }
