@@ -8,6 +8,8 @@ mod class;
 mod cluster;
 mod decoders;
 mod files;
+mod follow_plan;
+mod friends;
 mod notification;
 mod options;
 mod policy;

@@ -93,6 +93,10 @@ pub enum Bug {
     AckBeforeFragments,
     /// A share with a user or group passes to whatever takes the name of its deleted file.
     ShareOutlivesFile,
+    /// A removed friend keeps its access.
+    KeepRemovedFriend,
+    /// A follow trims the versions that it replaces.
+    TrimOnFollow,
 }
 
 /// A set of bugs, empty by default.

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use protocol_checks::worst_cases::GROUPS;
 use protocol_checks::worst_cases::world::{Work, World};
 use protocol_metadata::metadata::accounts::oidc::OidcOp;
+use protocol_metadata::metadata::follows::FollowOp;
+use protocol_metadata::metadata::friends::FriendOp;
 use protocol_metadata::metadata::https::HttpsOp;
 use protocol_metadata::metadata::path_grant::PathGrantOp;
 use protocol_metadata::metadata::s3::{BucketChange, VersionChange};
@@ -37,6 +39,8 @@ fn all_commands() -> BTreeSet<String> {
     add("Login.Oidc", variants::<OidcOp>(json!("?")));
     add("Setting.Bucket", variants::<BucketSetting>(json!("?")));
     add("Share.Grant", variants::<PathGrantOp>(json!("?")));
+    add("Setting.Friend", variants::<FriendOp>(json!("?")));
+    add("Setting.Follow", variants::<FollowOp>(json!("?")));
     add("Setting.Https", variants::<HttpsOp>(json!("?")));
     commands
 }

@@ -1,4 +1,4 @@
-//! The leader's task that advances the scans of buckets that became public or private.
+//! The leader's task that advances the scans of buckets and folders whose visibility changed.
 //!
 //! Each scan's position is in the replicated state, so a new leader continues where the last one
 //! stopped, and a duplicate step is harmless.

@@ -6,6 +6,7 @@
 mod accounts;
 mod buckets;
 mod folders;
+mod friends;
 pub mod inputs;
 mod objects;
 mod options;
@@ -34,4 +35,6 @@ pub const GROUPS: &[fn(&mut World)] = &[
     peers::members,
     peers::leases,
     options::largest_records,
+    friends::rosters,
+    friends::folders,
 ];

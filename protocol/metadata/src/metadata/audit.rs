@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::access::{AccessOp, Grant};
 use super::class::ClassOp;
 use super::command::{Actor, Change, Op};
+use super::friends::FriendOp;
 use super::https::HttpsOp;
 use super::quota::QuotaOp;
 use super::s3::{BucketChange, S3Op};
@@ -38,7 +39,8 @@ pub(super) enum AuditClass {
 /// Returns whether a command is recorded. Changing this needs a new feature level.
 pub(super) const fn is_audited(op: &Op) -> bool {
     // Bucket creation is recorded where it happens, because a write can create a bucket too.
-    // So are S3 keys, passwords, invitations, groups and the CA, without their secrets.
+    // So are S3 keys, passwords, invitations, groups and the CA, without their secrets, and
+    // follows and new friends.
     matches!(
         op,
         Op::SetCluster { .. }
@@ -67,7 +69,10 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             | Op::Class(ClassOp::Set { .. })
             | Op::Setting(SettingOp::Bucket { .. } | SettingOp::RequireEncryption(_))
             | Op::Setting(SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_))
-            | Op::Setting(SettingOp::WaitForZones(_))
+            | Op::Setting(SettingOp::WaitForZones(_) | SettingOp::Audience(_))
+            | Op::Setting(SettingOp::PublishFolder { .. })
+            | Op::Setting(SettingOp::Friend(FriendOp::Invite { .. } | FriendOp::Revoke { .. }))
+            | Op::Setting(SettingOp::Friend(FriendOp::Rename { .. } | FriendOp::Remove { .. }))
     )
 }
 
@@ -171,6 +176,17 @@ impl AuditEntry {
             Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(authority))) => {
                 ("cluster.ca", format!("create root certificate {}", authority.revision))
             }
+            Op::Setting(SettingOp::Audience(audience)) => {
+                ("cluster.set", format!("change the cluster: audience {audience}"))
+            }
+            Op::Setting(SettingOp::PublishFolder { bucket, prefix, public: true }) => {
+                ("folder.publish", format!("publish folder {bucket}/{prefix}"))
+            }
+            Op::Setting(SettingOp::PublishFolder { bucket, prefix, public: false }) => {
+                ("folder.unpublish", format!("withdraw folder {bucket}/{prefix}"))
+            }
+            Op::Setting(SettingOp::Friend(op)) => op.describe(id),
+            Op::Setting(SettingOp::Follow(op)) => op.describe(id),
             Op::Login(op) => op.describe(),
             Op::Group(op) => op.describe(),
             Op::Share(op) => op.describe(id),

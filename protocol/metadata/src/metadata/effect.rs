@@ -26,7 +26,8 @@ pub enum Effect {
         /// The lease.
         id: LeaseId,
     },
-    /// A member joined or left, or its record changed.
+    /// A member joined or left, or its record changed. Also a change of the friends, the audience
+    /// or the follows.
     MembersChanged,
     /// The topology changed, or an old one was retired.
     TopologyChanged,

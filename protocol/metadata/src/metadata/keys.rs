@@ -51,6 +51,8 @@ pub(super) const AUTHORITY: &[u8] = &[table::OPTION, 2];
 pub(super) const SINGLE_COPIES: &[u8] = &[table::OPTION, 4];
 /// Present while uploads do not wait for a slow zone.
 pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
+/// The audience of published content, absent until it is first set.
+pub(super) const AUDIENCE: &[u8] = &[table::OPTION, 6];
 
 /// The ACME record of a domain.
 pub(super) fn acme(domain: &str) -> Vec<u8> {
@@ -117,6 +119,9 @@ pub(super) mod table {
     pub(crate) const OPTION: u8 = b'+';
     pub(crate) const PATH_GRANT: u8 = b'=';
     pub(crate) const HOME: u8 = b'(';
+    pub(crate) const FRIEND: u8 = b')';
+    pub(crate) const FOLLOW: u8 = b'>';
+    pub(crate) const PUBLIC_FOLDER: u8 = b'/';
 }
 
 /// Room for most keys, so that adding their parts does not reallocate.
@@ -225,8 +230,9 @@ pub(super) fn public_pin(root: &Cid, user: &UserName) -> Vec<u8> {
     public_roots(root).number(0).text(user.as_str()).end()
 }
 
-/// The objects with this root that one public bucket lists. They sort after all other rows of the
-/// root, grouped by bucket, so that a reader can skip a bucket with one seek.
+/// The objects with this root that a bucket lists because it or their folder is public. They sort
+/// after all other rows of the root, grouped by bucket, so that a reader can skip a bucket with one
+/// seek.
 pub(super) fn bucket_roots(root: &Cid, bucket: &BucketName) -> Key {
     public_roots(root).number(u64::MAX).terminated(bucket.as_str())
 }
@@ -243,6 +249,21 @@ pub(super) fn public_bucket(bucket: &BucketName) -> Vec<u8> {
 /// Present until a bucket's catalog rows match its visibility.
 pub(super) fn bucket_scan(bucket: &BucketName) -> Vec<u8> {
     Key::of(table::BUCKET_SCAN).text(bucket.as_str()).end()
+}
+
+/// The number of a bucket's published folders, absent at zero.
+pub(super) fn public_folder_count(bucket: &BucketName) -> Vec<u8> {
+    Key::of(table::PUBLIC_FOLDER).bytes(&[0]).text(bucket.as_str()).end()
+}
+
+/// Present while a folder is published. It is also the prefix of the keys of the folders below it.
+pub(super) fn public_folder(bucket: &BucketName, prefix: &str) -> Vec<u8> {
+    Key::of(table::PUBLIC_FOLDER).bytes(&[1]).terminated(bucket.as_str()).text(prefix).end()
+}
+
+/// The prefix to which a bucket's scan is limited, absent if it covers the whole bucket.
+pub(super) fn scan_prefix(bucket: &BucketName) -> Vec<u8> {
+    Key::of(table::PUBLIC_FOLDER).bytes(&[2]).text(bucket.as_str()).end()
 }
 
 pub(super) fn upload(upload: OwnerId) -> Vec<u8> {

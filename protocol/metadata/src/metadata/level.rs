@@ -37,7 +37,13 @@ impl Op {
                 | SettingOp::MarkSingleCopies { .. }
                 | SettingOp::ClearSingleCopies { .. },
             ) => FeatureLevel::FILES,
-            Self::Setting(SettingOp::WaitForZones(_)) => FeatureLevel::RESILIENCE,
+            Self::Setting(
+                SettingOp::WaitForZones(_)
+                | SettingOp::Friend(_)
+                | SettingOp::Audience(_)
+                | SettingOp::PublishFolder { .. }
+                | SettingOp::Follow(_),
+            ) => FeatureLevel::RESILIENCE,
             Self::Class(ClassOp::Announce { .. }) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,

@@ -22,6 +22,8 @@ mod desired;
 mod effect;
 pub mod feed;
 pub mod files;
+pub mod follows;
+pub mod friends;
 mod gc_backlog;
 pub mod home;
 pub mod https;
@@ -100,6 +102,7 @@ pub use name::{
 };
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
 pub use principal::Principal;
+pub use public_bucket::{PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX};
 pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use quota::{QuotaOp, Usage, UserQuota};
 pub use reference::{DIRECTORY_TYPE, Misfit, Reference};

@@ -8,6 +8,7 @@ use core::fmt;
 use core::str::FromStr;
 use std::collections::BTreeMap;
 
+use protocol_base::ClusterId;
 use protocol_base::limits::{
     BUCKET_NAME_BYTES_MAX, BUCKET_NAME_BYTES_MIN, CONTENT_TYPE_BYTES_MAX, KEY_BYTES_MAX,
     LABEL_BYTES_MAX, LOCK_NAME_BYTES_MAX, NAME_BYTES_MAX, TAG_NAME_BYTES_MAX, TAG_VALUE_BYTES_MAX,
@@ -24,7 +25,7 @@ pub struct NameError {
 }
 
 impl NameError {
-    fn new(text: &str, expected: &'static str) -> Self {
+    pub(super) fn new(text: &str, expected: &'static str) -> Self {
         Self { text: text.chars().take(80).collect(), expected }
     }
 }
@@ -142,6 +143,20 @@ name!(
         && text.bytes().all(|b| matches!(b, b' '..=b'~')),
     "a content type (1 to 255 visible ASCII characters)"
 );
+name!(
+    /// The local name of a friend. It can stand before the colon of a remote path, and never looks
+    /// like a cluster id or a flag.
+    FriendName,
+    is_friend_name,
+    "a friend's name (1 to 63 ASCII letters, digits, '.', '_' and '-', starting with a letter or digit, and not a cluster id)"
+);
+
+impl FriendName {
+    /// Returns a neutral name that has the first `digits` of a cluster's id.
+    pub(super) fn of_cluster(cluster: ClusterId, digits: usize) -> Self {
+        Self("friend-".chars().chain(cluster.to_string().chars().take(digits)).collect())
+    }
+}
 
 impl UserName {
     /// Returns the name of the user that is created with every cluster.
@@ -180,6 +195,14 @@ fn has_control(text: &[u8]) -> bool {
     let has_ascii = text.iter().fold(false, |found, byte| found | (*byte < 0x20) | (*byte == 0x7f));
     let pairs = text.iter().zip(text.get(1..).unwrap_or_default());
     pairs.fold(has_ascii, |found, (first, second)| found | ((*first == 0xc2) & (*second < 0xa0)))
+}
+
+/// Only ASCII is allowed, because builds with different Unicode tables must accept the same names.
+fn is_friend_name(text: &str) -> bool {
+    text.len() <= NAME_BYTES_MAX
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))
+        && text.to_ascii_lowercase().parse::<ClusterId>().is_err()
 }
 
 fn is_bucket_name(text: &str) -> bool {

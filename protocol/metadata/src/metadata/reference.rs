@@ -7,6 +7,8 @@ use protocol_base::error::Kind;
 use protocol_base::{Cid, OwnerId};
 
 use super::command::Op;
+use super::follows::FollowOp;
+use super::setting::SettingOp;
 
 /// The content type of an object whose content is a directory tree.
 pub const DIRECTORY_TYPE: &str = "inode/directory";
@@ -73,6 +75,10 @@ impl Reference {
                 let super::Content { root, size, upload, .. } = put.content;
                 Self { root, size, upload, is_named: true }
             }
+            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) => {
+                let super::Content { root, size, upload, .. } = copy.content;
+                Self { root, size, upload, is_named: true }
+            }
             Op::Pin { root, size, upload } => {
                 Self { root: *root, size: *size, upload: *upload, is_named: false }
             }
@@ -87,6 +93,7 @@ impl Reference {
         let content = match op {
             Op::Put { content, .. } => content,
             Op::S3(super::s3::S3Op::NativePut(put)) => &put.content,
+            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) => &copy.content,
             _ => return false,
         };
         content.content_type.as_str() == DIRECTORY_TYPE

@@ -6,9 +6,12 @@ use protocol_base::{Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
 use super::command::ObjectName;
+use super::follows::{FollowOp, FollowRefusal};
+use super::friends::{Audience, FriendOp, FriendRefusal};
 use super::https::HttpsOp;
-use super::name::BucketName;
+use super::name::{BucketName, ObjectKey};
 use super::policy::{Acl, Action, Ownership, Policy, PublicAccessBlock};
+use super::public_bucket::PUBLIC_FOLDERS_MAX;
 use super::refusal::Refusal;
 use super::s3::{VersionId, Website};
 use super::trash::TrashRefusal;
@@ -45,6 +48,15 @@ pub enum SettingOp {
     CreateHome,
     /// Sets whether uploads wait for a slow zone. For administrators.
     WaitForZones(bool),
+    /// Changes the friends or their invitations.
+    Friend(FriendOp),
+    /// Sets who may search and fetch published content. For administrators.
+    Audience(Audience),
+    /// Publishes a folder with its later files, or withdraws it and the published folders below it.
+    /// `prefix` ends in a slash. For the bucket's owner.
+    PublishFolder { bucket: BucketName, prefix: ObjectKey, public: bool },
+    /// Changes a follow or one of its copies.
+    Follow(FollowOp),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
@@ -123,7 +135,9 @@ pub enum SettingRefusal {
     AclInUse,
     #[error("invalid policy: user {0} does not exist")]
     UnknownPrincipal(String),
-    #[error("the bucket is published; run `shoal unpublish` before you block public access")]
+    #[error(
+        "the bucket is published, or has a published folder; run `shoal unpublish --bucket` before you block public access"
+    )]
     Published,
     #[error(
         "server-side encryption needs every peer to encrypt its data; an administrator can confirm \
@@ -149,6 +163,18 @@ pub enum SettingRefusal {
     Trash(TrashRefusal),
     #[error("another peer changed the certificate at the same time; try again")]
     StaleRevision,
+    #[error(transparent)]
+    Friend(FriendRefusal),
+    #[error(transparent)]
+    Follow(FollowRefusal),
+    #[error(
+        "everything in folder {0:?} is published; move this out of it, or withdraw that folder with `shoal unpublish --folder`"
+    )]
+    FolderIsPublic(String),
+    #[error(
+        "too many published folders in this bucket; withdraw some first (the limit is {PUBLIC_FOLDERS_MAX})"
+    )]
+    TooManyFolders,
 }
 
 impl SettingRefusal {
@@ -159,7 +185,11 @@ impl SettingRefusal {
             }
             Self::UnknownPrincipal(_) => Kind::Invalid,
             Self::Trash(refusal) => refusal.kind(),
+            Self::Friend(refusal) => refusal.kind(),
+            Self::Follow(refusal) => refusal.kind(),
+            Self::TooManyFolders => Kind::Full,
             Self::AclsDisabled
+            | Self::FolderIsPublic(_)
             | Self::AclInUse
             | Self::Published
             | Self::EncryptionNotRequired

@@ -238,8 +238,9 @@ impl World {
             ));
         }
         assert_eq!(self.keys(keys::table::OWNED), owned, "owners' index");
-        // A public bucket also lists objects that are not public themselves.
-        let tables = [keys::table::PUBLIC_BUCKET, keys::table::BUCKET_SCAN];
+        // A public bucket or folder also lists objects that are not public themselves.
+        let tables =
+            [keys::table::PUBLIC_BUCKET, keys::table::PUBLIC_FOLDER, keys::table::BUCKET_SCAN];
         if tables.iter().all(|letter| self.keys(*letter).is_empty()) {
             self.check_catalog(&objects);
         }

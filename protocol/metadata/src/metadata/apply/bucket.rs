@@ -104,8 +104,10 @@ impl Step<'_> {
         self.delete_bucket_class(name)?;
         self.delete_bucket_trash(name)?;
         self.delete_notification_rules(name)?;
+        self.delete_follows(|follow| follow.to.bucket == *name)?;
+        self.take_public_folders(name, "")?;
         self.delete(keys::public_bucket(name));
-        self.delete(keys::bucket_scan(name));
+        self.end_scan(name);
         self.delete(files::rows::bucket_created(name));
         self.delete(keys::bucket(name));
         Ok(Outcome::Done)

@@ -10,14 +10,16 @@ use crate::metadata::value::{ObjectVersion, Published};
 use crate::metadata::{keys, query};
 
 impl Step<'_> {
-    /// Removes the rows of `before`, and adds those of `after` if it or its bucket is public.
+    /// Removes the rows of `before`, and adds those of `after` if it, its folder or its bucket is
+    /// public.
     pub(super) fn update_catalog(
         &mut self,
         name: &ObjectName,
         before: Option<&ObjectVersion>,
         after: Option<&ObjectVersion>,
     ) -> Result<(), Stop> {
-        let mut bucket: Option<PublicBucket> = self.get(&keys::public_bucket(&name.bucket))?;
+        let record_key = query::publication_key(&self.draft, name)?;
+        let mut bucket: Option<PublicBucket> = self.get(&record_key)?;
         let was_listed = match before {
             Some(before) => self.remove_rows(&name.bucket, before, bucket.as_mut())?,
             None => false,
@@ -52,7 +54,7 @@ impl Step<'_> {
             self.effect(Effect::RootPublished { root });
         }
         if let Some(bucket) = bucket {
-            self.set(keys::public_bucket(&name.bucket), &bucket)?;
+            self.set(record_key, &bucket)?;
         }
         Ok(self.set(keys::CATALOG.to_vec(), &catalog)?)
     }

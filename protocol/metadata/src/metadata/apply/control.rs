@@ -73,6 +73,7 @@ impl Step<'_> {
         }
         self.add_member(survivor)?;
         self.revoke_open_tickets()?;
+        self.delete_friend_invitations(|_| true)?;
         self.end_all_logins()?;
 
         // Uploads from the lost history now count as dead. Keep their blocks until the operator

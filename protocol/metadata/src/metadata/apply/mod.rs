@@ -18,6 +18,8 @@ mod control;
 mod due;
 mod events;
 mod follow;
+mod followed_folder;
+mod friend;
 mod grant;
 mod group;
 mod history;

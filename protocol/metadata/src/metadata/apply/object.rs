@@ -10,6 +10,7 @@ use super::events::tagging;
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::metadata::command::{Match, ObjectName, Op, Precondition, Tag};
+use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::{Outcome, Written};
@@ -18,7 +19,6 @@ use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::{self, Attributes, S3Refusal};
 use crate::metadata::setting::SettingRefusal;
 use crate::metadata::value::{Bucket, Content, ObjectVersion};
-use crate::metadata::{keys, query};
 
 /// The caller-supplied fields of a new version.
 pub(super) struct NewVersion {
@@ -240,8 +240,8 @@ impl Step<'_> {
             return Err(SettingRefusal::CustomerKey.into());
         }
         check(precondition, Some(&current))?;
-        if *public == Some(false) && query::is_bucket_public(&self.draft, bucket)? {
-            return Err(Refusal::BucketIsPublic { bucket: bucket.clone() }.into());
+        if *public == Some(false) {
+            self.require_private_parents(bucket, key.as_str())?;
         }
         let mut new = NewVersion::of(current.clone()).ok_or_else(|| no_object(bucket, key))?;
         new.tags = tags.clone().unwrap_or(new.tags);

@@ -63,8 +63,7 @@ impl Step<'_> {
             }
             SettingOp::WaitForZones(waits) => {
                 self.require_admin()?;
-                let level = self.level()?;
-                level.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))?;
+                self.require_resilience()?;
                 match waits {
                     true => self.delete(keys::SKIP_SLOW_ZONES.to_vec()),
                     false => self.set_flag(keys::SKIP_SLOW_ZONES.to_vec()),
@@ -75,6 +74,22 @@ impl Step<'_> {
             SettingOp::ClearSingleCopies { holder, index } => {
                 self.clear_single_copies(*holder, *index)?;
             }
+            SettingOp::Friend(op) => {
+                self.require_resilience()?;
+                return self.change_friend(op);
+            }
+            SettingOp::Audience(audience) => {
+                self.require_resilience()?;
+                self.set_audience(*audience)?;
+            }
+            SettingOp::PublishFolder { bucket, prefix, public } => {
+                self.require_resilience()?;
+                self.set_folder_public(bucket, prefix.as_str(), *public)?;
+            }
+            SettingOp::Follow(op) => {
+                self.require_resilience()?;
+                return self.change_follow(op);
+            }
             SettingOp::CreateHome => self.create_home()?,
             SettingOp::Https(op) => {
                 self.check_cluster_option()?;
@@ -82,6 +97,10 @@ impl Step<'_> {
             }
         }
         Ok(Outcome::Done)
+    }
+
+    fn require_resilience(&self) -> Result<(), Stop> {
+        self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))
     }
 
     fn check_cluster_option(&self) -> Result<(), Stop> {
@@ -113,7 +132,7 @@ impl Step<'_> {
             }
             BucketSetting::PublicAccessBlock(block) => {
                 let blocks = block.is_some_and(|it| it.block_public_acls || it.ignore_public_acls);
-                if blocks && query::is_bucket_public(&self.draft, name)? {
+                if blocks && query::publishes_later_files(&self.draft, name)? {
                     return Err(SettingRefusal::Published.into());
                 }
                 settings.block = *block;
@@ -128,6 +147,9 @@ impl Step<'_> {
             BucketSetting::Website(website) => {
                 if let Some(defect) = website.as_ref().and_then(|website| website.defect()) {
                     return Err(invalid(defect));
+                }
+                if website.is_some() {
+                    self.check_wider_audience(|follow| follow.to.bucket == *name)?;
                 }
                 self.set_optional(Section::Website, name, website.as_ref())?;
             }

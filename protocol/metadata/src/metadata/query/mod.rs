@@ -51,7 +51,8 @@ pub use object::{
     version, versions,
 };
 pub use public_bucket::{
-    is_bucket_public, is_listed, is_object_public, is_scanning, scan_budget, scanning_buckets,
+    is_bucket_public, is_listed, is_object_public, is_scanning, public_folder_of, public_folders,
+    scan_budget, scanning_buckets,
 };
 pub use quota::{check_size, is_counting_usage, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
@@ -62,6 +63,7 @@ pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use class::all_members;
 pub(super) use lock::locks_under;
 pub(super) use object::{Verdict, owned_in};
+pub(super) use public_bucket::{has_public_folders, publication_key, publishes_later_files};
 pub(super) use upload::{Liveness, is_orphaned, liveness};
 
 /// An object's name and current version.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use protocol_base::Cid;
 
+use super::public_bucket::is_version_listed;
 use super::{NamedObject, page};
 use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
@@ -188,12 +189,17 @@ pub fn public_roots(
     Ok((roots, rows.len() == page(limit)))
 }
 
-/// Returns whether a root belongs to a public object, an object in a public bucket, or a public
-/// pin. Cost: one seek, plus a read and a seek for each bucket that was just made private and holds
-/// the root.
+/// Rows of withdrawn folders that [`is_public`] examines. A root with more is treated as private in
+/// that bucket until the scan has removed them.
+const WITHDRAWN_ROWS_MAX: usize = 64;
+
+/// Returns whether a root belongs to a public object, an object in a public bucket or folder, or a
+/// public pin. Cost: one seek and a few reads, and as much again for each bucket or folder entry
+/// that was just withdrawn and holds the root.
 pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
     let prefix = keys::public_roots(root).end();
     let mut from = None::<Vec<u8>>;
+    let mut withdrawn = 0;
     while let Some((key, value)) = table::rows(source, &prefix, from.as_deref(), 1)?.pop() {
         if value.is_empty() {
             return Ok(true);
@@ -201,6 +207,16 @@ pub fn is_public(source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
         let bucket: BucketName = table::value(&key, &value)?;
         if super::is_bucket_public(source, &bucket)? {
             return Ok(true);
+        }
+        if super::has_public_folders(source, &bucket)? {
+            if is_version_listed(source, table::number_in(&key)?)? {
+                return Ok(true);
+            }
+            withdrawn += 1;
+            if withdrawn < WITHDRAWN_ROWS_MAX {
+                from = Some(keys::next(key.to_vec()));
+                continue;
+            }
         }
         from = Some(keys::prefix_end(&keys::bucket_roots(root, &bucket).end()));
     }

@@ -1,10 +1,13 @@
-//! Queries for public buckets, their catalog scans, and the resulting visibility of objects.
+//! Queries for public buckets and folders, their catalog scans, and the visibility of objects.
 
 use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
 
 use super::{catalog, object, page};
+use crate::metadata::command::ObjectName;
 use crate::metadata::name::BucketName;
-use crate::metadata::public_bucket::{BucketScan, PublicBucket};
+use crate::metadata::public_bucket::{
+    BucketScan, PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX, PublicBucket,
+};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::{ObjectVersion, Published};
 use crate::metadata::{keys, table};
@@ -14,24 +17,91 @@ pub fn is_bucket_public(source: &dyn Source, bucket: &BucketName) -> Result<bool
     Ok(source.get(&keys::public_bucket(bucket))?.is_some())
 }
 
-/// Returns whether non-members may read the `current` version of an object in `bucket`.
+pub(in crate::metadata) fn has_public_folders(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<bool, SourceError> {
+    Ok(source.get(&keys::public_folder_count(bucket))?.is_some())
+}
+
+/// Returns whether a bucket or any of its folders is public as a whole.
+pub(in crate::metadata) fn publishes_later_files(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<bool, SourceError> {
+    Ok(is_bucket_public(source, bucket)? || has_public_folders(source, bucket)?)
+}
+
+/// Returns the prefixes of a bucket's published folders, sorted.
+pub fn public_folders(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<Vec<String>, SourceError> {
+    let start = keys::public_folder(bucket, "");
+    let mut folders = Vec::new();
+    for (key, _) in table::rows(source, &start, None, PUBLIC_FOLDERS_MAX)? {
+        let prefix = str::from_utf8(&key[start.len()..]).map_err(|_| table::corrupt_name(&key))?;
+        folders.push(prefix.to_owned());
+    }
+    Ok(folders)
+}
+
+/// Returns the prefix of the innermost published folder that holds `key`. Cost: one read, and one
+/// for each level of the key if the bucket has published folders.
+pub fn public_folder_of(
+    source: &dyn Source,
+    bucket: &BucketName,
+    key: &str,
+) -> Result<Option<String>, SourceError> {
+    let mut innermost = None;
+    if key.contains('/') && has_public_folders(source, bucket)? {
+        for (slash, _) in key.match_indices('/').take(PUBLIC_FOLDER_DEPTH_MAX) {
+            let prefix = &key[..=slash];
+            if source.get(&keys::public_folder(bucket, prefix))?.is_some() {
+                innermost = Some(prefix);
+            }
+        }
+    }
+    Ok(innermost.map(str::to_owned))
+}
+
+/// Returns the key of the [`PublicBucket`] record that an object counts towards, if it exists.
+pub(in crate::metadata) fn publication_key(
+    source: &dyn Source,
+    ObjectName { bucket, key }: &ObjectName,
+) -> Result<Vec<u8>, SourceError> {
+    Ok(match public_folder_of(source, bucket, key.as_str())? {
+        Some(prefix) => keys::public_folder(bucket, &prefix),
+        None => keys::public_bucket(bucket),
+    })
+}
+
+/// Returns whether the catalog lists an object's current version.
+pub(super) fn is_version_listed(source: &dyn Source, version: u64) -> Result<bool, SourceError> {
+    let row: Option<Published> = table::get(source, &keys::public(version))?;
+    row.map_or(Ok(false), |row| is_listed(source, &row))
+}
+
+/// Returns whether the audience may read the `current` version of an object in `bucket`.
 pub fn is_object_public(
     source: &dyn Source,
     bucket: &BucketName,
     current: &ObjectVersion,
 ) -> Result<bool, SourceError> {
-    Ok(current.public || is_bucket_public(source, bucket)?)
+    Ok(current.public
+        || is_bucket_public(source, bucket)?
+        || (has_public_folders(source, bucket)? && is_version_listed(source, current.version)?))
 }
 
-/// Returns whether a row of [`super::published`] is in the catalog. It is not if its bucket was made
-/// private and the scan has yet to reach it. Cost: one read, or up to three during a scan.
+/// Returns whether a row of [`super::published`] is in the catalog. It is not if its bucket or
+/// folder was withdrawn and the scan has yet to reach it. Cost: one read, or a few during a scan.
 pub fn is_listed(source: &dyn Source, row: &Published) -> Result<bool, SourceError> {
     let bucket = &row.name.bucket;
     let key = &row.name.key;
     if !is_scanning(source, bucket)? {
         return Ok(true);
     }
-    let record: Option<PublicBucket> = table::get(source, &keys::public_bucket(bucket))?;
+    let record: Option<PublicBucket> = table::get(source, &publication_key(source, &row.name)?)?;
     Ok(record.is_some_and(|record| record.covers(row))
         || object(source, bucket, key)?.is_some_and(|object| object.public))
 }
@@ -54,9 +124,9 @@ pub fn scanning_buckets(
 }
 
 /// Returns how many objects the next step of a bucket's scan may visit. This is zero while a public
-/// bucket waits for room in the catalog.
+/// bucket or folder waits for room in the catalog.
 pub fn scan_budget(source: &dyn Source, bucket: &BucketName) -> Result<usize, SourceError> {
-    if !is_bucket_public(source, bucket)? {
+    if !publishes_later_files(source, bucket)? {
         return Ok(BUCKET_SCAN_STEP);
     }
     let room = CATALOG_ENTRIES_MAX.saturating_sub(catalog(source)?.entries);

@@ -2,6 +2,7 @@
 
 mod access_ops;
 mod accounts;
+mod federation;
 mod native_ops;
 mod notifications;
 mod oidc;
@@ -92,6 +93,7 @@ impl Generator {
                 8 if self.one_in(2) => return self.share_op(world),
                 8 if self.opens_buckets && self.one_in(2) => return self.path_grant_op(world),
                 7 if self.one_in(3) => return self.notification_op(world),
+                7 if self.one_in(2) => return self.federation_op(world),
                 9 => return self.account_op(world),
                 6 if self.one_in(2) => return Op::Setting(self.setting_op()),
                 6 => return self.trash_op(world),

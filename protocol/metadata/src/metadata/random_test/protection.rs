@@ -12,8 +12,8 @@ use crate::metadata::policy::access_settings;
 use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionChange};
 use crate::metadata::testing::{World, bucket, user};
 use crate::metadata::{
-    Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, https, query,
-    trash,
+    Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, friends,
+    https, query, trash,
 };
 
 const STEPS: usize = 400;
@@ -128,6 +128,7 @@ impl Change<'_> {
                     query::grants_on(map, &name),
                     group_grants(map, &name),
                     query::is_bucket_public(map, &name),
+                    query::public_folders(map, &name),
                 );
                 let policy = (access_settings(map, &name), s3::query::website(map, &name));
                 let period = trash::own_period(map, &name);
@@ -146,7 +147,8 @@ impl Change<'_> {
             check_change(before, self.after, user);
             let options = |World { map, .. }: &World| {
                 let certificates = (https::authority(map), https::acme_records(map));
-                (query::cluster_url(map), query::allows_degraded_writes(map), certificates)
+                let linked = (friends::query::friends(map), friends::query::audience(map));
+                (query::cluster_url(map), query::allows_degraded_writes(map), certificates, linked)
             };
             assert!(!self.changes(options), "{actor:?}: {op:?}");
         }

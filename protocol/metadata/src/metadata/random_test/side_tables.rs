@@ -35,6 +35,7 @@ pub(super) fn check(world: &World) {
     check_grants(world);
     super::accounts::check(world);
     check_settings(world);
+    super::federation::check(world);
     super::notifications::check(world);
     super::path_grants::check(world);
     super::share_ops::check(world);

@@ -1,0 +1,267 @@
+//! Applies [`FollowOp`], and keeps other commands from breaking the rules of follows.
+
+use protocol_base::fault_injection::{Bug, Bugs};
+
+use super::object::check;
+use super::step::{Step, Stop, invalid};
+use crate::metadata::command::{Actor, ObjectName, Op, Precondition, Tag};
+use crate::metadata::effect::Effect;
+use crate::metadata::follows::{
+    Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp, FollowRefusal, keys,
+    query,
+};
+use crate::metadata::friends::{self, Audience};
+use crate::metadata::name::BucketName;
+use crate::metadata::outcome::Outcome;
+use crate::metadata::policy::{Acl, Action, Operation};
+use crate::metadata::query::{self as native, ListQuery};
+use crate::metadata::s3::{self, Attributes, Versioning};
+use crate::metadata::value::ObjectVersion;
+
+impl From<FollowRefusal> for Stop {
+    fn from(refusal: FollowRefusal) -> Self {
+        Self::Refused(refusal.into())
+    }
+}
+
+impl Step<'_> {
+    pub(super) fn change_follow(&mut self, op: &FollowOp) -> Result<Outcome, Stop> {
+        let mut outcome = Outcome::Done;
+        match op.clone() {
+            FollowOp::Copy(copy) => return self.write_followed_copy(*copy),
+            FollowOp::Mark { name, version, record } => {
+                return self.mark_followed_copy(name, version, &record);
+            }
+            FollowOp::Add { max_bytes: 0, .. } | FollowOp::SetLimit { max_bytes: 0, .. } => {
+                return Err(invalid("the size limit of a follow must be above zero"));
+            }
+            FollowOp::Add { origin, from, to, max_bytes, publish } => {
+                let friend = friends::query::friend(&self.draft, origin)?;
+                let follow = Follow {
+                    id: self.index,
+                    user: self.require_user()?,
+                    origin,
+                    from,
+                    to,
+                    max_bytes,
+                    publish,
+                    friends_only: friend.is_some_and(|it| it.roster.audience == Audience::Friends),
+                    written_bytes: 0,
+                    consent: None,
+                };
+                self.add_follow(&follow)?;
+                outcome = Outcome::TokenCreated { id: follow.id };
+            }
+            FollowOp::SetLimit { id, max_bytes } => {
+                let follow = self.managed_follow(id)?;
+                self.set(keys::follow(id), &Follow { max_bytes, ..follow })?;
+            }
+            FollowOp::Confirm { id, catalog } => {
+                let follow = self.managed_follow(id)?;
+                let consent = Some(Consent { index: self.index, catalog });
+                self.set(keys::follow(id), &Follow { consent, ..follow })?;
+            }
+            FollowOp::Remove { id } => {
+                self.managed_follow(id)?;
+                self.delete(keys::follow(id));
+            }
+        }
+        self.effect(Effect::MembersChanged);
+        self.audit(op.clone().into())?;
+        Ok(outcome)
+    }
+
+    /// Returns a follow that the actor may change. Other users' follows are hidden.
+    fn managed_follow(&self, id: u64) -> Result<Follow, Stop> {
+        let follow = query::follow(&self.draft, id)?;
+        let follow = follow.filter(|follow| self.require_self(&follow.user).is_ok());
+        Ok(follow.ok_or(FollowRefusal::NoFollow(id))?)
+    }
+
+    fn add_follow(&mut self, follow: &Follow) -> Result<(), Stop> {
+        if !follow.from.is_valid() || !follow.to.is_valid() {
+            return Err(invalid("a folder's name must end in a slash and be under 1,024 bytes"));
+        }
+        if friends::query::is_own_cluster(&self.draft, follow.origin)? {
+            return Err(invalid("a cluster cannot follow its own folder"));
+        }
+        let Folder { bucket, prefix } = &follow.to;
+        match native::bucket(&self.draft, bucket)? {
+            Some(record) => self.require_visible(&record)?,
+            None => self.insert_bucket(bucket, follow.user.clone())?,
+        }
+        // Each copy is checked again, with its own key and tags.
+        self.checked(bucket, |rights| {
+            let on = |action| Operation::on_object(action, prefix).preliminary();
+            rights.check(&on(Action::PutObject))?;
+            if follow.publish {
+                rights.check(&on(Action::PutObjectAcl).with_acl(Acl::PublicRead.name()))?;
+                rights.check_publishing()?;
+            }
+            rights.check(&Operation::listing(Action::ListBucket, prefix, None))
+        })?;
+        self.check_follow_destination(&follow.to)?;
+        if follow.publish && !query::publishes(&self.draft, follow)? {
+            return Err(FollowRefusal::FriendsOnly.into());
+        }
+        Ok(self.set(keys::follow(follow.id), follow)?)
+    }
+
+    fn check_follow_destination(&self, to: &Folder) -> Result<(), Stop> {
+        let Folder { bucket, prefix } = to;
+        let others = query::follows(&self.draft)?;
+        if let Some(other) = others.iter().find(|other| other.to.overlaps(bucket, prefix)) {
+            return Err(FollowRefusal::Overlaps(other.id).into());
+        }
+        if others.len() >= FOLLOWS_MAX {
+            return Err(FollowRefusal::TooMany.into());
+        }
+        let first = ListQuery { prefix: prefix.clone(), limit: 2, ..ListQuery::default() };
+        let objects = native::list(&self.draft, bucket, &first)?.objects;
+        // An empty folder may have a marker object.
+        if objects.iter().any(|object| object.name.key.as_str() != prefix) {
+            return Err(FollowRefusal::NotEmpty.into());
+        }
+        if native::is_bucket_public(&self.draft, bucket)?
+            || native::public_folders(&self.draft, bucket)?.iter().any(|it| to.overlaps(bucket, it))
+        {
+            return Err(FollowRefusal::PublishedDestination.into());
+        }
+        self.require_kept_versions(bucket)
+    }
+
+    fn require_kept_versions(&self, bucket: &BucketName) -> Result<(), Stop> {
+        match s3::query::config(&self.draft, bucket)?.versioning {
+            Versioning::Native | Versioning::Enabled => Ok(()),
+            Versioning::Unversioned | Versioning::Suspended => {
+                Err(FollowRefusal::Unversioned(bucket.clone()).into())
+            }
+        }
+    }
+
+    /// Stores the record of a copy if its follow allows that. Returns the follow.
+    fn store_copy_record(
+        &mut self,
+        name: &ObjectName,
+        record: &CopyRecord,
+    ) -> Result<Follow, Stop> {
+        if self.user().is_some() {
+            return Err(invalid("only a peer can write the copies of a follow"));
+        }
+        let follow = self.managed_follow(record.follow)?;
+        if !follow.to.contains(name) {
+            return Err(invalid("a follow writes only in its destination"));
+        }
+        if record.is_published && !query::publishes(&self.draft, &follow)? {
+            return Err(FollowRefusal::FriendsOnly.into());
+        }
+        self.set(keys::record(name), record)?;
+        Ok(follow)
+    }
+
+    fn write_followed_copy(&mut self, copy: FollowCopy) -> Result<Outcome, Stop> {
+        let FollowCopy { name, content, tags, replaces, record, written_max } = copy;
+        let mut follow = self.store_copy_record(&name, &record)?;
+        if record.root != content.root {
+            return Err(invalid("the record of a copy must name its content"));
+        }
+        let ObjectName { bucket, key } = name;
+        // With suspended versioning, even a new object can replace the version of a deleted one.
+        if !self.newest(&bucket, &key, 1)?.is_empty() {
+            self.require_kept_versions(&bucket)?;
+        }
+        follow.written_bytes = follow.written_bytes.saturating_add(content.size);
+        self.set(keys::follow(follow.id), &follow)?;
+        self.authenticate(&Actor::User(follow.user))?;
+        self.spares_history = !Bugs::injected().has(Bug::TrimOnFollow);
+        let precondition =
+            replaces.map(Tag::Version).map_or_else(Precondition::absent, Precondition::is);
+        let public = record.is_published;
+        let put =
+            Op::Put { bucket, key, content, tags, public, precondition, create_bucket: false };
+        let written = self.put_object(&put, Attributes::default())?;
+        // The limit is checked last, so that a repeated job fails its precondition instead.
+        if follow.written_bytes > written_max {
+            return Err(FollowRefusal::OverLimit(follow.id).into());
+        }
+        Ok(written)
+    }
+
+    fn mark_followed_copy(
+        &mut self,
+        name: ObjectName,
+        version: u64,
+        record: &CopyRecord,
+    ) -> Result<Outcome, Stop> {
+        let was_published = query::record(&self.draft, &name)?.is_some_and(|it| it.is_published);
+        let follow = self.store_copy_record(&name, record)?;
+        let ObjectName { bucket, key } = name;
+        let current = self.current(&bucket, &key)?;
+        check(&Precondition::is(Tag::Version(version)), current.as_ref())?;
+        check(&Precondition::is(Tag::Root(record.root)), current.as_ref())?;
+        if record.is_published != was_published || self.must_stay_private(&follow)? {
+            // A withdrawal must succeed even if the user has lost their rights.
+            if record.is_published {
+                self.authenticate(&Actor::User(follow.user))?;
+            }
+            self.set_object(&Op::SetObject {
+                bucket,
+                key,
+                tags: None,
+                content_type: None,
+                public: Some(record.is_published),
+                precondition: Precondition::default(),
+            })?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn must_stay_private(&self, follow: &Follow) -> Result<bool, Stop> {
+        Ok(follow.friends_only && !query::publishes(&self.draft, follow)?)
+    }
+
+    /// Refuses to show everyone what the selected follows publish, if any of that is for friends.
+    pub(super) fn check_wider_audience(
+        &self,
+        selects: impl Fn(&Follow) -> bool,
+    ) -> Result<(), Stop> {
+        for follow in query::follows(&self.draft)?.into_iter().filter(selects) {
+            if follow.friends_only && query::publishes(&self.draft, &follow)? {
+                return Err(FollowRefusal::AudienceInUse(follow.id).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the record of a deleted copy, and refuses to publish a copy that must stay private.
+    pub(super) fn settle_copy_record(
+        &mut self,
+        name: &ObjectName,
+        current: Option<&ObjectVersion>,
+    ) -> Result<(), Stop> {
+        if current.is_some_and(|version| !version.public) {
+            return Ok(());
+        }
+        let Some(record) = query::record(&self.draft, name)? else { return Ok(()) };
+        let Some(content) = current.and_then(|version| version.content.as_ref()) else {
+            self.delete(keys::record(name));
+            return Ok(());
+        };
+        if content.root == record.root
+            && let Some(follow) = query::follow(&self.draft, record.follow)?
+            && self.must_stay_private(&follow)?
+        {
+            return Err(FollowRefusal::FriendsOnly.into());
+        }
+        Ok(())
+    }
+
+    /// Removes the follows of a user or a bucket that is being removed.
+    pub(super) fn delete_follows(&mut self, ends: impl Fn(&Follow) -> bool) -> Result<(), Stop> {
+        for follow in query::follows(&self.draft)?.into_iter().filter(ends) {
+            self.delete(keys::follow(follow.id));
+            self.effect(Effect::MembersChanged);
+        }
+        Ok(())
+    }
+}

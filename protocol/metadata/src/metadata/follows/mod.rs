@@ -1,0 +1,221 @@
+//! Follows, which keep a local copy of another cluster's folder. They need feature level 5.
+//!
+//! The leader plans the copies, and the state machine enforces these rules:
+//!
+//! 1. A follow writes only below its destination, with its user's current rights.
+//! 2. It replaces only the version that was planned, and keeps that version.
+//! 3. Its destination never overlaps a published folder, so a copy is public only by its own flag.
+//! 4. It does not publish to everyone what the origin publishes to friends.
+
+pub(super) mod keys;
+pub mod query;
+
+use core::fmt;
+
+use protocol_base::limits::KEY_BYTES_MAX;
+use protocol_base::{Cid, ClusterId, Kind, WallTime};
+use serde::{Deserialize, Serialize};
+
+use super::command::{ObjectName, Op};
+use super::name::{BucketName, Tags, UserName};
+use super::refusal::Refusal;
+use super::setting::{SettingOp, SettingRefusal};
+use super::value::Content;
+
+/// Follows of one cluster. Each keeps a catalog from being evicted.
+pub const FOLLOWS_MAX: usize = 64;
+
+/// A folder in this cluster or another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Folder {
+    pub bucket: BucketName,
+    /// Empty for the whole bucket. Otherwise it ends in a slash.
+    pub prefix: String,
+}
+
+impl Folder {
+    /// Returns whether an object is in this folder, at any depth.
+    #[must_use]
+    pub fn contains(&self, name: &ObjectName) -> bool {
+        self.bucket == name.bucket && name.key.as_str().starts_with(&self.prefix)
+    }
+
+    pub(super) fn overlaps(&self, bucket: &BucketName, prefix: &str) -> bool {
+        self.bucket == *bucket
+            && (self.prefix.starts_with(prefix) || prefix.starts_with(&self.prefix))
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        (self.prefix.is_empty() || self.prefix.ends_with('/'))
+            && self.prefix.len() < KEY_BYTES_MAX
+            && !self.prefix.contains('\0')
+    }
+}
+
+impl fmt::Display for Folder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.bucket, self.prefix)
+    }
+}
+
+/// A followed folder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Follow {
+    /// The log index that created it.
+    pub id: u64,
+    pub user: UserName,
+    pub origin: ClusterId,
+    pub from: Folder,
+    pub to: Folder,
+    /// The limit on the size of all versions in the destination.
+    pub max_bytes: u64,
+    /// Whether the user asked to publish the copies. See [`query::publishes`].
+    pub publish: bool,
+    /// Whether the origin's last roster limited its audience. This outlasts the friendship.
+    pub friends_only: bool,
+    /// The total size of all copies that were ever written.
+    pub written_bytes: u64,
+    pub consent: Option<Consent>,
+}
+
+/// A user's consent to a mass rewrite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Consent {
+    /// The log index at which it was given.
+    pub index: u64,
+    /// The epoch and sequence number of the origin's catalog at that time.
+    pub catalog: (u64, u64),
+}
+
+/// What a follow last wrote under a name. An overwrite keeps the record, and a deletion removes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyRecord {
+    /// The follow's id.
+    pub follow: u64,
+    pub root: Cid,
+    /// The epoch and sequence number of the origin's catalog that listed the file.
+    pub catalog: (u64, u64),
+    /// Whether the follow published the copy. A user may have withdrawn it since.
+    pub is_published: bool,
+    /// When the follow last replaced an earlier copy.
+    pub replaced_at: Option<WallTime>,
+}
+
+/// The arguments of [`FollowOp::Copy`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowCopy {
+    pub name: ObjectName,
+    pub content: Content,
+    pub tags: Tags,
+    /// The version that must be current, or `None` if the object must be absent.
+    pub replaces: Option<u64>,
+    pub record: CopyRecord,
+    /// The most that [`Follow::written_bytes`] may reach. It keeps the jobs of several plans from
+    /// exceeding the size limit together.
+    pub written_max: u64,
+}
+
+/// A command on a follow. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum FollowOp {
+    /// Starts a follow for the actor, and creates a missing bucket. Gives
+    /// [`super::Outcome::TokenCreated`] with its id.
+    Add { origin: ClusterId, from: Folder, to: Folder, max_bytes: u64, publish: bool },
+    /// Changes the size limit. For the follow's user and administrators.
+    SetLimit { id: u64, max_bytes: u64 },
+    /// Records a [`Consent`]. For the follow's user and administrators.
+    Confirm { id: u64, catalog: (u64, u64) },
+    /// Ends a follow, and leaves its copies as they are. For its user and administrators.
+    Remove { id: u64 },
+    /// Writes a copy. Gives [`super::Outcome::Written`]. For peers.
+    Copy(Box<FollowCopy>),
+    /// Replaces the record of a current version, and publishes or withdraws the version if the
+    /// record's flag changes. For peers.
+    Mark { name: ObjectName, version: u64, record: CopyRecord },
+}
+
+impl FollowOp {
+    /// Returns the action and its description for the audit log entry `index`.
+    pub(super) fn describe(&self, index: u64) -> (&'static str, String) {
+        match self {
+            Self::Add { origin, from, to, publish, .. } => {
+                let kind = if *publish { "published" } else { "private" };
+                ("follow.add", format!("add {kind} follow {index} from {origin}:{from} to {to}"))
+            }
+            Self::SetLimit { id, max_bytes } => {
+                ("follow.set", format!("limit follow {id} to {max_bytes} bytes"))
+            }
+            Self::Confirm { id, .. } => {
+                ("follow.confirm", format!("confirm the changes of follow {id}"))
+            }
+            Self::Remove { id } => ("follow.remove", format!("remove follow {id}")),
+            Self::Copy(_) | Self::Mark { .. } => ("other", "unknown action".to_owned()),
+        }
+    }
+}
+
+impl From<FollowOp> for Op {
+    fn from(op: FollowOp) -> Self {
+        Self::Setting(SettingOp::Follow(op))
+    }
+}
+
+/// Why a [`FollowOp`] was rejected, or a follow prevented a command. Variants are only appended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum FollowRefusal {
+    #[error("follow {0} does not exist; list follows with `shoal follow ls`")]
+    NoFollow(u64),
+    #[error("too many follows; remove one first (the limit is {FOLLOWS_MAX})")]
+    TooMany,
+    #[error("the destination already has files; choose a new or empty folder")]
+    NotEmpty,
+    #[error("the destination overlaps that of follow {0}; choose another folder")]
+    Overlaps(u64),
+    #[error(
+        "bucket {0} does not keep old versions; enable versioning, so that replaced files stay restorable"
+    )]
+    Unversioned(BucketName),
+    #[error(
+        "a follow's destination cannot overlap a published folder or bucket; keep them apart, and let the follow publish its copies (--publish)"
+    )]
+    PublishedDestination,
+    #[error(
+        "the origin publishes only to friends, so only a follow with --publish can publish its files, in a bucket without a website and after `shoal cluster config --audience friends`"
+    )]
+    FriendsOnly,
+    #[error(
+        "follow {0} publishes files that their origin shows only to friends; remove it with `shoal follow rm {0}` and unpublish its copies first"
+    )]
+    AudienceInUse(u64),
+    #[error("follow {0} would exceed its size limit; raise it with `shoal follow set`")]
+    OverLimit(u64),
+}
+
+impl FollowRefusal {
+    pub(super) const fn kind(&self) -> Kind {
+        match self {
+            Self::NoFollow(_) => Kind::NotFound,
+            Self::TooMany | Self::OverLimit(_) => Kind::Full,
+            Self::NotEmpty
+            | Self::Overlaps(_)
+            | Self::Unversioned(_)
+            | Self::PublishedDestination
+            | Self::FriendsOnly
+            | Self::AudienceInUse(_) => Kind::Conflict,
+        }
+    }
+}
+
+impl From<FollowRefusal> for Refusal {
+    fn from(refusal: FollowRefusal) -> Self {
+        SettingRefusal::Follow(refusal).into()
+    }
+}
+
+impl From<FollowRefusal> for protocol_base::Fault {
+    fn from(refusal: FollowRefusal) -> Self {
+        Refusal::from(refusal).into()
+    }
+}

@@ -1,0 +1,55 @@
+//! Queries for follows and their copies.
+
+use protocol_base::limits::LIST_ROWS_MAX;
+
+use super::{CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
+use crate::metadata::command::ObjectName;
+use crate::metadata::friends::{self, Audience};
+use crate::metadata::keys::table::VERSION;
+use crate::metadata::keys::{Key, next};
+use crate::metadata::s3::keys::Section;
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::table;
+use crate::metadata::value::ObjectVersion;
+
+/// Returns all follows, oldest first.
+pub fn follows(source: &dyn Source) -> Result<Vec<Follow>, SourceError> {
+    Ok(table::values(source, keys::FOLLOWS, None, FOLLOWS_MAX)?)
+}
+
+/// Returns a follow. Cost: one read.
+pub fn follow(source: &dyn Source, id: u64) -> Result<Option<Follow>, SourceError> {
+    Ok(table::get(source, &keys::follow(id))?)
+}
+
+/// Returns what a follow last wrote under a name. Cost: one read.
+pub fn record(source: &dyn Source, name: &ObjectName) -> Result<Option<CopyRecord>, SourceError> {
+    Ok(table::get(source, &keys::record(name))?)
+}
+
+/// Returns whether a follow should publish its copies now.
+pub fn publishes(source: &dyn Source, follow: &Follow) -> Result<bool, SourceError> {
+    if !follow.publish || !follow.friends_only {
+        return Ok(follow.publish);
+    }
+    // A website serves published files to anyone, whatever the audience.
+    Ok(friends::query::audience(source)? == Audience::Friends
+        && source.get(&Section::Website.of(&follow.to.bucket))?.is_none())
+}
+
+/// Returns the size and number of one page of the versions in a folder, including those of deleted
+/// objects, and the start of the next page.
+pub fn stored(
+    source: &dyn Source,
+    folder: &Folder,
+    from: Option<&[u8]>,
+) -> Result<(u64, u64, Option<Vec<u8>>), SourceError> {
+    let prefix = Key::of(VERSION).terminated(folder.bucket.as_str()).text(&folder.prefix).end();
+    let rows = table::rows(source, &prefix, from, LIST_ROWS_MAX)?;
+    let mut bytes = 0_u64;
+    for (key, row) in &rows {
+        bytes = bytes.saturating_add(table::value::<ObjectVersion>(key, row)?.size());
+    }
+    let next_page = rows.get(LIST_ROWS_MAX - 1).map(|(key, _)| next(key.to_vec()));
+    Ok((bytes, rows.len() as u64, next_page))
+}

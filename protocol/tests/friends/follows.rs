@@ -1,0 +1,136 @@
+//! Tests of the rules that the state machine enforces on follows.
+
+use protocol_metadata::metadata::follows::{
+    self as follow_state, CopyRecord, Folder, FollowCopy, FollowOp, FollowRefusal,
+};
+use protocol_metadata::metadata::s3::{BucketChange, S3Op, Website};
+use protocol_metadata::metadata::{Access, BucketSetting, Content, ContentType, Tags, upload_in};
+use testnet_data::ops;
+
+use super::*;
+use crate::cluster::{grant, revoke};
+
+fn folder(prefix: &str) -> Folder {
+    Folder { bucket: name("docs"), prefix: prefix.to_owned() }
+}
+
+pub(super) fn follow(to: &str, publish: bool) -> Op {
+    let origin = key(2).cluster();
+    FollowOp::Add { origin, from: folder(""), to: folder(to), max_bytes: 30, publish }.into()
+}
+
+/// Writes ten bytes of the thirty that the follow may use.
+pub(super) fn copy(follow: u64, target: &str, replaces: Option<u64>) -> Op {
+    let content_type = ContentType::default();
+    let content = Content { root: root("c"), size: 10, content_type, upload: upload_in(2, 900) };
+    let root = content.root;
+    let record =
+        CopyRecord { follow, root, catalog: (1, 2), is_published: false, replaced_at: None };
+    let name = object(target);
+    let copy =
+        FollowCopy { name, content, tags: Tags::default(), replaces, record, written_max: 30 };
+    FollowOp::Copy(Box::new(copy)).into()
+}
+
+pub(super) fn mark(cluster: &Cluster, is_published: bool) -> Op {
+    let name = object("docs/f/x");
+    let version = query::object(&cluster.state, &name.bucket, &name.key).unwrap().unwrap().version;
+    let record = follow_state::query::record(&cluster.state, &name).unwrap().unwrap();
+    FollowOp::Mark { name, version, record: CopyRecord { is_published, ..record } }.into()
+}
+
+fn as_peer(cluster: &mut Cluster, op: Op) -> Result<u64, Kind> {
+    cluster.apply(Actor::System, op).map(|_| cluster.index).map_err(|refusal| refusal.kind())
+}
+
+/// Marks the copy, and returns whether it is then public.
+fn set_published(cluster: &mut Cluster, is_published: bool) -> Result<bool, Kind> {
+    let op = mark(cluster, is_published);
+    as_peer(cluster, op)?;
+    Ok(query::is_public(&cluster.state, &root("c")).unwrap())
+}
+
+#[test]
+fn a_destination_is_empty_private_and_its_own() {
+    let mut cluster = upgraded();
+    cluster.put("bob", "docs/full/x").unwrap();
+    cluster.put("bob", "docs/f/").unwrap();
+    cluster.admin(publish("p/q/", true));
+    let id = cluster.admin(follow("f/", false));
+    for (op, refusal) in [
+        (follow("full/", false), FollowRefusal::NotEmpty),
+        (follow("f/g/", false), FollowRefusal::Overlaps(id)),
+        (follow("p/", false), FollowRefusal::PublishedDestination),
+        (publish("f/g/", true), FollowRefusal::PublishedDestination),
+        (publish("", true), FollowRefusal::PublishedDestination),
+        (FollowOp::Remove { id }.into(), FollowRefusal::NoFollow(id)),
+    ] {
+        assert_eq!(cluster.run("bob", op), Err(refusal.into()));
+    }
+    assert_eq!(as_peer(&mut cluster, copy(id, "docs/fx", None)), Err(Kind::Invalid));
+}
+
+#[test]
+fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
+    let mut cluster = upgraded();
+    cluster.admin(ops::keep_versions(name("docs"), Some(1)));
+    let id = cluster.admin(follow("f/", false));
+    let first = as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
+    let second = as_peer(&mut cluster, copy(id, "docs/f/x", Some(first))).unwrap();
+    assert_eq!(follow_state::query::stored(&cluster.state, &folder("f/"), None), Ok((20, 2, None)));
+    let third = copy(id, "docs/f/x", Some(second));
+
+    let mut edited = cluster.clone();
+    edited.put("bob", "docs/f/x").unwrap();
+    assert_eq!(as_peer(&mut edited, third.clone()), Err(Kind::Precondition));
+    let mut suspended = cluster.clone();
+    let change = BucketChange::Versioning { enabled: false };
+    suspended.admin(Op::S3(S3Op::ConfigureBucket { name: name("docs"), change }));
+    assert_refused(&mut suspended, third.clone(), FollowRefusal::Unversioned(name("docs")));
+    as_peer(&mut cluster, third).unwrap();
+    assert_refused(&mut cluster, copy(id, "docs/f/y", None), FollowRefusal::OverLimit(id));
+}
+
+#[test]
+fn a_follow_has_its_users_current_rights_and_ends_with_the_user() {
+    let mut cluster = upgraded();
+    assert!(cluster.run("ann", follow("f/", true)).is_err());
+    cluster.admin(grant("docs", "ann", Access::Write));
+    cluster.run("ann", follow("f/", true)).unwrap();
+    let id = cluster.index;
+    assert!(cluster.run("ann", copy(id, "docs/f/x", None)).is_err());
+    as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
+    assert_eq!(set_published(&mut cluster, true), Ok(true));
+    cluster.admin(revoke("docs", "ann"));
+    assert!(as_peer(&mut cluster, copy(id, "docs/f/y", None)).is_err());
+    assert_eq!(set_published(&mut cluster, false), Ok(false));
+    assert!(set_published(&mut cluster, true).is_err());
+    cluster.admin(Op::RemoveUser { name: name("ann") });
+    assert_refused(&mut cluster, copy(id, "docs/f/y", None), FollowRefusal::NoFollow(id));
+}
+
+#[test]
+fn files_for_friends_never_reach_a_wider_audience() {
+    let mut cluster = upgraded();
+    cluster.admin(add(2, "sea"));
+    let id = cluster.admin(follow("f/", true));
+    as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
+    let by_hand = ops::set_public(name("docs"), name("f/x"), true);
+    cluster.admin(by_hand.clone());
+    let mut limited = roster(2, 2);
+    limited.audience = Audience::Friends;
+    cluster.admin(set_roster(2, 2, limited));
+    assert_eq!(set_published(&mut cluster, false), Ok(false));
+    for op in [by_hand, follow("g/", true)] {
+        assert_eq!(cluster.run("bob", op), Err(FollowRefusal::FriendsOnly.into()));
+    }
+    cluster.admin(remove(2));
+    assert_eq!(set_published(&mut cluster, true), Err(Kind::Conflict));
+    cluster.admin(audience(Audience::Friends));
+    assert_eq!(set_published(&mut cluster, true), Ok(true));
+    assert_refused(&mut cluster, audience(Audience::Everyone), FollowRefusal::AudienceInUse(id));
+    let website = Website::Elsewhere { host: "example.com".to_owned(), scheme: None };
+    let setting = BucketSetting::Website(Some(Box::new(website)));
+    let serve = Op::Setting(SettingOp::Bucket { name: name("docs"), setting });
+    assert_refused(&mut cluster, serve, FollowRefusal::AudienceInUse(id));
+}

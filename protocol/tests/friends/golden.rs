@@ -1,0 +1,53 @@
+//! Golden vectors for friends, published folders and follows. They must never change.
+
+use protocol_metadata::metadata::SettingRefusal;
+use protocol_metadata::metadata::follows::{FollowOp, FollowRefusal};
+use protocol_metadata::metadata::s3::hex;
+
+use super::follows::{copy, follow, mark};
+use super::*;
+use crate::cluster::{assert_golden, command_line};
+
+#[test]
+fn encodings_are_unchanged_and_need_level_5() {
+    let mut cluster = upgraded();
+    let id = cluster.admin(follow("f/", true));
+    let mut commands = vec![
+        invite(1, Some("sea")),
+        redeem(1, 2),
+        add(2, "bay"),
+        set_roster(2, 2, roster(5, 3)),
+        FriendOp::Rename { cluster: key(2).cluster(), name: name("cove") }.into(),
+        audience(Audience::Friends),
+        publish("a/", true),
+        FollowOp::SetLimit { id, max_bytes: 40 }.into(),
+        FollowOp::Confirm { id, catalog: (1, 7) }.into(),
+        copy(id, "docs/f/x", None),
+    ];
+    for op in &commands {
+        cluster.apply(Actor::System, op.clone()).unwrap();
+    }
+    commands.extend([remove(2), FriendOp::Revoke { id }.into(), FollowOp::Remove { id }.into()]);
+    commands.extend([follow("f/", true), mark(&cluster, true)]);
+
+    let mut older = Cluster::new();
+    older.raise_level(FeatureLevel::FILES);
+    let detail = FeatureLevel::FILES.require(FeatureLevel::RESILIENCE).unwrap_err().detail;
+    let mut lines = Vec::new();
+    for op in commands {
+        assert_eq!(op.required_level(), FeatureLevel::RESILIENCE);
+        assert_refused(&mut older, op.clone(), Refusal::Invalid { detail: detail.clone() });
+        lines.push(command_line(op));
+    }
+    for refusal in [
+        Refusal::from(FriendRefusal::AlreadyInvited(name("sea"))),
+        FollowRefusal::OverLimit(id).into(),
+        SettingRefusal::TooManyFolders.into(),
+    ] {
+        lines.push(format!("refusal {}", hex(&refusal.encode().unwrap())));
+    }
+    for (key, value) in cluster.state.iter().filter(|(key, _)| b")+/>".contains(&key[0])) {
+        lines.push(format!("row {}={}", hex(key), hex(value)));
+    }
+    assert_golden(&lines, include_str!("golden.txt"));
+}
