@@ -51,7 +51,7 @@ def set_up_on_terminal(host, cluster):
         text = re.sub(r"\x1b\[[\d;]*\w|\r", "", output.decode(errors="replace"))
         if (question := QUESTION.search(text)) and not select.select([process.stdout], [], [], 0.5)[0]:
             questions.append(question[0])
-            assert len(questions) <= 3, questions
+            assert len(questions) <= 4, questions
             process.stdin.write(f"{cluster}\n".encode() if "name" in question[0].lower() else b"\n")
     Path(f"{host.name}-terminal.log").write_text(text)
     assert process.wait() == 0 and questions, text

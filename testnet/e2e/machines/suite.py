@@ -1,7 +1,7 @@
-"""Tests set-up, HTTPS and upgrades. The tests run at once, each in its own network, mount and PID namespaces.
+"""Tests set-up, HTTPS, upgrades and friends. Each test runs in its own network, mount and PID namespaces.
 
 SHOAL_RELEASED names the shoald to upgrade from, and SHOAL_RELEASED_CLIENTS the older clients, separated by colons.
-`SHOAL_STEPS=acme,https,upgrade,home ./testnet/test` installs the tools that the tests need.
+`SHOAL_STEPS=acme,https,upgrade,home,friends ./testnet/test` installs the tools that the tests need.
 """
 
 import argparse
@@ -15,7 +15,7 @@ from harness.suite import SKIPPED
 
 from machines import cgroups
 
-GROUPS = ["acme", "https", "upgrade", "home"]
+GROUPS = ["acme", "https", "upgrade", "home", "friends"]
 # When a test's process ends, the kernel removes its children, mounts and network.
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
 
@@ -52,8 +52,11 @@ def main(suite):
         return
     if (probe := run(*UNSHARE, "true", status=None)).returncode:
         raise SkipTest(f"the tests need root or user namespaces. {probe.stderr}")
-    processes = {name: start_test(suite, name) for name in suite.tests}
-    for name, process in processes.items():
+    # Tests run at once, except those of friends, which each need several clusters and print timings.
+    light = [name for name, test in suite.tests.items() if test.__module__ != "machines.test_friends"]
+    started = {name: start_test(suite, name) for name in light}
+    for name in started | suite.tests:
+        process = started.get(name) or start_test(suite, name)
         for line in process.stdout:
             print(f"{name}: {line.removeprefix('machines: ')}", end="", flush=True)
         if process.wait() == SKIPPED:

@@ -4,9 +4,11 @@ import os
 from pathlib import Path
 from unittest import SkipTest
 
-from harness.files import random_bytes
+from harness.files import MIB, random_bytes
 from harness.processes import eventually, run
 
+from machines.homes import Home, befriend, make_folder
+from machines.internet import Internet, Router
 from machines.peers import Machines
 
 
@@ -67,3 +69,29 @@ def test_clients(suite):
         cluster.stop()
         cluster.recover("saved.backup", "--tls=auto")
         cluster.assert_files(cluster.peers)
+
+
+def test_released_cluster(suite):
+    """A released cluster exchanges catalogs and files with this build, although it hears of relay addresses."""
+    [daemon] = released(suite, "SHOAL_RELEASED")
+    # The release cannot fetch large blocks over a slow uplink.
+    internet = Internet(suite, down_mbit=100, up_mbit=100, loss_percent=0)
+    hub = Home(internet, "hub")
+    ann = Home(Router(internet), "ann")
+    befriend(hub, ann)
+    old = Home(internet, "old", f"--bootstrap=/ip4/{hub.peers[0].host.address}/tcp/4779", program=daemon)
+    folders = {home: make_folder(f"{home.name}files", 5, 3 * MIB) for home in (hub, ann, old)}
+    for home in (hub, ann):
+        home.publish(folders[home])
+    old.shoal("upload", folders[old], "--to", "shared/oldfiles")
+    old.shoal("publish", "--recursive", "shared/oldfiles/")
+
+    for reader, origin in [(old, hub), (hub, old), (ann, old)]:
+        for hit in reader.find(folders[origin].name, 5):
+            reader.shoal("download", hit["cid"], "-o", "copy")
+            assert Path("copy").read_bytes() == Path(hit["key"]).read_bytes(), hit
+            Path("copy").unlink()
+    ann.follow(old.id, folders[old])
+    ann.wait_for_copy(folders[old])
+    hub.shoal("rm", "shared/hubfiles/0/0.bin")
+    old.find("hubfiles", 4)

@@ -1,0 +1,141 @@
+"""A closed internet of network namespaces, with home routers, on the link emulator of `testnet`."""
+
+import ctypes
+import itertools
+import json
+import os
+from contextlib import contextmanager
+from pathlib import Path
+
+from harness.processes import CLONE_NEWNET, run
+
+# This range is reserved for documentation.
+PUBLIC = "203.0.113"
+# Every home uses the same private network, so a friend's private address is also one's own.
+PRIVATE = "192.168.1"
+ROUND_TRIP_MS = 40
+
+# miniupnpd fills the three empty chains.
+FIREWALL = """
+table inet filter {
+    chain miniupnpd {}
+    chain prerouting_miniupnpd {}
+    chain postrouting_miniupnpd {}
+    chain input { type filter hook input priority 0; iifname eth0 drop; }
+    chain prerouting { type nat hook prerouting priority -100; jump prerouting_miniupnpd; }
+    chain postrouting { type nat hook postrouting priority 100; oifname eth0 masquerade %s; }
+}
+"""
+UPNP_SETTINGS = f"""
+ext_ifname=eth0
+listening_ip=switch
+secure_mode=yes
+uuid=00000000-0000-4000-8000-000000000001
+allow 1024-65535 {PRIVATE}.0/24 1024-65535
+deny 0-65535 0.0.0.0/0 0-65535
+"""
+
+
+def enter(path):
+    with Path(path).open() as namespace:
+        assert ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET) == 0, f"cannot enter {path}"
+
+
+class Namespace:
+    numbers = itertools.count()
+
+    def __init__(self):
+        self.name = f"net{next(self.numbers)}"
+        run("ip", "netns", "add", self.name)
+        self.ip("link set lo up")
+
+    def ip(self, arguments):
+        return run("ip", "-n", self.name, *arguments.split()).stdout
+
+    @contextmanager
+    def entered(self):
+        """Puts the sockets and programs that the block starts in this namespace."""
+        with Path("/proc/thread-self/ns/net").open() as previous:
+            enter(f"/run/netns/{self.name}")
+            try:
+                yield
+            finally:
+                enter(f"/proc/self/fd/{previous.fileno()}")
+
+
+class Network:
+    """A switch in the namespace of its gateway."""
+
+    def __init__(self, suite, gateway, subnet, prefix_length):
+        self.suite = suite
+        self.gateway = gateway
+        self.gateway_address = f"{subnet}.1"
+        self.prefix_length = prefix_length
+        self.addresses = (f"{subnet}.{number}" for number in range(10, 255))
+        # Without a hardware address of its own, a bridge changes it as ports come and go.
+        gateway.ip("link add switch up address 02:00:00:00:00:01 type bridge mcast_snooping 0")
+        gateway.ip(f"address add {self.gateway_address}/24 dev switch")
+
+
+class Host(Namespace):
+    def __init__(self, network):
+        super().__init__()
+        self.network = network
+        network.gateway.ip(f"link add {self.name} up master switch type veth peer name eth0 netns {self.name}")
+        # The emulator needs packets that fit the MTU, and IPv6 would bypass it.
+        self.ip("link set eth0 gso_max_segs 1 addrgenmode none")
+        self.ip("link set eth0 up")
+        self.change_address()
+
+    def change_address(self):
+        self.address = next(self.network.addresses)
+        self.ip("address flush dev eth0")
+        self.ip(f"address add {self.address}/{self.network.prefix_length} dev eth0")
+        self.ip(f"route replace default via {self.network.gateway_address} dev eth0 onlink")
+
+    def unplug(self):
+        self.network.gateway.ip(f"link set {self.name} nomaster")
+
+    def bytes_sent(self):
+        return json.loads(self.ip("-json -statistics link show eth0"))[0]["stats64"]["tx"]["bytes"]
+
+
+class Internet(Network):
+    """Every host has a public address and a line of its own."""
+
+    def __init__(self, suite, down_mbit=20, up_mbit=3, loss_percent=1, subnet=PUBLIC):
+        assert os.getpid() == 1, "a test must not change the machine's own network and mounts"
+        run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
+        os.environ["PATH"] += ":/usr/sbin"
+        super().__init__(suite, Namespace(), subnet, 32)
+        line = [f"--down-bits-per-second={down_mbit * 10**6}", f"--up-bits-per-second={up_mbit * 10**6}"]
+        line += [f"--loss-ppm={loss_percent * 10**4}", f"--round-trip-ms={ROUND_TRIP_MS}"]
+        with self.gateway.entered():
+            # Hosts must not discover each other through multicast.
+            run("nft", "table bridge filter { chain forward { type filter hook forward priority 0; policy drop; }; }")
+            emulator = suite.start("emulator", "testnet", "emulate", *line, TESTNET_OWN_NETWORK="1")
+            emulator.wait_until("open its sockets", lambda: run("ss", "--raw", "--all", "--no-header").stdout)
+
+
+class Router(Network):
+    """A LAN behind NAT. A symmetric router gives each flow a random port, which defeats hole punching."""
+
+    def __init__(self, internet, is_symmetric=False):
+        super().__init__(internet.suite, Host(internet), PRIVATE, 24)
+        with self.gateway.entered():
+            Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+            run("nft", FIREWALL % ("fully-random" if is_symmetric else ""))
+
+    def start_upnp(self):
+        name = f"miniupnpd-{self.gateway.name}"
+        Path(f"{name}.conf").write_text(UPNP_SETTINGS)
+        with self.gateway.entered():
+            daemon = self.suite.start(name, "miniupnpd", "-d", "-f", f"{name}.conf", "-P", f"{name}.pid")
+            daemon.wait_until("listen", lambda: ":1900" in run("ss", "--udp", "--listening", "--numeric").stdout)
+
+    def forwarded_ports(self):
+        """Returns the private ports that UPnP has opened."""
+        with self.gateway.entered():
+            listing = json.loads(run("nft", "--json", "list chain inet filter prerouting_miniupnpd").stdout)
+        rules = [item["rule"]["expr"] for item in listing["nftables"] if "rule" in item]
+        return {part["dnat"]["port"] for rule in rules for part in rule if "dnat" in part}
