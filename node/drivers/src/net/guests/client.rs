@@ -5,20 +5,49 @@
 //!
 //! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
+
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use libp2p::request_response::OutboundRequestId;
 use libp2p::{Multiaddr, PeerId};
 use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::RecvError;
+use tokio::time::timeout;
 
-use super::{GuestBehaviour, Limits, Request, Response};
+use super::progress::Progress;
+use super::{EXCHANGE_TIME_MAX, GuestBehaviour, Limits, Request, Response};
 
 /// Outbound requests that callers may be waiting for at once, per protocol.
 const REQUESTS_MAX: usize = 64;
 
 /// Delivers the response, or `None` if the request failed.
-pub(in crate::net) type Reply = oneshot::Sender<Option<Bytes>>;
+type ResponseSender = oneshot::Sender<Option<Bytes>>;
+
+/// The way back to the caller of a request.
+#[derive(Debug)]
+pub(in crate::net) struct Reply {
+    progress: oneshot::Sender<Progress>,
+    response: ResponseSender,
+}
+
+impl Reply {
+    /// Also returns the caller's future. It yields `None` if the request fails or its peer stalls,
+    /// and an error if the network has stopped.
+    pub(in crate::net) fn channel(
+        request_bytes: usize,
+    ) -> (Self, impl Future<Output = Result<Option<Bytes>, RecvError>>) {
+        let (progress, accepted) = oneshot::channel::<Progress>();
+        let (response, responded) = oneshot::channel();
+        let outcome = async move {
+            let progress = accepted.await?;
+            let exchange = progress.unless_stalled(request_bytes, responded);
+            timeout(EXCHANGE_TIME_MAX, exchange).await.ok().flatten().unwrap_or(Ok(None))
+        };
+        (Self { progress, response }, outcome)
+    }
+}
 
 /// A request that has not been sent yet.
 #[derive(Debug)]
@@ -26,7 +55,8 @@ struct QueuedRequest {
     peer: PeerId,
     address: Multiaddr,
     bytes: Bytes,
-    reply: Reply,
+    reply: ResponseSender,
+    progress: Progress,
 }
 
 /// The outbound requests of one guest protocol.
@@ -34,7 +64,7 @@ struct QueuedRequest {
 pub(in crate::net) struct GuestClient {
     outbound_per_peer: usize,
     /// Requests that have been sent. Includes abandoned ones, because they still count against the server's limit.
-    in_flight: BTreeMap<OutboundRequestId, (PeerId, Reply)>,
+    in_flight: BTreeMap<OutboundRequestId, (PeerId, ResponseSender, Progress)>,
     waiting: VecDeque<QueuedRequest>,
 }
 
@@ -53,14 +83,18 @@ impl GuestClient {
         bytes: Bytes,
         reply: Reply,
     ) {
+        let earlier = self.in_flight.values().find(|(other, ..)| *other == peer);
+        let progress = earlier.map(|(.., progress)| progress.clone()).unwrap_or_default();
+        drop(reply.progress.send(progress.clone()));
+        let reply = reply.response;
         // Drop abandoned requests to make room.
         self.waiting.retain(|waiting| !waiting.reply.is_closed());
-        let awaited = self.in_flight.values().filter(|(_, reply)| !reply.is_closed()).count();
+        let awaited = self.in_flight.values().filter(|(_, reply, _)| !reply.is_closed()).count();
         if awaited + self.waiting.len() >= REQUESTS_MAX {
             send_reply(reply, None);
             return;
         }
-        self.waiting.push_back(QueuedRequest { peer, address, bytes, reply });
+        self.waiting.push_back(QueuedRequest { peer, address, bytes, reply, progress });
         self.send_queued(guests);
     }
 
@@ -69,14 +103,14 @@ impl GuestClient {
         let Self { outbound_per_peer, in_flight, waiting } = self;
         let mut later = VecDeque::with_capacity(waiting.len());
         for next in waiting.drain(..) {
-            let sent = in_flight.values().filter(|(peer, _)| *peer == next.peer).count();
+            let sent = in_flight.values().filter(|(peer, ..)| *peer == next.peer).count();
             if sent >= *outbound_per_peer {
                 later.push_back(next);
             } else if !next.reply.is_closed() {
-                let QueuedRequest { peer, address, bytes, reply } = next;
-                let request = Request { bytes, permit: None };
+                let QueuedRequest { peer, address, bytes, reply, progress } = next;
+                let request = Request { bytes, permit: None, progress: progress.clone() };
                 let id = guests.send_request_with_addresses(&peer, request, vec![address]);
-                in_flight.insert(id, (peer, reply));
+                in_flight.insert(id, (peer, reply, progress));
             }
         }
         *waiting = later;
@@ -88,7 +122,7 @@ impl GuestClient {
         id: OutboundRequestId,
         response: Response,
     ) {
-        if let Some((_, reply)) = self.in_flight.remove(&id) {
+        if let Some((_, reply, _)) = self.in_flight.remove(&id) {
             send_reply(reply, Some(response.bytes));
         }
         self.send_queued(guests);
@@ -99,7 +133,7 @@ impl GuestClient {
         guests: &mut GuestBehaviour,
         id: OutboundRequestId,
     ) {
-        if let Some((_, reply)) = self.in_flight.remove(&id) {
+        if let Some((_, reply, _)) = self.in_flight.remove(&id) {
             send_reply(reply, None);
         }
         self.send_queued(guests);
@@ -107,6 +141,6 @@ impl GuestClient {
 }
 
 /// Replies to the caller, which may have stopped waiting.
-fn send_reply(reply: Reply, response: Option<Bytes>) {
+fn send_reply(reply: ResponseSender, response: Option<Bytes>) {
     let _has_gone = reply.send(response).is_err();
 }

@@ -1,7 +1,7 @@
 //! Reads and writes length-prefixed guest requests and responses.
 //!
 //! A buffer is allocated only after its length passes the limit, and a long request also needs a
-//! permit. Response writes time out, so a guest that stops reading cannot hold resources.
+//! permit. Every read and write has a timeout that grows with its bytes.
 //!
 //! A *guest* is a peer that is not a member of this cluster, such as a joining peer or a reader of public content.
 
@@ -9,29 +9,32 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use libp2p::StreamProtocol;
 use libp2p::request_response::Codec;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::Limits;
+use super::progress::{Progress, time_for};
+use super::slots::Slot;
 
 /// A request. A long inbound one holds a read permit.
 #[derive(Debug)]
 pub(in crate::net) struct Request {
     pub(super) bytes: Bytes,
     pub(super) permit: Option<OwnedSemaphorePermit>,
+    /// Shared by the outbound requests to one peer.
+    pub(super) progress: Progress,
 }
 
 /// A response. An outbound one holds its permit until it has been written.
 #[derive(Debug)]
 pub(in crate::net) struct Response {
     pub(super) bytes: Bytes,
-    pub(super) permit: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<Slot>,
     /// Counts against the guest's concurrent requests for as long as the permit is held.
     pub(super) open: Arc<()>,
 }
@@ -40,16 +43,17 @@ pub(in crate::net) struct Response {
 /// requests cannot block them. The stream limit per connection bounds their number.
 const SHORT_BYTES: usize = 1 << 10;
 
-/// Timeout for writing one chunk of a response. A stalled reader holds a permit that others need.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(4);
+/// The unit in which progress is checked. Yamux delivers whole frames of this size.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// The libp2p codec of one guest protocol. Clones share the read permits.
+/// The libp2p codec of one guest protocol. Each stream has a clone, and they share the read permits.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct GuestCodec {
     read_permits: Arc<Semaphore>,
     request_bytes_max: usize,
     response_bytes_max: usize,
+    /// The length and progress of the request that this stream has sent.
+    sent: (usize, Progress),
 }
 
 impl GuestCodec {
@@ -59,6 +63,7 @@ impl GuestCodec {
             read_permits: Arc::new(Semaphore::new(read_permits)),
             request_bytes_max,
             response_bytes_max,
+            sent: (0, Progress::default()),
         }
     }
 }
@@ -73,18 +78,22 @@ impl Codec for GuestCodec {
         T: AsyncRead + Unpin + Send,
     {
         // Read the length before taking a permit, or idle streams could hold all of them.
-        let length = read_length(io, self.request_bytes_max).await?;
+        let length = timeout(time_for(0), read_length(io, self.request_bytes_max)).await??;
         let permit =
             || Arc::clone(&self.read_permits).try_acquire_owned().map_err(io::Error::other);
         let permit = if length > SHORT_BYTES { Some(permit()?) } else { None };
-        Ok(Request { bytes: read_all(io, length).await?, permit })
+        Ok(Request { bytes: read_all(io, length).await?, permit, progress: Progress::default() })
     }
 
     async fn read_response<T>(&mut self, _: &StreamProtocol, io: &mut T) -> io::Result<Response>
     where
         T: AsyncRead + Unpin + Send,
     {
-        let length = read_length(io, self.response_bytes_max).await?;
+        let (request_bytes, progress) = &self.sent;
+        let length = read_length(io, self.response_bytes_max);
+        let length = progress.unless_stalled(*request_bytes, length).await;
+        let length = length.ok_or(io::ErrorKind::TimedOut)??;
+        let _arriving = progress.arriving();
         Ok(Response { bytes: read_all(io, length).await?, permit: None, open: Arc::default() })
     }
 
@@ -97,6 +106,7 @@ impl Codec for GuestCodec {
     where
         T: AsyncWrite + Unpin + Send,
     {
+        self.sent = (request.bytes.len(), request.progress);
         write(io, &request.bytes).await
     }
 
@@ -109,10 +119,13 @@ impl Codec for GuestCodec {
     where
         T: AsyncWrite + Unpin + Send,
     {
-        let Response { bytes, permit, open } = response;
-        let written = write_with_timeout(io, &bytes).await;
-        drop((permit, open));
-        written
+        let Response { bytes, permit, open: _open } = response;
+        let Some(slot) = permit else { return write(io, &bytes).await };
+        tokio::select! {
+            biased; // a finished response frees its slot anyway
+            written = write(io, &bytes) => written,
+            () = slot.evicted() => Err(io::ErrorKind::TimedOut.into()),
+        }
     }
 }
 
@@ -130,38 +143,41 @@ async fn read_length(io: &mut (impl AsyncRead + Unpin), bytes_max: usize) -> io:
 
 async fn read_all(io: &mut (impl AsyncRead + Unpin), length: usize) -> io::Result<Bytes> {
     let mut bytes = BytesMut::zeroed(length);
-    io.read_exact(&mut bytes).await?;
+    for chunk in bytes.chunks_mut(CHUNK_BYTES) {
+        timeout(time_for(chunk.len()), io.read_exact(chunk)).await??;
+    }
     Ok(bytes.freeze())
 }
 
-/// Like [`write`], but fails if the remote stops reading.
-async fn write_with_timeout(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
-    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes();
-    for part in [&length[..]].into_iter().chain(bytes.chunks(CHUNK_BYTES)) {
-        timeout(CHUNK_TIMEOUT, io.write_all(part)).await??;
-    }
-    timeout(CHUNK_TIMEOUT, io.flush()).await?
-}
-
+/// The timeout covers all bytes so far, because buffers and flow control accept them in bursts.
 async fn write(io: &mut (impl AsyncWrite + Unpin), bytes: &Bytes) -> io::Result<()> {
-    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-    io.write_all(&length.to_be_bytes()).await?;
-    io.write_all(bytes).await?;
-    io.flush().await
+    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes();
+    let started = Instant::now();
+    let mut written = 0;
+    for part in [&length[..]].into_iter().chain(bytes.chunks(CHUNK_BYTES)) {
+        written += part.len();
+        timeout_at(started + time_for(written), io.write_all(part)).await??;
+    }
+    timeout_at(started + time_for(written), io.flush()).await?
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use std::time::Duration;
 
     use bytes::Bytes;
     use futures::io::Cursor;
     use libp2p::request_response::Codec as _;
     use node_runtime::env::GuestProtocol;
     use protocol_base::limits::{JOIN_REQUEST_BYTES_MAX, JOIN_RESPONSE_BYTES_MAX};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+    use tokio::time::sleep;
+    use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
     use super::super::Limits;
-    use super::{GuestCodec, Request, Response, SHORT_BYTES};
+    use super::super::slots::Slots;
+    use super::{GuestCodec, Progress, Request, Response, SHORT_BYTES};
 
     fn block_on<T>(future: impl Future<Output = T>) -> T {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
@@ -183,10 +199,53 @@ mod tests {
     /// Returns an encoded request of `length` bytes.
     fn written(length: usize) -> Vec<u8> {
         let mut codec = codec();
-        let request = Request { bytes: Bytes::from(vec![7; length]), permit: None };
+        let request = Request {
+            bytes: Bytes::from(vec![7; length]),
+            permit: None,
+            progress: Progress::default(),
+        };
         let mut io = Cursor::new(Vec::new());
         block_on(codec.write_request(&limits().name, &mut io, request)).unwrap();
         io.into_inner()
+    }
+
+    /// Returns whether a response of 1 MiB arrives over a link that moves `rate` bytes per second.
+    async fn crosses(rate: usize, slots: Slots) -> bool {
+        let (server, mut uplink) = duplex(256 << 10);
+        let (mut downlink, client) = duplex(256 << 10);
+        let permit = slots.acquire().await;
+        let response = Response { bytes: vec![8; 1 << 20].into(), permit, open: Arc::default() };
+        tokio::spawn(async move {
+            codec().write_response(&limits().name, &mut server.compat(), response).await
+        });
+        tokio::spawn(async move {
+            let mut buffer = vec![0; rate];
+            while let Ok(length @ 1..) = uplink.read(&mut buffer).await
+                && downlink.write_all(&buffer[..length]).await.is_ok()
+            {
+                sleep(Duration::from_secs(1)).await;
+            }
+        });
+        codec().read_response(&limits().name, &mut client.compat()).await.is_ok()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_response_fails_only_if_it_trickles_or_its_slot_is_needed() {
+        let slots = Slots::new(1);
+        assert!(crosses(8 << 10, slots.clone()).await);
+        let both = tokio::join!(crosses(8 << 10, slots.clone()), crosses(8 << 10, slots.clone()));
+        assert_eq!(both, (false, true));
+        assert!(!crosses(100, slots).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_waits_behind_an_arriving_response() {
+        let progress = Progress::default();
+        let wait = || progress.unless_stalled(0, sleep(Duration::from_secs(60)));
+        let arriving = progress.arriving();
+        assert!(wait().await.is_some());
+        drop(arriving);
+        assert!(wait().await.is_none());
     }
 
     #[test]

@@ -39,6 +39,8 @@ pub(in crate::net) struct Limits {
     pub(super) streams_per_connection: usize,
     /// Request rate of one guest.
     pub(super) peer_requests: Rate,
+    /// The longest delay that keeps a guest within its request rate. Beyond it, requests fail.
+    pub(super) pacing_max: Duration,
     /// Request rate of all guests together.
     pub(super) total_requests: Rate,
     /// Response bandwidth to one guest, in KiB. Responses beyond it are delayed.
@@ -66,6 +68,7 @@ impl Limits {
                 outbound_per_peer: 2,
                 streams_per_connection: 4,
                 peer_requests: Rate { burst: 8, refill_interval: second },
+                pacing_max: Duration::ZERO,
                 // Allows twenty peers to join at the same time.
                 total_requests: Rate { burst: 128, refill_interval: second / 20 },
                 peer_kib: free,
@@ -81,9 +84,11 @@ impl Limits {
                     read_permits: 64,
                     response_permits: 16,
                     inbound_per_peer: 6,
-                    outbound_per_peer: 4,
+                    // Block transfers use four, which leaves one for catalogs and searches.
+                    outbound_per_peer: 5,
                     streams_per_connection: 12,
-                    peer_requests: Rate { burst: 64, refill_interval: second / 50 },
+                    peer_requests: Rate { burst: 64, refill_interval: second / 125 },
+                    pacing_max: second / 10,
                     total_requests: Rate { burst: 512, refill_interval: second / 500 },
                     // Allow a burst of two seconds.
                     peer_kib: Rate {

@@ -66,15 +66,16 @@ impl RateLimiter {
     pub(super) fn admits(&mut self, guest: PeerId, now: Instant) -> Option<Duration> {
         let Limits { peer_requests, total_requests, peer_kib, total_kib, .. } = self.limits;
         let one = self.guests.get_or_insert_mut(guest, || Buckets::full(now));
-        let request_wait =
-            one.requests.wait(peer_requests, now) + self.all.requests.wait(total_requests, now);
+        let pacing = one.requests.wait(peer_requests, now);
+        let is_too_frequent = pacing > self.limits.pacing_max
+            || self.all.requests.wait(total_requests, now) > Duration::ZERO;
         let wait = one.kib.wait(peer_kib, now).max(self.all.kib.wait(total_kib, now));
-        if request_wait > Duration::ZERO || wait > THROTTLE_DELAY_MAX {
+        if is_too_frequent || wait > THROTTLE_DELAY_MAX {
             return None;
         }
         one.requests.count(peer_requests, 1, now);
         self.all.requests.count(total_requests, 1, now);
-        Some(wait)
+        Some(wait.max(pacing))
     }
 
     /// Charges a response's size to the bandwidth buckets.

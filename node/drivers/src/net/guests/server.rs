@@ -16,11 +16,12 @@ use libp2p::PeerId;
 use libp2p::request_response::ResponseChannel;
 use node_runtime::env::GuestRequest;
 use protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, error};
 
 use super::limits::THROTTLE_DELAY_MAX;
+use super::slots::Slots;
 use super::{GuestBehaviour, Limits, RateLimiter, Request, Response};
 use crate::net::identity::peer_from_libp2p;
 
@@ -38,7 +39,7 @@ pub(in crate::net) struct GuestServer {
     rate_limiter: RateLimiter,
     response_bytes_max: usize,
     inbound_per_peer: usize,
-    response_permits: Arc<Semaphore>,
+    response_permits: Slots,
     /// A reference count per guest. Each request holds a clone until its response is written.
     open: BTreeMap<PeerId, Arc<()>>,
     service: mpsc::Sender<GuestRequest>,
@@ -52,7 +53,7 @@ impl GuestServer {
             rate_limiter: RateLimiter::new(limits, Instant::now()),
             response_bytes_max,
             inbound_per_peer,
-            response_permits: Arc::new(Semaphore::new(response_permits)),
+            response_permits: Slots::new(response_permits),
             open: BTreeMap::new(),
             service,
             waiting: FuturesUnordered::new(),
@@ -79,17 +80,15 @@ impl GuestServer {
         }
         let Some(wait) = self.rate_limiter.admits(from, Instant::now()) else { return false };
         // The request has been read, so release its read permit.
-        let Request { bytes: question, permit } = question;
+        let Request { bytes: question, permit, .. } = question;
         drop(permit);
         let service = self.service.clone();
-        let response_permits = Arc::clone(&self.response_permits);
+        let response_permits = self.response_permits.clone();
         let response = async move {
             if !wait.is_zero() {
                 sleep(wait).await;
             }
-            // Slow readers hold their permits, so bound the wait for one.
-            let permit =
-                timeout(THROTTLE_DELAY_MAX, response_permits.acquire_owned()).await.ok()?.ok()?;
+            let permit = timeout(THROTTLE_DELAY_MAX, response_permits.acquire()).await.ok()??;
             let (reply, responded) = oneshot::channel();
             service.try_send(GuestRequest { from: name, question, answer: reply }).ok()?;
             let bytes = timeout(NON_MEMBER_REQUEST_TIMEOUT, responded).await.ok()?.ok()?;
