@@ -18,23 +18,24 @@ use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{LinkProfile, SimEnv};
 
-use super::helpers::{on_any_plan, on_cluster, store, wait_until};
+use super::helpers::{on_any_plan, on_cluster, read, store, wait_until};
 
 /// More than the upload and download windows.
 const OBJECT_BYTES: usize = 40 << 20;
 
-/// Applies the WAN preset and slows every link. Returns the peers.
-async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
+/// Applies the preset and slows every link. Returns the peers.
+async fn slow_down(cluster: &Cluster, preset: TimeoutPreset) -> Vec<Node<SimEnv>> {
     let hosts = cluster.hosts();
     let nodes: Vec<_> =
         hosts.iter().map(|host| host.node().expect("the peer is running")).collect();
-    let op = Op::Control(ControlOp::SetTimeouts { preset: TimeoutPreset::Wan });
+    let op = Op::Control(ControlOp::SetTimeouts { preset });
     let set = nodes[0].meta().propose(op, Actor::System, Duration::from_secs(10));
     set.await.expect("the command commits");
-    let is_wan = || nodes.iter().all(|node| node.meta().timeouts() == TimeoutPreset::Wan);
-    wait_until(cluster, "every peer applies the preset", is_wan).await;
+    let is_set = || nodes.iter().all(|node| node.meta().timeouts() == preset);
+    wait_until(cluster, "every peer applies the preset", is_set).await;
     // Two such links share an uplink of 2 Mbit/s.
-    let delay = (Duration::from_millis(150), Duration::from_millis(150));
+    let one_way = Duration::from_millis(if preset == TimeoutPreset::Wan { 150 } else { 20 });
+    let delay = (one_way, one_way);
     let profile = LinkProfile { delay, bytes_per_second: 125_000, ..LinkProfile::default() };
     for from in &hosts {
         for to in &hosts {
@@ -50,7 +51,7 @@ async fn slow_down(cluster: &Cluster) -> Vec<Node<SimEnv>> {
 fn a_large_object_crosses_slow_links_without_a_timeout() {
     let one_replica = |plan: &mut Plan| plan.replicas = ReplicaCount::MIN;
     on_cluster(1, 3, one_replica, async |cluster| {
-        let nodes = slow_down(cluster).await;
+        let nodes = slow_down(cluster, TimeoutPreset::Wan).await;
         let timeouts = || -> u64 {
             nodes.iter().map(|node| node.objects().rpc.metrics().requests_timed_out.get()).sum()
         };
@@ -80,9 +81,23 @@ fn a_large_object_crosses_slow_links_without_a_timeout() {
 }
 
 #[test]
+fn default_timeouts_allow_for_a_queue_that_keeps_moving() {
+    let one_replica = |plan: &mut Plan| plan.replicas = ReplicaCount::MIN;
+    on_cluster(1, 2, one_replica, async |cluster| {
+        let nodes = slow_down(cluster, TimeoutPreset::Lan).await;
+        let root = Root::Bare(store(&nodes[0], 12 << 20).await);
+        let bytes = read(&nodes[1], root, ByteRange::default()).await.expect("every block arrives");
+        assert_eq!(bytes.len(), 12 << 20);
+        let [first, second] = [0, 1].map(|at| cluster.hosts()[at].machine.peer());
+        let sent = cluster.world.network().block_bytes(first, second);
+        assert!(sent < 13 << 20, "blocks were sent again: {sent} bytes");
+    });
+}
+
+#[test]
 fn cancelled_transfers_build_no_queue_ahead_of_a_small_request() {
     on_any_plan(1, 2, async |cluster| {
-        let nodes = slow_down(cluster).await;
+        let nodes = slow_down(cluster, TimeoutPreset::Wan).await;
         let (rpc, clock) = (&nodes[0].objects().rpc, cluster.world.clock());
         let peer = cluster.hosts()[1].machine.peer();
         let call = |request| rpc.call(peer, Class::Bulk, request, BLOCK_REQUEST_TIMEOUT);

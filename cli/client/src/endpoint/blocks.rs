@@ -10,9 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX};
 use protocol_base::{Cid, Fault};
+use reqwest::Response;
 use tokio::time::sleep;
 
-use super::{Endpoints, REQUEST_TIMEOUT, Routing};
+use super::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing};
+use crate::error::EndpointError;
 use crate::origin::Origin;
 use crate::request::ApiRequest;
 use crate::response::{body, verify_block};
@@ -20,8 +22,12 @@ use crate::response::{body, verify_block};
 /// Concurrent block requests, across all transfers of this process.
 pub const BLOCK_REQUESTS_MAX: usize = 16;
 
-/// The timeout for a block from a responsive peer, which may queue it behind others on a slow link.
-const QUEUED_BLOCK_TIMEOUT: Duration = protocol_base::timeouts::QUEUED_REQUEST_TIMEOUT;
+/// The timeout for a block while its peer is responsive. It lets all concurrent blocks share a link
+/// of 20 kbit/s.
+pub const BLOCK_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+
+/// How often a peer is checked while a block is sent to it.
+const UPLOAD_CHECK_INTERVAL: Duration = Duration::from_secs(180);
 
 impl Endpoints {
     /// Fetches and verifies a block. After a corrupt response, tries the next endpoint.
@@ -58,21 +64,10 @@ impl Endpoints {
         let below = ancestors.iter().map(Cid::to_string).collect::<Vec<_>>().join(",");
         let request = ApiRequest::get(format!("blocks/{cid}"), format!("get block {cid}"))
             .parameter_if("below", Some(below).filter(|below| !below.is_empty()));
-        let request = origin.apply(request).timeout(QUEUED_BLOCK_TIMEOUT);
+        let request = origin.apply(request).timeout(BLOCK_TIMEOUT);
         self.with_failover(Routing::RoundRobin, async |peer| {
-            let hang_detector = async {
-                sleep(REQUEST_TIMEOUT).await;
-                while self.is_responsive(peer).await {
-                    sleep(REQUEST_TIMEOUT).await;
-                }
-                let reason = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
-                peer.connection_error(&request.operation, &reason)
-            };
-            let response = tokio::select! {
-                biased; // a response counts, even if it came late
-                response = Box::pin(request.send_to(self, peer)) => response?,
-                failure = Box::pin(hang_detector) => return Err(failure),
-            };
+            let is_alive = async || self.is_responsive(peer).await;
+            let response = self.send_while(&request, peer, REQUEST_TIMEOUT, is_alive).await?;
             let bytes = body(peer, response, BLOCK_BYTES_MAX as usize).await?;
             verify_block(peer, cid, bytes).await
         })
@@ -84,8 +79,41 @@ impl Endpoints {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
         self.with_failover(Routing::RoundRobin, async |peer| {
-            request.send_to(self, peer).await.map(drop)
+            self.send_block(request, peer).await.map(drop)
         })
         .await
+    }
+
+    /// Sends a request whose body is a block, and waits for as long as `peer` is ready.
+    pub async fn send_block(
+        &self,
+        request: &ApiRequest,
+        peer: &Endpoint,
+    ) -> Result<Response, EndpointError> {
+        // The check shares the full uplink, so it gets the longer timeout.
+        let is_alive = async || self.is_ready(peer).await.is_ok();
+        self.send_while(request, peer, UPLOAD_CHECK_INTERVAL, is_alive).await
+    }
+
+    async fn send_while(
+        &self,
+        request: &ApiRequest,
+        peer: &Endpoint,
+        interval: Duration,
+        is_alive: impl AsyncFn() -> bool,
+    ) -> Result<Response, EndpointError> {
+        let hang_detector = async {
+            sleep(interval).await;
+            while is_alive().await {
+                sleep(interval).await;
+            }
+            let reason = format!("no response within {} s", interval.as_secs());
+            peer.connection_error(&request.operation, &reason)
+        };
+        tokio::select! {
+            biased; // a response counts, even if it came late
+            response = Box::pin(request.send_to(self, peer)) => response,
+            failure = Box::pin(hang_detector) => Err(failure),
+        }
     }
 }

@@ -25,7 +25,7 @@ use crate::response::{root_cause, send_request};
 use crate::tls;
 use crate::token::Token;
 use crate::trust::Trust;
-pub use blocks::BLOCK_REQUESTS_MAX;
+pub use blocks::{BLOCK_REQUESTS_MAX, BLOCK_TIMEOUT};
 pub use failover::{Routing, UNAVAILABLE_TIMEOUT};
 pub use root::linked_root;
 

@@ -7,12 +7,13 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use cli_base::output::Progress;
 use cli_base::target::Name;
 use cli_base::value::Match;
-use cli_client::endpoint::BLOCK_REQUESTS_MAX;
+use cli_client::endpoint::{BLOCK_REQUESTS_MAX, BLOCK_TIMEOUT, Routing};
 use cli_client::metadata::{cid_of, customer_key_fault};
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
+use cli_client::response::json_body;
 use cli_transfer::upload::journal::RESUME_WINDOW;
-use cli_transfer::upload::lease::{BLOCK_TIMEOUT, Lease, commit_timeout};
+use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::options::Storage;
 use cli_transfer::upload::resumable::{RESUMABLE_BYTES_MIN, is_missing_block};
 use cli_transfer::upload::store::Uploader;
@@ -251,7 +252,12 @@ impl<'a> Copier<'a> {
                 request = request.parameter(parameter, format!("{name}={value}"));
             }
         }
-        request.send(self.mirror.destination.endpoints).await
+        let endpoints = self.mirror.destination.endpoints;
+        endpoints
+            .with_failover(Routing::InOrder, async |peer| {
+                json_body(peer, &new.operation, endpoints.send_block(&request, peer).await?).await
+            })
+            .await
     }
 
     /// Sends the missing blocks in an upload, and commits it.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cli_base::target::{Name, segment};
-use cli_client::endpoint::Endpoints;
+use cli_client::endpoint::{BLOCK_TIMEOUT, Endpoints};
 use cli_client::request::ApiRequest;
 use protocol_api::{BUCKET_HEADER, UploadBegun};
 use protocol_base::dag::{Block, Root};
@@ -14,9 +14,6 @@ use super::journal::RESUME_WINDOW;
 use super::send::StreamUpload;
 use super::source::Source;
 use super::store::Uploader;
-
-/// Timeout for one block. Up to 16 blocks of 1 MiB share the uplink, so this allows 1 Mbit/s.
-pub const BLOCK_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns the timeout for a commit, during which the peer adds a reference to every block.
 pub fn commit_timeout(blocks: u64) -> Duration {

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use protocol_base::limits::{CREDIT_BYTES, FRAME_BODY_BYTES_MAX, REQUESTS_IN_FLIGHT_MAX};
+use protocol_base::limits::{
+    BLOCK_REQUEST_TIMEOUT, CREDIT_BYTES, FRAME_BODY_BYTES_MAX, REQUESTS_IN_FLIGHT_MAX,
+};
 use protocol_base::timeouts::{QUEUED_REQUEST_TIMEOUT, TimeoutPreset, transfer_time};
 use protocol_base::wire::{Class, Message, Reply, Request};
 use protocol_base::{Fault, Instant, Kind, PeerId};
@@ -26,6 +28,23 @@ const WINDOWED_BYTES_MIN: u32 = 256 << 10;
 /// Allowance for bytes that can be queued ahead of a request that already has its window slot:
 /// blocks of the other traffic class, and transfers that the remote peer initiates.
 const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
+
+/// A block transfer that takes this long under the LAN preset shows a [`Backlog`].
+const BACKLOG_MIN: Duration = Duration::from_secs(3);
+
+/// The response time of a recent block transfer. A window of blocks can take minutes on a slow link,
+/// so timeouts grow by this time while the queue keeps moving.
+#[derive(Clone, Copy, Debug)]
+struct Backlog {
+    delay: Duration,
+    until: Instant,
+}
+
+impl Backlog {
+    fn at(&self, now: Instant) -> Duration {
+        if now < self.until { self.delay } else { Duration::ZERO }
+    }
+}
 
 /// Identifies a pending request by peer, class and request id.
 type RequestKey = (PeerId, Class, u64);
@@ -56,6 +75,8 @@ struct RpcShared {
     responded: Mutex<BTreeMap<(PeerId, Class), Instant>>,
     /// The transfer window of each peer and class. Bounded by the size of the cluster.
     windows: Mutex<BTreeMap<(PeerId, Class), Arc<Window>>>,
+    /// Bounded by the size of the cluster.
+    backlogs: Mutex<BTreeMap<PeerId, Backlog>>,
     metrics: RpcMetrics,
 }
 
@@ -82,6 +103,10 @@ impl RpcShared {
 
     fn responded(&self) -> std::sync::MutexGuard<'_, BTreeMap<(PeerId, Class), Instant>> {
         self.responded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn backlogs(&self) -> std::sync::MutexGuard<'_, BTreeMap<PeerId, Backlog>> {
+        self.backlogs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn window(&self, peer: PeerId, class: Class) -> Arc<Window> {
@@ -120,6 +145,31 @@ impl<E: Env> Rpc<E> {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
     }
 
+    /// Returns how long a transfer now waits for one block before it turns to another replica.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn block_timeout(&self) -> Duration {
+        let longest = self.shared.backlogs().values().map(|it| it.at(self.env.now())).max();
+        self.timeouts().block_timeout() + longest.unwrap_or_default()
+    }
+
+    /// Both classes that carry blocks share a connection, and so a backlog.
+    fn backlog(&self, peer: PeerId, class: Class) -> Duration {
+        let backlog = self.shared.backlogs().get(&peer).copied();
+        backlog
+            .filter(|_| class != Class::Control)
+            .map_or(Duration::ZERO, |it| it.at(self.env.now()))
+    }
+
+    fn note_transfer(&self, peer: PeerId, elapsed: Duration) {
+        if elapsed < BACKLOG_MIN || self.timeouts() != TimeoutPreset::Lan {
+            return;
+        }
+        let delay = elapsed.min(QUEUED_REQUEST_TIMEOUT).max(self.backlog(peer, Class::Bulk));
+        let until = self.env.now().after(2 * BLOCK_REQUEST_TIMEOUT);
+        self.shared.backlogs().insert(peer, Backlog { delay, until });
+    }
+
     /// Sends a request and waits for its response.
     ///
     /// `timeout` is the timeout on a LAN, and is scaled by [`Self::timeouts`]. It includes the
@@ -155,11 +205,22 @@ impl<E: Env> Rpc<E> {
             return Box::pin(self.call_while_progressing(to, class, request, timeout, is_urgent))
                 .await;
         }
-        let deadline = self.env.now().after(timeout);
+        let started = self.env.now();
+        let expired = async {
+            let mut waited = timeout;
+            loop {
+                self.env.sleep_until(started.after(waited)).await;
+                let allowed = timeout.saturating_add(self.backlog(to, class));
+                if allowed <= waited {
+                    return waited;
+                }
+                waited = allowed.min(waited.saturating_add(BLOCK_REQUEST_TIMEOUT));
+            }
+        };
         tokio::select! {
             biased; // a response beats a deadline that has just passed
             outcome = self.call_without_deadline(to, class, request, timeout) => outcome,
-            () = self.env.sleep_until(deadline) => Err(self.timed_out(to, timeout)),
+            waited = expired => Err(self.timed_out(to, waited)),
         }
     }
 
@@ -272,6 +333,8 @@ impl<E: Env> Rpc<E> {
             | Request::Referenced { .. }
             | Request::RepairStatus => CreditPool::General,
         };
+        let started = self.env.now();
+        let is_transfer = class != Class::Control && cost_bytes(&request) >= WINDOWED_BYTES_MIN;
         let credit = self.shared.credit(to, class, pool);
         let stopped = |_| Fault::new(Kind::Unavailable, "this peer is shutting down");
         let _permit = credit.acquire_many(cost_bytes(&request)).await.map_err(stopped)?;
@@ -292,7 +355,12 @@ impl<E: Env> Rpc<E> {
             .map_err(|error| Fault::new(Kind::Unavailable, error.to_string()))?;
         self.shared.metrics.requests_sent.inc();
         match reply.await {
-            Ok(outcome) => outcome,
+            Ok(outcome) => {
+                if is_transfer && outcome.is_ok() {
+                    self.note_transfer(to, self.env.now().since(started));
+                }
+                outcome
+            }
             Err(_) => {
                 Err(Fault::new(Kind::Unavailable, format!("the connection to peer {to} was lost")))
             }

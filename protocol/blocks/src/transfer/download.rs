@@ -187,6 +187,12 @@ impl Download {
         self.fetches.get(cid).map(|fetch| fetch.bytes_expected)
     }
 
+    /// Changes the request timeout, also for the requests in flight.
+    #[doc(hidden)]
+    pub const fn set_request_timeout(&mut self, timeout: Duration) {
+        self.config.request_timeout = timeout;
+    }
+
     /// Returns whether the download has emitted its last output.
     #[must_use]
     pub const fn is_over(&self) -> bool {

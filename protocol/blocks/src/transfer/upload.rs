@@ -178,6 +178,13 @@ impl Upload {
         self
     }
 
+    /// Changes the request timeout, also for the requests in flight.
+    #[doc(hidden)]
+    pub const fn set_request_timeout(&mut self, timeout: Duration) {
+        self.config.request_timeout = timeout;
+        self.rule.request_timeout = timeout;
+    }
+
     /// Returns whether there is room for another block. This changes only in [`Upload::handle`].
     #[must_use]
     pub fn wants_more(&self) -> bool {

@@ -233,7 +233,7 @@ impl<E: Env> FragmentWrite<E> {
         mut request: BoxFuture<'_, Result<T, Fault>>,
     ) -> Result<T, Fault> {
         let ObjectContext { env, rpc, state, .. } = &self.context;
-        let deadline = env.now().after(rpc.timeouts().block_timeout());
+        let started = env.now();
         while self.is_usable(peer) {
             let failure = tokio::select! {
                 biased; // a response makes the check unnecessary
@@ -243,7 +243,7 @@ impl<E: Env> FragmentWrite<E> {
                 },
                 () = env.sleep_until(env.now().after(CHECK_INTERVAL)) => None,
             };
-            if env.now() >= deadline {
+            if env.now().since(started) >= rpc.block_timeout() {
                 state.direct.avoid(env.now(), peer, Kind::Unavailable);
             }
             if let Some(fault) = failure {

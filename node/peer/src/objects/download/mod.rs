@@ -339,6 +339,7 @@ impl<E: Env> DownloadTask<E> {
             }
             let mut outputs = Vec::new();
             let now = self.context.env.now();
+            self.machine.set_request_timeout(self.context.rpc.block_timeout());
             self.machine.handle(now, input, &mut self.context.pace(), &mut outputs);
             for output in outputs {
                 match output {

@@ -431,6 +431,7 @@ impl<E: Env> UploadTask<E> {
     fn step(&mut self, input: UploadInput) {
         let mut outputs = Vec::new();
         let now = self.context.env.now();
+        self.machine.set_request_timeout(self.context.rpc.block_timeout());
         if input == UploadInput::Tick {
             self.machine.extend_timeouts(now, |write| self.context.waits_for(write));
         }
