@@ -8,6 +8,7 @@ use std::time::Duration;
 use cli_base::failure::Failure;
 use cli_base::target::{Name, Target};
 use cli_client::endpoint::Endpoints;
+use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use protocol_api::{Imported, Object, ObjectOp, UploadBegun};
 use protocol_base::{Cid, Fault, Kind};
@@ -59,6 +60,8 @@ async fn import_and_commit(
     let path = format!("content/{cid}/import");
     let request =
         ApiRequest::write(Method::POST, path, format!("import {cid}")).timeout(IMPORT_TIMEOUT);
+    // The peer reuses the blocks of the object that the import replaces.
+    let request = Origin::Object(name, None).apply(request);
     let imported: Imported = request.parameter("upload", upload).send(endpoints).await?;
     let op = ObjectOp::Name {
         cid: imported.cid,

@@ -1,6 +1,9 @@
 //! Searches inside the documents of another cluster: freshness, privacy, and peers that cannot serve
 //! them.
 
+mod blocks;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -100,7 +103,7 @@ impl Overlay {
     async fn search(&self, query: &str, contents: ContentScope) -> ContentResults {
         let query = Query::parse(query).unwrap();
         let page = Page { after: 0, limit: 20 };
-        let search = ContentSearch { query, scope: Scope::All, contents, page };
+        let search = ContentSearch { query, scope: Scope::All, contents, page, fold: false };
         let found =
             self.reader.call(TIMEOUT, async move |node| node.search_contents(None, search).await);
         found.await.unwrap().unwrap()
@@ -308,4 +311,34 @@ fn an_older_cluster_gets_no_query_and_no_penalty() {
         }
         assert_eq!(overlay.known().reach, Reachability::Reached);
     });
+}
+
+/// Both clusters publish the same objects, and one content has more copies than a first pass reads.
+#[test]
+fn folded_pages_show_each_content_once_with_its_holders() {
+    let test = async |world: World| {
+        let overlay = Overlay::start(world, 1).await;
+        for number in 0..110 {
+            overlay.put(&format!("copy {number}"), "equal", true).await;
+        }
+        overlay.settle().await;
+        let mut holders = BTreeMap::new();
+        for after in (0..16).step_by(4) {
+            let (query, page) = (Query::parse("").unwrap(), Page { after, limit: 4 });
+            let contents = ContentScope::Off;
+            let search = ContentSearch { query, scope: Scope::All, contents, page, fold: true };
+            let search = overlay
+                .reader
+                .call(TIMEOUT, async move |node| node.search_contents(None, search).await);
+            let found = search.await.unwrap().unwrap();
+            for (hit, copies) in found.searched.hits.into_iter().zip(found.copies) {
+                let parts = (hit.part, copies[0].part, copies.len());
+                assert_eq!(holders.insert(hit.document.cid, parts), None);
+            }
+        }
+        let mut holders = Vec::from_iter(holders.into_values());
+        holders.sort_unstable();
+        assert_eq!(holders, [vec![(0, 1, 1); 12], vec![(1, 1, 16)]].concat());
+    };
+    sim::run(1, false, test).unwrap();
 }

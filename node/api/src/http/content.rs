@@ -16,6 +16,7 @@ use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Fault, Kind, OwnerId};
 use protocol_metadata::metadata::{BucketName, Op, Outcome, Source, UserName, query};
 
+use super::block_reuse::base_of;
 use super::{documents, info, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::entity::{Entity, Payload};
@@ -138,13 +139,15 @@ pub(super) async fn pin(
 ///
 /// To keep the content, name it with `POST objects/{bucket}/{key}` or pin it.
 #[utoipa::path(post, path = "/api/v1/content/{cid}/import",
-    params(("upload" = String, Query), ("replicas" = Option<u8>, Query)),
+    params(("upload" = String, Query), ("replicas" = Option<u8>, Query),
+        ("X-Shoal-Object" = Option<String>, Header, description = "A local object, as percent-encoded BUCKET/KEY, whose blocks need not be fetched")),
     responses((status = 200, body = api::Imported), (status = 404, body = api::Problem)))]
 pub(super) async fn import(
     State(api): State<Arc<Api>>,
     caller: Caller,
     cid: CidPath,
     Query(query): Query<Vec<(String, String)>>,
+    headers: HeaderMap,
 ) -> Result<Json<api::Imported>, Failure> {
     let root = parse_cid(cid)?;
     let mut params = Params::new(query);
@@ -154,7 +157,8 @@ pub(super) async fn import(
         Failure::invalid("upload=ID is required; start an upload with POST /api/v1/uploads")
     })?;
     let options = UploadOptions { replicas, ..UploadOptions::default() };
-    let (size, listed) = api.node.import(caller.actor(), root, upload, options).await?;
+    let basis = base_of(&api, &caller, &headers).await?.map(|base| base.root);
+    let (size, listed) = api.node.import_over(basis, caller.actor(), root, upload, options).await?;
     let (content_type, tags) = listed.map(|listed| (listed.content_type, listed.tags)).unzip();
     let cid = root.to_string();
     Ok(Json(api::Imported { cid, size, content_type, tags: tags.unwrap_or_default() }))

@@ -4,38 +4,34 @@
 //! [`super::sources`]). Every block is verified before delivery, and a peer that sends a corrupt
 //! block is not used again for this content. Memory is bounded by the read-ahead window.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::{FuturesUnordered, StreamExt as _};
+use futures::stream::{self, FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
+use protocol_base::dag::pb::Node;
 use protocol_base::dag::{BlockPaths, ByteRange, Reader};
-use protocol_base::limits::{CHUNK_BYTES, UNREAD_MAX};
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::limits::{CHUNK_BYTES, READ_LINKS_MAX, UNREAD_MAX};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_blocks::transfer::fault_of;
-use protocol_federation::catalog::{OverlayRequest, OverlayResponse, SourceOutcome};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{Instrument, debug};
 
-use super::client::send_request;
-use super::import::ImportTarget;
-use super::sources::{SharedSources, entries_of, sources};
+use super::block_client::RemoteDag;
+use super::sources::{entries_of, sources};
 use super::{Catalogs, FederationContext};
 use crate::objects::Download;
 
-/// Concurrent block requests.
-pub(super) const IN_FLIGHT_MAX: usize = 4;
+/// Blocks that one download wants at once. The scheduler decides how many are being transferred.
+pub(super) const IN_FLIGHT_MAX: usize = 16;
 
 /// Bytes buffered for the consumer or in flight.
 const WINDOW_BYTES: u64 = 16 << 20;
 
-/// Attempts per block, across all sources.
-const ATTEMPTS_MAX: u32 = 16;
-
-/// Failed attempts on the listing clusters before other providers are looked up.
-const ATTEMPTS_BEFORE_LOOKUP: u32 = 3;
+/// When a client reads a directory, entries up to this size are fetched before it asks for them.
+const SMALL_ENTRY_BYTES: u64 = 128 << 10;
+/// The bytes that are fetched ahead per directory node, and the entries that are wanted at once.
+const PREFETCH_BYTES: usize = 4 << 20;
+const PREFETCH_ENTRIES: usize = 256;
 
 /// Opens a range of remote content and returns once its size is known.
 ///
@@ -49,32 +45,18 @@ pub(crate) async fn fetch<E: Env>(
     range: ByteRange,
 ) -> Result<Download, Fault> {
     let listed = entries_of(context, catalogs, root).await?;
-    let sources = sources(context, catalogs, root, &listed).await?;
-    open((context, catalogs), root, range, sources, None).await
-}
-
-/// Starts a download of a file. With a `target`, each block is also stored there.
-pub(super) async fn open<E: Env>(
-    (context, catalogs): (&FederationContext<E>, &Catalogs),
-    root: Cid,
-    range: ByteRange,
-    sources: SharedSources,
-    target: Option<ImportTarget>,
-) -> Result<Download, Fault> {
+    let sources = sources(context, catalogs, root, &listed, None).await?;
+    let dag = RemoteDag { context: context.clone(), catalogs: catalogs.clone(), sources, root };
     let permit = context.objects.admit()?;
     context.metrics.fetches.inc();
     let (opened, is_open) = oneshot::channel();
     let (out, pieces) = mpsc::channel(1);
     let (failed, end) = oneshot::channel();
     let flow = FetchTask {
-        context: context.clone(),
-        catalogs: catalogs.clone(),
-        root,
-        sources,
+        dag,
         reader: Reader::new(root, range),
         paths: BlockPaths::new(root),
         in_flight: FuturesUnordered::new(),
-        target,
         ready: None,
     };
     let task = async move {
@@ -104,30 +86,50 @@ pub(crate) async fn fetch_block<E: Env>(
         Some(sources) => sources,
         None => {
             let listed = entries_of(context, catalogs, *root).await?;
-            sources(context, catalogs, *root, &listed).await?
+            sources(context, catalogs, *root, &listed, None).await?
         }
     };
-    let _permit = context.objects.admit()?;
-    let handles = (context.clone(), catalogs.clone());
-    let bytes = get(handles, sources.clone(), *root, path.to_vec()).await;
+    let permit = context.objects.admit()?;
+    let dag =
+        RemoteDag { context: context.clone(), catalogs: catalogs.clone(), sources, root: *root };
+    let bytes = dag.get(path.to_vec()).await;
     // After a failure, forget the sources so that the next request looks them up again.
-    catalogs.cache_sources(*root, bytes.is_ok().then_some(sources));
+    catalogs.cache_sources(*root, bytes.is_ok().then(|| dag.sources.clone()));
     let bytes = bytes?;
     context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
+    if path.last().unwrap_or(root).codec() == Codec::DagPb {
+        let entries = prefetch(dag, path.to_vec(), bytes.clone());
+        context.env.spawn("fetch.entries", async move {
+            entries.await;
+            drop(permit);
+        });
+    }
     Ok(bytes)
+}
+
+/// Caches the small entries of the directory `node`. A client asks for only a few per round trip.
+async fn prefetch<E: Env>(dag: RemoteDag<E>, path: Vec<Cid>, node: Bytes) {
+    let mut links = Node::decode(&node, READ_LINKS_MAX).unwrap_or_default().links;
+    links.retain(|link| !link.name.is_empty() && link.dag_bytes <= SMALL_ENTRY_BYTES);
+    // The CLI starts with the last entry.
+    let entries: Vec<Cid> = links.iter().rev().map(|link| link.cid).collect();
+    let requests = stream::iter(entries).map(|cid| dag.get([path.as_slice(), &[cid]].concat()));
+    let mut blocks = requests.buffer_unordered(PREFETCH_ENTRIES);
+    let mut bytes = 0;
+    while bytes < PREFETCH_BYTES
+        && let Some(Ok(block)) = blocks.next().await
+    {
+        bytes += block.len();
+    }
 }
 
 type FetchedBlock = (Cid, Result<Bytes, Fault>);
 
 struct FetchTask<E: Env> {
-    context: FederationContext<E>,
-    catalogs: Catalogs,
-    root: Cid,
-    sources: SharedSources,
+    dag: RemoteDag<E>,
     reader: Reader,
     paths: BlockPaths,
     in_flight: FuturesUnordered<BoxFuture<'static, FetchedBlock>>,
-    target: Option<ImportTarget>,
     /// The next piece to deliver.
     ready: Option<Bytes>,
 }
@@ -142,8 +144,8 @@ impl<E: Env> FetchTask<E> {
         let mut opened = Some(opened);
         let end = self.stream(&mut opened, &out).await;
         let Err(fault) = end else { return };
-        self.context.metrics.fetches_failed.inc();
-        debug!(root = %self.root, err = %fault, "fetch failed");
+        self.dag.context.metrics.fetches_failed.inc();
+        debug!(root = %self.dag.root, err = %fault, "fetch failed");
         // The consumer may have disconnected.
         match opened.take() {
             Some(opened) => drop(opened.send(Err(fault))),
@@ -156,7 +158,7 @@ impl<E: Env> FetchTask<E> {
         opened: &mut Option<oneshot::Sender<Result<u64, Fault>>>,
         out: &mpsc::Sender<Bytes>,
     ) -> Result<(), Fault> {
-        let mut unread_since = self.context.env.now();
+        let mut unread_since = self.dag.context.env.now();
         loop {
             if let (Some(size), Some(_)) = (self.reader.size(), opened.as_ref())
                 && let Some(opened) = opened.take()
@@ -165,7 +167,7 @@ impl<E: Env> FetchTask<E> {
             }
             if self.ready.is_none() {
                 self.ready = self.reader.next_bytes();
-                unread_since = self.context.env.now();
+                unread_since = self.dag.context.env.now();
             }
             if self.ready.is_none() && self.reader.is_finished() {
                 return Ok(());
@@ -178,14 +180,14 @@ impl<E: Env> FetchTask<E> {
                 slot = out.reserve(), if self.ready.is_some() => {
                     let Ok(slot) = slot else { return Ok(()) };
                     if let Some(bytes) = self.ready.take() {
-                        self.context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
+                        self.dag.context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
                         slot.send(bytes);
                     }
                 }
                 Some((cid, bytes)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.supply(cid, bytes?)?;
                 }
-                () = self.context.env.sleep_until(idle_deadline), if self.ready.is_some() => {
+                () = self.dag.context.env.sleep_until(idle_deadline), if self.ready.is_some() => {
                     let detail = format!("download timed out: the client read nothing for {} s", UNREAD_MAX.as_secs());
                     return Err(Fault::new(Kind::Unavailable, detail));
                 }
@@ -199,107 +201,20 @@ impl<E: Env> FetchTask<E> {
         while self.in_flight.len() < IN_FLIGHT_MAX {
             let ahead =
                 self.reader.bytes_ready() + self.in_flight.len() as u64 * u64::from(CHUNK_BYTES);
-            if ahead >= WINDOW_BYTES && !self.in_flight.is_empty() {
+            if ahead >= WINDOW_BYTES && (self.ready.is_some() || !self.in_flight.is_empty()) {
                 break;
             }
             let Some(wanted) = self.reader.next_wanted() else { break };
-            let path = self.paths.to(wanted.cid).map_err(|error| fault_of(self.root, &error))?;
-            let handles = (self.context.clone(), self.catalogs.clone());
-            let get = get(handles, self.sources.clone(), self.root, path);
-            let context = self.context.clone();
-            let target = self.target.clone();
-            self.in_flight.push(Box::pin(async move {
-                let fetched = get.await;
-                let (Ok(bytes), Some(target)) = (&fetched, target) else {
-                    return (wanted.cid, fetched);
-                };
-                let stored = target.store(&context, wanted.cid, bytes.clone()).await;
-                (wanted.cid, stored.and(fetched))
-            }));
+            let path =
+                self.paths.to(wanted.cid).map_err(|error| fault_of(self.dag.root, &error))?;
+            let dag = self.dag.clone();
+            self.in_flight.push(Box::pin(async move { (wanted.cid, dag.get(path).await) }));
         }
         Ok(())
     }
 
     fn supply(&mut self, cid: Cid, bytes: Bytes) -> Result<(), Fault> {
-        self.paths.learn(cid, &bytes).map_err(|error| fault_of(self.root, &error))?;
-        self.reader.supply(cid, bytes).map_err(|error| fault_of(self.root, &error))
+        self.paths.learn(cid, &bytes).map_err(|error| fault_of(self.dag.root, &error))?;
+        self.reader.supply(cid, bytes).map_err(|error| fault_of(self.dag.root, &error))
     }
-}
-
-/// Fetches and verifies one block.
-pub(super) async fn get<E: Env>(
-    (context, catalogs): (FederationContext<E>, Catalogs),
-    sources: SharedSources,
-    root: Cid,
-    path: Vec<Cid>,
-) -> Result<Bytes, Fault> {
-    let cid = path.last().copied().unwrap_or(root);
-    let request = OverlayRequest::Block { root, path };
-    let mut is_missing = false;
-    let mut tried = BTreeSet::new();
-    let mut looked_up = false;
-    for attempt in 1..=ATTEMPTS_MAX {
-        let next = sources.lock().next_contact();
-        let is_first = next.as_ref().is_some_and(|contact| !tried.contains(contact));
-        // Look for other providers only after all or many listed sources have failed. A timeout may
-        // be transient, and every extra provider learns which CID is wanted.
-        let exhausted =
-            !is_first && (is_missing || next.is_none() || attempt > ATTEMPTS_BEFORE_LOOKUP);
-        if !looked_up && (exhausted || attempt > ATTEMPTS_MAX / 2) {
-            looked_up = true;
-            if let Err(err) = sources.find_more_providers(&context, &catalogs, root).await {
-                debug!(%root, %err, "no other provider found");
-            }
-            continue;
-        }
-        let Some(contact) = next else { break };
-        // One source lacks the block and no other delivered it. Treat it as withdrawn instead of
-        // waiting for offline sources again.
-        if !is_first && is_missing {
-            break;
-        }
-        tried.insert(contact.clone());
-        let sent_at = context.env.now();
-        let outcome = match send_request(&context.env, vec![contact.clone()], &request).await {
-            Some((peer, OverlayResponse::Block(bytes))) => {
-                let checked = bytes.clone();
-                if context.env.compute(move || cid.matches(&checked)).await {
-                    let took = context.env.now().since(sent_at);
-                    sources.lock().note(&contact, SourceOutcome::Right(took), attempt);
-                    return Ok(bytes);
-                }
-                context.objects.metrics.corrupt_blocks.inc();
-                debug!(%peer, %cid, "remote peer sent a block that does not match its CID");
-                SourceOutcome::Wrong
-            }
-            Some((_, OverlayResponse::NotFound)) => {
-                is_missing = true;
-                SourceOutcome::Missing
-            }
-            Some((_, OverlayResponse::Busy { retry_after_ms })) => {
-                // A busy peer may still have the block.
-                tried.remove(&contact);
-                SourceOutcome::Busy(Duration::from_millis(retry_after_ms.into()))
-            }
-            Some((
-                _,
-                OverlayResponse::Heads(_)
-                | OverlayResponse::Compared(_)
-                | OverlayResponse::Changes { .. }
-                | OverlayResponse::Reconcile { .. }
-                | OverlayResponse::Entries(_)
-                | OverlayResponse::Summary { .. }
-                | OverlayResponse::Found(_),
-            )) => SourceOutcome::Wrong,
-            None => SourceOutcome::Not,
-        };
-        let pause = sources.lock().note(&contact, outcome, attempt);
-        context.env.sleep_until(context.env.now().after(pause)).await;
-    }
-    let (kind, why) = if is_missing {
-        (Kind::NotFound, "it was withdrawn or was never public")
-    } else {
-        (Kind::Unavailable, "no peer of the publishing cluster responded; retry later")
-    };
-    Err(Fault::new(kind, format!("cannot fetch block {cid} of {root}: {why}")))
 }

@@ -3,19 +3,36 @@
 //! Each block is verified and stored as it arrives. Nothing is committed here: the caller names or
 //! pins the upload, or its blocks are freed when it ends.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
 use node_services::index::Document;
-use protocol_base::dag::{Audit, AuditError, AuditStep, ByteRange, Content};
-use protocol_base::limits::BLOCK_PATH_LENGTH_MAX;
-use protocol_base::{Cid, Codec, Fault, Kind, OwnerId};
+use node_services::meta::Freshness;
+use protocol_base::dag::{Audit, AuditError, AuditStep, Content};
+use protocol_base::{Cid, ClusterId, Fault, Kind, OwnerId};
+use protocol_metadata::metadata::friends::{Audience, query};
 use protocol_metadata::metadata::{Actor, ContentType, DIRECTORY_TYPE};
+use tokio::sync::{OnceCell, Semaphore};
 
-use super::fetch::{IN_FLIGHT_MAX, get, open};
-use super::sources::{SharedSources, entries_of, sources};
+use super::block_client::RemoteDag;
+use super::fetch::IN_FLIGHT_MAX;
+use super::sources::{entries_of, sources};
 use super::{Catalogs, FederationContext};
-use crate::objects::{UploadOptions, put_block};
+use crate::objects::{Root, UploadOptions, block, blocks_of, put_block, while_renewed};
+
+/// Blocks that one import reads from or writes to this cluster at once. Each takes a transfer slot.
+const LOCAL_TRANSFERS_MAX: usize = 4;
+
+/// The interior nodes of a file with a size limit may add an eighth of that limit, and this much.
+const NODE_BYTES_FREE: u64 = 4 << 10;
+
+/// How long an import that has begun from an origin retries one block. A large file takes hours on a
+/// home line, and would otherwise start again after every outage.
+const OUTAGE_MAX: Duration = Duration::from_secs(3600);
+const OUTAGE_PAUSE: Duration = Duration::from_secs(2);
 
 /// The upload that stores fetched blocks.
 #[derive(Clone, Debug)]
@@ -25,100 +42,90 @@ pub(crate) struct ImportTarget {
     pub(crate) options: UploadOptions,
 }
 
-impl ImportTarget {
-    pub(super) async fn store<E: Env>(
-        &self,
-        context: &FederationContext<E>,
-        cid: Cid,
-        bytes: Bytes,
-    ) -> Result<(), Fault> {
-        put_block(&context.objects, &self.actor, self.upload, (cid, bytes), self.options).await
-    }
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ImportOptions {
+    /// Local content that the importer may read, whose blocks need not be fetched. No other local
+    /// block is used, because a publisher could name a private one.
+    pub(crate) basis: Option<Cid>,
+    pub(crate) size_max: Option<u64>,
+    /// The cluster whose listing is being copied. It is always a source, and other listings do not
+    /// describe the content.
+    pub(crate) origin: Option<ClusterId>,
 }
 
 /// Imports `root`, and returns its size and its catalog metadata, if any. A directory always has
 /// metadata, with the content type [`DIRECTORY_TYPE`]. Its size is that of all its blocks.
 ///
 /// # Errors
-/// [`Kind::Invalid`] if the DAG is malformed, too deep, or not of the size that a catalog lists. See
-/// also [`super::fetch()`] and [`put_block`].
+/// [`Kind::Invalid`] if the DAG is malformed, too deep, too large, or not of the size that a
+/// catalog lists. See also [`super::fetch()`] and [`put_block`].
 pub(crate) async fn import<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     root: Cid,
     target: ImportTarget,
+    options: ImportOptions,
 ) -> Result<(u64, Option<Document>), Fault> {
+    let _permit = context.objects.admit()?;
     let listed = entries_of(context, catalogs, root).await?;
-    let sources = sources(context, catalogs, root, &listed).await?;
-    let import = Import { context, catalogs, sources, root, target, listed };
-    if !import.is_directory().await? {
-        let size = Box::pin(import.file()).await?;
-        return Ok((size, common_metadata(import.listed)));
-    }
+    let basis = match options.basis {
+        Some(basis) => Box::pin(blocks_of(&context.objects, basis)).await,
+        None => BTreeSet::new(),
+    };
+    let remote = OnceCell::new();
+    let slots = Semaphore::new(LOCAL_TRANSFERS_MAX);
+    let import = Import { context, catalogs, root, target, options, listed, basis, remote, slots };
     context.metrics.fetches.inc();
-    let size = Box::pin(import.directory()).await.inspect_err(|_| {
+    let ImportTarget { actor, upload, .. } = &import.target;
+    let copy = while_renewed(&context.objects, actor, *upload, Box::pin(import.copy()));
+    Box::pin(copy).await.inspect_err(|_| {
         context.metrics.fetches_failed.inc();
-    })?;
-    let metadata = common_metadata(import.listed).unwrap_or_default();
-    Ok((size, Some(Document { content_type: DIRECTORY_TYPE.to_owned(), ..metadata })))
+    })
 }
 
 struct Import<'a, E: Env> {
     context: &'a FederationContext<E>,
     catalogs: &'a Catalogs,
-    sources: SharedSources,
     root: Cid,
     target: ImportTarget,
+    options: ImportOptions,
     /// The catalog entries for the root.
     listed: Vec<Document>,
+    basis: BTreeSet<Cid>,
+    /// Set when the first block is needed that the basis lacks.
+    remote: OnceCell<RemoteDag<E>>,
+    slots: Semaphore,
 }
 
 impl<E: Env> Import<'_, E> {
-    async fn fetch(&self, path: Vec<Cid>) -> Result<Bytes, Fault> {
-        let handles = (self.context.clone(), self.catalogs.clone());
-        get(handles, self.sources.clone(), self.root, path).await
-    }
-
-    async fn is_directory(&self) -> Result<bool, Fault> {
-        if self.root.codec() == Codec::Raw {
-            return Ok(false);
-        }
-        let _permit = self.context.objects.admit()?;
-        let content = Content::of_root(self.root, &self.fetch(Vec::new()).await?);
-        Ok(content.map_err(|error| self.invalid(&error.to_string()))? == Content::Directory)
-    }
-
-    async fn file(&self) -> Result<u64, Fault> {
-        let handles = (self.context, self.catalogs);
-        let target = Some(self.target.clone());
-        let all = ByteRange { start: 0, end: None };
-        let mut pieces = open(handles, self.root, all, self.sources.clone(), target).await?;
-        self.check_size(|listed| listed == pieces.size())?;
-        while let Some(piece) = pieces.next().await {
-            piece?;
-        }
-        Ok(pieces.size())
-    }
-
-    /// Walks the tree with [`Audit`], which bounds memory, checks each node and visits a repeated
+    /// Walks the DAG with [`Audit`], which bounds memory, checks each node and visits a repeated
     /// subtree once.
-    async fn directory(&self) -> Result<u64, Fault> {
-        let _permit = self.context.objects.admit()?;
+    async fn copy(&self) -> Result<(u64, Option<Document>), Fault> {
+        let root_block = self.fetch(self.root, Vec::new()).await?;
+        let content = Content::of_root(self.root, &root_block);
+        let content = content.map_err(|error| self.invalid(&error.to_string()))?;
+        if let Content::File { size } = content {
+            self.check_size(size, |listed| listed == size)?;
+        }
         let malformed = |error: AuditError| self.invalid(&error.to_string());
         let mut audit = Audit::new(self.root);
         let mut in_flight = FuturesUnordered::new();
-        let mut fetched_bytes = 0;
+        let mut copied_bytes = 0;
         loop {
             while in_flight.len() < IN_FLIGHT_MAX
                 && let Some(step) = audit.next_step().map_err(malformed)?
             {
-                in_flight.push(self.copy_block(step, audit.path_to(step)));
+                in_flight.push(self.copy_block(step, audit.path_to(step), &root_block));
             }
             let Some(copied) = in_flight.next().await else { break };
             let (step, bytes) = copied?;
-            // A directory's own sizes are unverified, so stop once it outgrows its catalog entries.
-            fetched_bytes += bytes.len() as u64;
-            self.check_size(|listed| listed >= fetched_bytes)?;
+            copied_bytes += bytes.len() as u64;
+            if content == Content::Directory {
+                // A directory's own sizes are unverified, so stop once it outgrows its entries.
+                self.check_size(copied_bytes, |listed| listed >= copied_bytes)?;
+            } else {
+                self.check_size(copied_bytes.saturating_sub(NODE_BYTES_FREE) / 9 * 8, |_| true)?;
+            }
             let result = match step {
                 AuditStep::Read(cid) => audit.node(cid, &bytes),
                 AuditStep::Measure(cid) => audit.leaf(cid, bytes.len() as u64),
@@ -126,30 +133,94 @@ impl<E: Env> Import<'_, E> {
             result.map_err(malformed)?;
         }
         let audited = audit.found().ok_or_else(|| self.invalid("its DAG is incomplete"))?;
-        self.check_size(|listed| listed == audited.dag_bytes)?;
-        Ok(audited.dag_bytes)
+        let metadata = common_metadata(self.entries().cloned());
+        if let Content::File { size } = content {
+            return Ok((size, metadata));
+        }
+        self.check_size(audited.dag_bytes, |listed| listed == audited.dag_bytes)?;
+        let content_type = DIRECTORY_TYPE.to_owned();
+        Ok((audited.dag_bytes, Some(Document { content_type, ..metadata.unwrap_or_default() })))
     }
 
     async fn copy_block(
         &self,
         step: AuditStep,
         path: Vec<Cid>,
+        root_block: &Bytes,
     ) -> Result<(AuditStep, Bytes), Fault> {
-        if path.len() > BLOCK_PATH_LENGTH_MAX {
-            return Err(
-                self.invalid(&format!("it is more than {BLOCK_PATH_LENGTH_MAX} blocks deep"))
-            );
-        }
         let (AuditStep::Read(cid) | AuditStep::Measure(cid)) = step;
-        let bytes = self.fetch(path).await?;
-        self.context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
-        self.target.store(self.context, cid, bytes.clone()).await?;
-        Ok((step, bytes))
+        let env = &self.context.env;
+        let mut first_failure = None;
+        loop {
+            let fault = match self.try_copy(cid, path.clone(), root_block).await {
+                Err(fault) if matches!(fault.kind, Kind::Unavailable | Kind::Busy) => fault,
+                result => return result.map(|bytes| (step, bytes)),
+            };
+            let outage = env.now().since(*first_failure.get_or_insert(env.now()));
+            let Some(origin) = self.options.origin.filter(|_| outage < OUTAGE_MAX) else {
+                return Err(fault);
+            };
+            env.sleep_until(env.now().after(OUTAGE_PAUSE)).await;
+            if let Some(RemoteDag { sources, .. }) = self.remote.get() {
+                let known = self.catalogs.known();
+                let origin = known.iter().filter(|known| known.cluster == origin);
+                sources.interleave(origin.map(|known| &known.contacts));
+                // No source remains if all have sent corrupt blocks.
+                if sources.addresses(true).is_empty() {
+                    return Err(fault);
+                }
+            }
+        }
     }
 
-    /// Fails if catalogs list the content, but none with a size that `fits`.
-    fn check_size(&self, fits: impl Fn(u64) -> bool) -> Result<(), Fault> {
-        if self.listed.is_empty() || self.listed.iter().any(|entry| fits(entry.size)) {
+    async fn try_copy(&self, cid: Cid, path: Vec<Cid>, root_block: &Bytes) -> Result<Bytes, Fault> {
+        let bytes =
+            if cid == self.root { root_block.clone() } else { self.fetch(cid, path).await? };
+        let ImportTarget { actor, upload, options } = &self.target;
+        let _slot = self.slots.acquire().await;
+        put_block(&self.context.objects, actor, *upload, (cid, bytes.clone()), *options).await?;
+        Ok(bytes)
+    }
+
+    async fn fetch(&self, cid: Cid, path: Vec<Cid>) -> Result<Bytes, Fault> {
+        if self.basis.contains(&cid) {
+            let _slot = self.slots.acquire().await;
+            // The basis may be damaged or have been collected.
+            if let Ok(bytes) = Box::pin(block(&self.context.objects, Root::Bare(cid))).await {
+                return Ok(bytes);
+            }
+        }
+        let remote = self.remote.get_or_try_init(|| Box::pin(self.find_sources())).await?;
+        let bytes = remote.get(path).await?;
+        self.context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
+        Ok(bytes)
+    }
+
+    async fn find_sources(&self) -> Result<RemoteDag<E>, Fault> {
+        let Self { context, catalogs, root, options, .. } = *self;
+        let mut sources = sources(context, catalogs, root, &self.listed, options.origin).await?;
+        if let Some(origin) = options.origin {
+            // The origin could list what a friend shows only to friends, and have it republished.
+            let mut friends = context.meta.read(Freshness::Local, query::friends).await?;
+            friends.retain(|it| it.cluster != origin && it.roster.audience == Audience::Friends);
+            sources.excluded = friends.into_iter().flat_map(|it| it.roster.peers).collect();
+        }
+        Ok(RemoteDag { context: context.clone(), catalogs: catalogs.clone(), sources, root })
+    }
+
+    /// Returns the catalog entries that describe the content.
+    fn entries(&self) -> impl Iterator<Item = &Document> {
+        let origin = self.options.origin;
+        self.listed.iter().filter(move |it| origin.is_none() || it.listed.map(|id| id.0) == origin)
+    }
+
+    /// Fails if `size` exceeds the limit, or if catalogs list the content but none with a size that
+    /// `fits`.
+    fn check_size(&self, size: u64, fits: impl Fn(u64) -> bool) -> Result<(), Fault> {
+        if let Some(max) = self.options.size_max.filter(|max| size > *max) {
+            return Err(self.invalid(&format!("it is larger than the expected {max} bytes")));
+        }
+        if self.entries().next().is_none() || self.entries().any(|entry| fits(entry.size)) {
             return Ok(());
         }
         Err(self.invalid(
@@ -165,8 +236,8 @@ impl<E: Env> Import<'_, E> {
 
 /// Returns the metadata common to all listings. Any cluster can list any CID with arbitrary
 /// metadata, so no single listing is trusted.
-fn common_metadata(listed: Vec<Document>) -> Option<Document> {
-    listed.into_iter().reduce(|mut all, other| {
+fn common_metadata(listed: impl Iterator<Item = Document>) -> Option<Document> {
+    listed.reduce(|mut all, other| {
         if all.content_type != other.content_type {
             all.content_type = ContentType::default().into();
         }

@@ -7,17 +7,17 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::stream::StreamExt as _;
 use node_runtime::env::{Env, Net};
 use node_services::index::{Document, guarded};
-use protocol_base::limits::{CATALOG_CONTACTS_MAX, CONTENT_SOURCES_MAX, PROVIDER_LOOKUP_TIMEOUT};
-use protocol_base::{Cid, ClusterId, Fault, Kind};
+use protocol_base::limits::{CATALOG_CONTACTS_MAX, PROVIDER_LOOKUP_TIMEOUT};
+use protocol_base::{Cid, ClusterId, Fault, Kind, PeerId};
+use protocol_federation::catalog::parts::Addresses;
 use protocol_federation::catalog::{
     ClusterStatus, ProviderKey, Reachability, SourceOutcome, Sources,
 };
-use tokio::sync::{OnceCell, oneshot};
+use protocol_metadata::metadata::friends::Audience;
+use tokio::sync::OnceCell;
 
-use super::client::probe_all;
 use super::{Catalogs, FederationContext};
 
 /// Retry delay when too many lookups are running, and the interval for noticing an abandoned
@@ -27,29 +27,53 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 /// Catalog entries examined per root.
 const LISTED_MAX: usize = 64;
 
-/// Sources probed concurrently.
-const PROBES_MAX: usize = 16;
-
-/// Timeout for the first probe response, which a client is waiting for.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// How long to wait for further responses after the first.
-const PROBE_GRACE: Duration = Duration::from_millis(300);
-
-/// Downloads that may probe concurrently. Running downloads need request slots too.
-pub(super) const PROBE_ROUNDS_MAX: usize = 3;
-
 /// Candidate sources, shared by all requests for one root.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SharedSources {
     sources: Arc<Mutex<Sources>>,
     /// Set once a lookup has found additional providers.
     others: Arc<OnceCell<()>>,
+    /// Peers that are never asked.
+    pub(super) excluded: Arc<[PeerId]>,
 }
 
 impl SharedSources {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Sources> {
+    fn lock(&self) -> MutexGuard<'_, Sources> {
         lock(&self.sources)
+    }
+
+    /// Adds the contacts of several clusters in turn, so that no single one fills the list.
+    pub(super) fn interleave<'a>(&self, clusters: impl Iterator<Item = &'a Vec<String>> + Clone) {
+        for at in 0..CATALOG_CONTACTS_MAX {
+            let contacts = clusters.clone().filter_map(|contacts| contacts.get(at).cloned());
+            contacts.for_each(|contact| self.lock().add(contact));
+        }
+    }
+
+    /// Returns [`Sources::usable`] by peer.
+    pub(super) fn addresses(&self, is_retry: bool) -> Addresses {
+        let mut addresses = Addresses::new();
+        for contact in self.lock().usable(is_retry) {
+            if let Some((_, peer)) = contact.rsplit_once("/p2p/")
+                && let Ok(peer) = peer.parse::<PeerId>()
+                && !self.excluded.contains(&peer)
+            {
+                addresses.entry(peer).or_default().push(contact.clone());
+            }
+        }
+        addresses
+    }
+
+    /// Like [`Sources::note`], for all addresses of some peers.
+    pub(super) fn note<'a>(
+        &self,
+        peers: impl IntoIterator<Item = &'a Vec<String>>,
+        outcome: SourceOutcome,
+        attempt: u32,
+    ) -> Duration {
+        let mut sources = self.lock();
+        let contacts = peers.into_iter().flatten();
+        contacts.map(|contact| sources.note(contact, outcome, attempt)).max().unwrap_or_default()
     }
 
     /// Looks up additional providers, unless already done, and returns when one is found. A cluster
@@ -85,28 +109,37 @@ pub(super) async fn entries_of<E: Env>(
     Ok(found?.into_iter().chain(catalogs.remote_hit(&root)).collect())
 }
 
-/// Returns candidate sources: peers of the clusters in `listed` (from [`entries_of`]), and
-/// announced providers if none of those is reachable.
+/// Returns candidate sources: peers of `origin` and of the clusters in `listed` (from
+/// [`entries_of`]), and announced providers if none of those is reachable.
 pub(super) async fn sources<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     root: Cid,
     listed: &[Document],
+    origin: Option<ClusterId>,
 ) -> Result<SharedSources, Fault> {
     let sources = SharedSources::default();
-    let listed: Vec<ClusterId> = listed.iter().filter_map(|entry| Some(entry.listed?.0)).collect();
+    let listed: Vec<ClusterId> =
+        listed.iter().filter_map(|entry| Some(entry.listed?.0)).chain(origin).collect();
     let known = catalogs.known();
     let is_allowed = |known: &&ClusterStatus| known.reach != Reachability::CutOff;
     let lists = known.iter().filter(is_allowed).filter(|known| listed.contains(&known.cluster));
     let mut lists: Vec<&ClusterStatus> = lists.collect();
     // Shuffle, or an attacker could rank first by creating clusters with low IDs.
     context.env.prng().shuffle(&mut lists);
-    lists.sort_by_key(|known| known.reach == Reachability::Unreached);
+    lists.sort_by_key(|known| {
+        (Some(known.cluster) != origin, known.reach == Reachability::Unreached)
+    });
     catalogs.note_used(lists.iter().map(|known| known.cluster));
-    // Interleave the clusters so that no single one fills the list.
-    for at in 0..CATALOG_CONTACTS_MAX {
-        let contacts = lists.iter().filter_map(|known| known.contacts.get(at).cloned());
-        contacts.for_each(|contact| sources.lock().add(contact));
+    sources.interleave(lists.iter().map(|known| &known.contacts));
+    if lists.is_empty() {
+        // A cluster that publishes only to friends announces no provider records.
+        let mut friends = catalogs.links.responsive_friends();
+        friends.retain(|friend| friend.roster.audience == Audience::Friends);
+        sources.interleave(friends.iter().map(|friend| &friend.roster.contacts));
+        if !sources.lock().is_empty() {
+            return Ok(sources);
+        }
     }
     if lists.iter().all(|known| known.reach == Reachability::Unreached) {
         let is_unlisted = sources.lock().is_empty();
@@ -116,51 +149,7 @@ pub(super) async fn sources<E: Env>(
             find_providers(context, catalogs, root, &sources, false).await?;
         }
     }
-    probe_sources(&context.env, catalogs, &sources).await;
     Ok(sources)
-}
-
-/// Probes the sources so that offline ones do not delay every block. Returns on the first response
-/// or after [`PROBE_TIMEOUT`]. Responses shortly after the first are recorded too.
-async fn probe_sources<E: Env>(env: &E, catalogs: &Catalogs, sources: &SharedSources) {
-    let mut contacts = sources.lock().contacts(CONTENT_SOURCES_MAX);
-    if contacts.len() < 2 {
-        return;
-    }
-    let acquire = Arc::clone(&catalogs.probe_slots).acquire_owned();
-    let Some(permit) = env.within(PROBE_TIMEOUT, acquire).await else { return };
-    // Rank responsive sources first, then unprobed ones, then unresponsive ones.
-    for contact in contacts.iter().chain(contacts.iter().take(PROBES_MAX)) {
-        sources.lock().note(contact, SourceOutcome::Not, 1);
-    }
-    contacts.truncate(PROBES_MAX);
-    let (found, first) = oneshot::channel();
-    let own = env.clone();
-    let sources = sources.clone();
-    let mut end = env.now().after(PROBE_TIMEOUT);
-    env.spawn("catalog.meet", async move {
-        let mut found = Some(found);
-        let mut responsive = probe_all(&own, contacts);
-        loop {
-            tokio::select! {
-                biased; // prefer a response to the deadline
-                contact = responsive.next() => {
-                    let Some(contact) = contact else { break };
-                    sources.lock().note(&contact, SourceOutcome::Right(Duration::ZERO), 1);
-                    if let Some(found) = found.take() {
-                        end = end.min(own.now().after(PROBE_GRACE));
-                        // The caller may have stopped waiting.
-                        found.send(()).ok();
-                    }
-                }
-                // This cancels the remaining probes and frees their request slots.
-                () = own.sleep_until(end) => break,
-            }
-        }
-        drop(permit);
-    });
-    // The channel closes without a message if no source responded.
-    let _responded = first.await.is_ok();
 }
 
 /// Looks up providers of `root` and ranks them above the existing sources. If `is_needed`, waits

@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use node_runtime::env::Env;
-use node_services::index::{Page, Visible};
+use node_services::index::{Document, Page, Visible};
 use protocol_base::dag::ByteRange;
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault, Kind, OwnerId};
 use protocol_federation::search::Query;
+use protocol_metadata::metadata::Actor;
 
 use super::Node;
 use crate::federation;
-use crate::objects::Download;
+use crate::objects::{Download, UploadOptions};
 use crate::search::{ContentScope, ContentSearch, Scope, Searched};
 
 impl<E: Env> Node<E> {
@@ -25,7 +26,7 @@ impl<E: Env> Node<E> {
         scope: Scope,
         page: Page,
     ) -> Result<Searched, Fault> {
-        let search = ContentSearch { query, scope, contents: ContentScope::Off, page };
+        let search = ContentSearch { query, scope, contents: ContentScope::Off, page, fold: false };
         Ok(self.search_contents(visible, search).await?.searched)
     }
 
@@ -40,6 +41,21 @@ impl<E: Env> Node<E> {
         }
         let fetched = federation::fetch(&self.subsystems.federation, &self.catalogs, root, range);
         fetched.await.map_err(|fault| explained(root, fault))
+    }
+
+    /// Like [`Self::import`], but reuses the blocks of `basis`, which `actor` must be allowed to read.
+    #[doc(hidden)]
+    pub async fn import_over(
+        &self,
+        basis: Option<Cid>,
+        actor: Actor,
+        root: Cid,
+        upload: OwnerId,
+        options: UploadOptions,
+    ) -> Result<(u64, Option<Document>), Fault> {
+        let target = federation::ImportTarget { actor, upload, options };
+        let options = federation::ImportOptions { basis, ..Default::default() };
+        federation::import(&self.subsystems.federation, &self.catalogs, root, target, options).await
     }
 
     /// Like [`Self::download_remote`], for the last block of a path.

@@ -239,6 +239,11 @@ impl<E: Env> ObjectContext<E> {
         window_bytes_within(self.state.memory_bytes, self.active_transfers(), taken)
     }
 
+    /// Returns the capacity of the cache of other clusters' blocks.
+    pub(crate) fn public_cache_bytes(&self) -> usize {
+        self.state.memory_bytes.min(TRANSFER_BYTES_MAX) as usize / 2
+    }
+
     /// Acquires a transfer slot, or fails with `busy`.
     pub(crate) fn admit(&self) -> Result<tokio::sync::OwnedSemaphorePermit, Fault> {
         Arc::clone(&self.state.transfers).try_acquire_owned().map_err(|_| {

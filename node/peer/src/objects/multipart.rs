@@ -295,7 +295,7 @@ pub async fn refer_with_base<E: Env>(
 }
 
 /// Runs `task` while keeping the upload's lease alive.
-pub(super) async fn while_renewed<E: Env, T>(
+pub(crate) async fn while_renewed<E: Env, T>(
     context: &ObjectContext<E>,
     actor: &Actor,
     upload: OwnerId,

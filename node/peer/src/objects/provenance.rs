@@ -140,6 +140,21 @@ async fn links_of<E: Env>(context: &ObjectContext<E>, cid: Cid) -> Result<Vec<Ci
     Ok(node.links.iter().map(|link| link.cid).collect())
 }
 
+/// Returns up to about [`BASE_LINKS_MAX`] blocks of a committed DAG. It stops at an unreadable node.
+pub(crate) async fn blocks_of<E: Env>(context: &ObjectContext<E>, root: Cid) -> BTreeSet<Cid> {
+    let mut blocks = BTreeSet::new();
+    let mut links = vec![root];
+    let mut nodes = Vec::new();
+    loop {
+        links.retain(|cid| blocks.insert(*cid) && cid.codec() == Codec::DagPb);
+        nodes.append(&mut links);
+        let Some(node) = nodes.pop().filter(|_| blocks.len() < BASE_LINKS_MAX) else { break };
+        let Ok(below) = links_of(context, node).await else { break };
+        links = below;
+    }
+    blocks
+}
+
 /// Removes the blocks of a committed DAG from `cids`. Everything below such a block is also in that
 /// DAG, so it needs no check.
 async fn remove_blocks_of<E: Env>(

@@ -1,7 +1,7 @@
-//! Chooses the remote peer to ask for the next block of another cluster's content.
+//! The remote peers that may serve one root of another cluster's content.
 //!
-//! Each source has a penalty that grows with its failures. Sources with the lowest penalty take
-//! turns.
+//! Each source has a penalty that grows with its failures. [`super::parts::Scheduler`] chooses among
+//! the usable ones.
 
 use core::time::Duration;
 
@@ -81,6 +81,15 @@ impl Sources {
         all.into_iter().take(max).map(|(contact, _)| contact.clone()).collect()
     }
 
+    /// Returns the sources that have sent no corrupt data. Unless `is_retry`, it omits those that
+    /// lacked a block or failed often, if there are others.
+    #[doc(hidden)]
+    pub fn usable(&self, is_retry: bool) -> impl Iterator<Item = &String> {
+        let has_reliable = self.0.iter().any(|(_, penalty)| *penalty < MISSING_PENALTY);
+        let limit = if has_reliable && !is_retry { MISSING_PENALTY } else { CORRUPT_PENALTY };
+        self.0.iter().filter(move |(_, penalty)| *penalty < limit).map(|(contact, _)| contact)
+    }
+
     /// Returns the source with the lowest penalty, and among those the least recently used.
     pub fn next_contact(&mut self) -> Option<String> {
         let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, penalty))| *penalty)?;
@@ -113,7 +122,9 @@ impl Sources {
             SourceOutcome::Not => (TIMEOUT_PENALTY, PAUSE_AFTER_TIMEOUT * attempt.min(4)),
         };
         if let Some((_, penalty)) = self.0.iter_mut().find(|(one, _)| one == contact) {
-            *penalty = penalty.saturating_add(weight);
+            // No number of timeouts adds up to a ban, so a source survives a long outage.
+            let limit = weight.max(*penalty).max(CORRUPT_PENALTY - 1);
+            *penalty = (*penalty + weight).min(limit);
         }
         pause
     }
@@ -185,7 +196,7 @@ mod tests {
     fn corrupt_source_is_never_used_again() {
         let mut all = sources(&["a", "b"]);
         all.note("a", SourceOutcome::Wrong, 1);
-        for attempt in 1..100 {
+        for attempt in 1..1_000 {
             assert_eq!(next(&mut all), "b");
             all.note("b", SourceOutcome::Missing, attempt);
         }
