@@ -1,5 +1,5 @@
-//! The daemon's parsers of settings and local files. They are apart from their callers so that the
-//! fuzz targets build without the storage engine or the network stack.
+//! The daemon's parsers of settings, local files and router responses. They are apart from their
+//! callers so that the fuzz targets build without the storage engine or the network stack.
 //!
 //! This crate is internal; programs depend on `node`.
 
@@ -7,4 +7,5 @@ pub mod disk_list;
 pub mod log_filter;
 pub mod media_type;
 pub mod records;
+pub mod upnp;
 pub mod value;

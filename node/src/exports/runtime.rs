@@ -8,9 +8,10 @@ pub mod cache {
 /// The `Env` trait, through which a peer reaches the clock, randomness, tasks, network and disk.
 pub mod env {
     pub use node_runtime::env::{
-        Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Env, Gossip,
-        GossipVerdict, GuestProtocol, GuestRequest, Inbound, Map, MapReader, Membership,
-        MemoryBudget, Net, NetError, NetEvent, Space, ValueCipher, Volume, WebhookClient,
+        Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Env,
+        FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Map, MapReader,
+        Membership, MemoryBudget, Net, NetError, NetEvent, Reach, Route, Space, ValueCipher,
+        Volume, WebhookClient,
     };
     #[doc(hidden)]
     pub use node_runtime::env::{

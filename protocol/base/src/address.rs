@@ -41,7 +41,7 @@ fn is_public(address: &str) -> bool {
 /// Returns the addresses for a ticket, each ending in its peer's id.
 ///
 /// Peers that need no relay come first, and among them those with a public address. Ties keep the
-/// order of `peers`. Relay addresses are omitted, because only members can use them.
+/// order of `peers`. Relay addresses are omitted, because released peers cannot join through them.
 #[must_use]
 pub fn for_ticket(peers: &[(PeerId, &[String])]) -> Vec<String> {
     let mut peers = peers.to_vec();
@@ -60,9 +60,36 @@ pub fn for_ticket(peers: &[(PeerId, &[String])]) -> Vec<String> {
     named.take(TICKET_ADDRESSES_MAX).collect()
 }
 
+/// Returns up to `count` addresses at which other clusters can reach `peers`, each ending in its
+/// peer's id.
+///
+/// Public and relay addresses come before private ones. Within each group the peers take turns, and
+/// those that need no relay go first.
+#[must_use]
+pub fn for_contacts(peers: &[(PeerId, &[String])], count: usize) -> Vec<String> {
+    let mut ranked = Vec::new();
+    for (peer, addresses) in peers {
+        let needs_relay = addresses.iter().any(|at| is_relayed(at));
+        let is_private = |at: &str| !is_relayed(at) && !is_public(at);
+        let mut hosts = BTreeSet::new();
+        let mut contacts: Vec<String> = addresses
+            .iter()
+            .map(|at| format!("{at}/p2p/{peer}"))
+            .filter(|at| is_address(at) && hosts.insert((is_relayed(at), host(at).to_owned())))
+            .collect();
+        // A peer uses relays only if its public addresses are closed or untested.
+        contacts.sort_by_key(|at| (is_private(at), !is_relayed(at)));
+        for (turn, contact) in contacts.into_iter().enumerate() {
+            ranked.push(((is_private(&contact), turn, needs_relay), contact));
+        }
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, contact)| contact).take(count).collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{for_ticket, is_public_ip};
+    use super::{for_contacts, for_ticket, is_public_ip};
     use crate::PeerId;
     use crate::limits::TICKET_ADDRESSES_MAX;
 
@@ -108,5 +135,8 @@ mod tests {
         assert_eq!(ticket[0], format!("{}/p2p/{}", public[0], id(99)));
         assert_eq!(ticket[1], format!("{}/p2p/{}", private[0], id(98)));
         assert!(ticket.iter().all(|at| !at.contains("circuit")), "{ticket:?}");
+
+        let contacts = for_contacts(&peers, 2);
+        assert_eq!(contacts, [ticket[0].clone(), format!("{}/p2p/{}", hidden[1], id(0))]);
     }
 }

@@ -10,10 +10,11 @@ use node_runtime::env::GuestProtocol;
 use protocol_base::limits::PROVIDER_KEPT;
 
 use super::connection_limits::ConnectionLimits;
+use super::connections::Connections;
 use super::gossip;
 use super::guests::{GuestBehaviour, Limits, guests};
 use super::members::MemberSet;
-use super::nat::{self, MembersOnly};
+use super::nat::{self, DialFilter, DialRule};
 use super::provider_store::ProviderStore;
 use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
@@ -46,8 +47,8 @@ pub(super) struct ShoalBehaviour {
     pub(super) sessions: Sessions,
     pub(super) relay_server: relay::Behaviour,
     pub(super) relay_client: relay::client::Behaviour,
-    pub(super) autonat: MembersOnly<autonat::Behaviour>,
-    pub(super) dcutr: MembersOnly<dcutr::Behaviour>,
+    pub(super) autonat: DialFilter<autonat::Behaviour>,
+    pub(super) dcutr: DialFilter<dcutr::Behaviour>,
     pub(super) identify: identify::Behaviour,
     pub(super) kad: kad::Behaviour<ProviderStore>,
     pub(super) ping: ping::Behaviour,
@@ -67,6 +68,7 @@ impl ShoalBehaviour {
         key: &Keypair,
         with_mdns: bool,
         members: &MemberSet,
+        connections: Connections,
         relay_client: relay::client::Behaviour,
     ) -> Result<Self, StartError> {
         let local = key.public().to_peer_id();
@@ -89,8 +91,12 @@ impl ShoalBehaviour {
             sessions: Sessions::new(local, connections_max / 4 * 3),
             relay_server: nat::relay_server(local, members),
             relay_client,
-            autonat: MembersOnly::new(nat::autonat(local), members),
-            dcutr: MembersOnly::new(dcutr::Behaviour::new(local), members),
+            autonat: DialFilter::new(nat::autonat(local), members, DialRule::Friends),
+            dcutr: DialFilter::new(
+                dcutr::Behaviour::new(local),
+                members,
+                DialRule::HolePunching(connections),
+            ),
             identify: identify::Behaviour::new(identify),
             kad: kademlia(local),
             ping: ping::Behaviour::new(

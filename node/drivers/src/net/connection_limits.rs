@@ -10,19 +10,19 @@ use libp2p::swarm::{ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour,
 use libp2p::{Multiaddr, PeerId};
 
 use super::discovery::is_relayed;
-use super::members::MemberSet;
-use super::nat::CIRCUITS_PER_PEER_MAX;
+use super::members::{MemberSet, Role};
+use super::nat::{CIRCUITS_PER_PEER_MAX, NON_MEMBER_CIRCUITS_MAX};
 
-/// Connections to one member: two in use, and room for dead, relayed and dial-back connections.
+/// Connections to one member or friend: two in use, and room for dead, relayed and dial-back connections.
 const PER_MEMBER_MAX: usize = 10;
 
-/// Connections to one non-member.
-const PER_NON_MEMBER_MAX: usize = 4;
+/// Connections to one stranger.
+const PER_STRANGER_MAX: usize = 4;
 
 /// Handshakes in progress: incoming ones, and separately outgoing ones to non-members.
 const PENDING_MAX: usize = 64;
 
-/// Non-members keep one in this many connections, so that peers can still join a large cluster.
+/// Friends and strangers each keep one in this many connections, so that peers can still join a large cluster.
 const NON_MEMBER_SHARE: usize = 8;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,8 +33,6 @@ enum Refusal {
     PerPeer,
     #[error("too many relayed connections")]
     Circuits,
-    #[error("only members may connect through a relay")]
-    RelayedNonMember,
     #[error("too many connections to non-members")]
     Total,
     #[error("memory use is too high to connect to non-members")]
@@ -66,24 +64,28 @@ impl ConnectionLimits {
 
     fn check(&self, peer: PeerId, relayed: bool) -> Result<(), Refusal> {
         let open = || self.established.values();
-        let is_member = self.members.contains(&peer);
-        let per_peer_max = if is_member { PER_MEMBER_MAX } else { PER_NON_MEMBER_MAX };
+        let role = self.members.role(&peer);
+        let is_member = role == Role::Member;
+        let (per_peer_max, circuits_max) = match role {
+            Role::Member => (PER_MEMBER_MAX, CIRCUITS_PER_PEER_MAX),
+            Role::Friend => (PER_MEMBER_MAX, NON_MEMBER_CIRCUITS_MAX),
+            Role::Stranger => (PER_STRANGER_MAX, NON_MEMBER_CIRCUITS_MAX / 2),
+        };
         if open().filter(|(other, _)| *other == peer).count() >= per_peer_max {
             return Err(Refusal::PerPeer);
         }
         // A relay counts circuits only against the peer that opens them.
-        if relayed && open().filter(|(_, relayed)| *relayed).count() >= CIRCUITS_PER_PEER_MAX {
+        let circuits =
+            open().filter(|(other, relayed)| *relayed && self.members.contains(other) == is_member);
+        if relayed && circuits.count() >= circuits_max {
             return Err(Refusal::Circuits);
         }
         if is_member {
             return Ok(());
         }
-        if relayed {
-            return Err(Refusal::RelayedNonMember);
-        }
-        let non_members = open().filter(|(other, _)| !self.members.contains(other)).count();
+        let of_role = open().filter(|(other, _)| self.members.role(other) == role).count();
         if self.established.len() >= self.connections_max
-            && non_members >= self.connections_max / NON_MEMBER_SHARE
+            && of_role >= self.connections_max / NON_MEMBER_SHARE
         {
             return Err(Refusal::Total);
         }
@@ -234,11 +236,23 @@ mod tests {
     }
 
     #[test]
-    fn only_members_connect_through_a_relay_or_above_the_memory_limit() {
+    fn strangers_leave_circuits_for_friends_and_members() {
+        let [member, friend] = [PeerId::random(), PeerId::random()];
+        let mut limits = limits(&[member], usize::MAX);
+        limits.members.replace_friends([friend].into());
+        for id in (0..16).map(ConnectionId::new_unchecked) {
+            assert_eq!(limits.check(PeerId::random(), true), Ok(()));
+            limits.established.insert(id, (PeerId::random(), true));
+        }
+        let results = [PeerId::random(), friend, member].map(|peer| limits.check(peer, true));
+        assert_eq!(results, [Err(Refusal::Circuits), Ok(()), Ok(())]);
+    }
+
+    #[test]
+    fn only_members_connect_above_the_memory_limit() {
         let member = PeerId::random();
         let limits = limits(&[member], 0);
         assert_eq!(limits.check(member, true), Ok(()));
-        assert_eq!(limits.check(PeerId::random(), true), Err(Refusal::RelayedNonMember));
         assert_eq!(limits.check(PeerId::random(), false), Err(Refusal::Memory));
     }
 }

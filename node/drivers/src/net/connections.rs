@@ -1,20 +1,62 @@
 //! The open connections, with the route and round-trip time of each.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
+use node_runtime::env::Route;
 use protocol_api::Link;
+use protocol_base::address::is_public_ip;
 
+use super::discovery::{ip_of, is_quic, peer_of};
+use super::identity::peer_from_libp2p;
 use super::members::MemberSet;
 
 /// Consecutive ping failures, about five minutes of them, after which a connection closes even
 /// though another one to its peer works.
 const PING_FAILURES_MAX: u32 = 20;
+
+/// A failed ping is ignored if bytes arrived this recently. A live peer attempts a ping at least
+/// every 15 s, and libp2p reports a dead one after 25 s.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+/// A read or write of this size counts as a transfer. Pings and identify messages are smaller.
+const TRANSFER_BYTES_MIN: usize = 2048;
+
+/// When the streams of a connection last moved bytes.
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    read: Mutex<Option<Instant>>,
+    transferred: Mutex<Option<Instant>>,
+}
+
+impl Activity {
+    pub(super) fn record_read(&self, bytes: usize, now: Instant) {
+        if bytes > 0 {
+            *lock(&self.read) = Some(now);
+        }
+        self.record_transfer(bytes, now);
+    }
+
+    pub(super) fn record_transfer(&self, bytes: usize, now: Instant) {
+        if bytes >= TRANSFER_BYTES_MIN {
+            *lock(&self.transferred) = Some(now);
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+type Table = BTreeMap<ConnectionId, Connection>;
+
+/// A connection that the transport has set up, and that the swarm has yet to give an id.
+type Unnumbered = (PeerId, Multiaddr, Weak<Activity>);
 
 #[derive(Debug)]
 struct Connection {
@@ -25,27 +67,46 @@ struct Connection {
     /// When the connection opened or last carried a successful ping.
     worked: Instant,
     ping_failures: u32,
+    activity: Arc<Activity>,
+    /// When another connection to the same peer last closed.
+    sibling_closed: Option<Instant>,
 }
 
 impl Connection {
-    fn relay(&self) -> Option<PeerId> {
+    fn is_public(&self) -> bool {
+        ip_of(self.endpoint.get_remote_address()).is_none_or(is_public_ip)
+    }
+
+    fn relay(&self, table: &Table) -> Option<PeerId> {
         let (ConnectedPoint::Dialer { address, .. }
         | ConnectedPoint::Listener { local_addr: address, .. }) = &self.endpoint;
-        let mut pairs = address.iter().zip(address.iter().skip(1));
-        pairs.find_map(|pair| match pair {
-            (Protocol::P2p(relay), Protocol::P2pCircuit) => Some(relay),
-            _ => None,
-        })
+        let length = address.iter().position(|part| part == Protocol::P2pCircuit)?;
+        let relay: Multiaddr = address.iter().take(length).collect();
+        // An inbound circuit does not name its relay if the relay dialled this peer.
+        let carrier = || table.values().find(|c| *c.endpoint.get_remote_address() == relay);
+        peer_of(&relay).or_else(|| carrier().map(|c| c.peer))
     }
 }
 
 /// The table of open connections. Clones share it, and only the swarm task changes it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Connections(Arc<Mutex<BTreeMap<ConnectionId, Connection>>>);
+pub(super) struct Connections {
+    open: Arc<Mutex<Table>>,
+    unnumbered: Arc<Mutex<Vec<Unnumbered>>>,
+}
 
 impl Connections {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, Connection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        lock(&self.open)
+    }
+
+    /// Returns the record in which the transport notes a new connection's activity.
+    pub(super) fn track(&self, peer: PeerId, remote: Multiaddr) -> Arc<Activity> {
+        let activity = Arc::new(Activity::default());
+        let mut unnumbered = lock(&self.unnumbered);
+        unnumbered.retain(|(.., activity)| activity.strong_count() > 0);
+        unnumbered.push((peer, remote, Arc::downgrade(&activity)));
+        activity
     }
 
     pub(super) fn insert(
@@ -55,13 +116,82 @@ impl Connections {
         endpoint: ConnectedPoint,
         now: Instant,
     ) {
-        let connection =
-            Connection { peer, endpoint, rtt: None, opened: now, worked: now, ping_failures: 0 };
+        let activity = lock(&self.unnumbered)
+            .extract_if(.., |(other, at, _)| *other == peer && at == endpoint.get_remote_address())
+            .find_map(|(.., activity)| activity.upgrade())
+            .unwrap_or_default();
+        let connection = Connection {
+            peer,
+            endpoint,
+            rtt: None,
+            opened: now,
+            worked: now,
+            ping_failures: 0,
+            activity,
+            sibling_closed: None,
+        };
         self.lock().insert(id, connection);
     }
 
-    pub(super) fn remove(&self, id: ConnectionId) {
-        self.lock().remove(&id);
+    pub(super) fn remove(&self, id: ConnectionId, now: Instant) {
+        let mut table = self.lock();
+        let Some(closed) = table.remove(&id) else { return };
+        for sibling in table.values_mut().filter(|c| c.peer == closed.peer) {
+            sibling.sibling_closed = Some(now);
+        }
+    }
+
+    pub(super) fn count(&self, peer: PeerId) -> usize {
+        self.lock().values().filter(|c| c.peer == peer).count()
+    }
+
+    /// Returns whether one connection to `peer` has closed since `time` while another stayed open.
+    pub(super) fn has_switched(&self, peer: PeerId, time: Instant) -> bool {
+        self.lock().values().any(|c| c.peer == peer && c.sibling_closed >= Some(time))
+    }
+
+    pub(super) fn route_to(&self, peer: PeerId) -> Option<Route> {
+        let table = self.lock();
+        let best =
+            table.values().filter(|c| c.peer == peer).min_by_key(|c| c.endpoint.is_relayed())?;
+        let mut route = Route::default();
+        if best.endpoint.is_relayed() {
+            route.relay = Some(peer_from_libp2p(&best.relay(&table)?)?);
+        }
+        Some(route)
+    }
+
+    /// Returns whether a circuit to `peer` uses a relay on a private network. The circuit's own
+    /// address is no evidence, because `peer` may have chosen it.
+    pub(super) fn has_private_relay(&self, peer: PeerId) -> bool {
+        let table = self.lock();
+        let mut relays = table.values().filter(|c| c.peer == peer).filter_map(|c| c.relay(&table));
+        relays.any(|relay| {
+            table.values().any(|c| c.peer == relay && !c.endpoint.is_relayed() && !c.is_public())
+        })
+    }
+
+    /// Returns whether a peer has connected from a public IPv4 address without punching a hole.
+    /// Neighbours on one LAN also have public IPv6 addresses, so those prove nothing.
+    pub(super) fn has_public_inbound(&self) -> bool {
+        self.lock().values().any(|c| {
+            let remote = c.endpoint.get_remote_address();
+            let is_ipv4 = ip_of(remote).is_some_and(|ip| ip.is_ipv4());
+            c.endpoint.is_listener() && is_ipv4 && c.is_public() && !is_quic(remote)
+        })
+    }
+
+    /// Returns the relayed connections that have carried no transfer for `time`.
+    pub(super) fn idle_circuits(
+        &self,
+        time: Duration,
+        now: Instant,
+    ) -> Vec<(ConnectionId, PeerId)> {
+        let table = self.lock();
+        let is_idle =
+            |c: &Connection| now > lock(&c.activity.transferred).unwrap_or(c.opened) + time;
+        let idle = table.iter().filter(|(_, c)| is_idle(c) && c.endpoint.is_relayed());
+        idle.map(|(id, c)| (*id, c.peer)).collect()
     }
 
     /// Records a successful ping. If it used a direct connection, returns the relayed connections
@@ -86,11 +216,14 @@ impl Connections {
     /// Records a failed ping, and returns the connections to close.
     ///
     /// On a slow link, pings time out behind queued blocks. A connection therefore stays open while
-    /// another one that ran alongside it still works. A newer one proves nothing, because the peer
-    /// may have moved.
-    pub(super) fn record_ping_failure(&self, id: ConnectionId) -> Vec<ConnectionId> {
+    /// it receives bytes, or another one that ran alongside it still works. A newer one proves
+    /// nothing, because the peer may have moved.
+    pub(super) fn record_ping_failure(&self, id: ConnectionId, now: Instant) -> Vec<ConnectionId> {
         let mut table = self.lock();
         let Some(failed) = table.get_mut(&id) else { return Vec::new() };
+        if lock(&failed.activity.read).is_some_and(|read| now < read + SILENCE_MAX) {
+            return Vec::new();
+        }
         failed.ping_failures += 1;
         let peer = failed.peer;
         let worked = failed.worked;
@@ -136,7 +269,7 @@ impl Connections {
         let links = connections.into_iter().rev().map(|c| Link {
             peer_id: c.peer.to_string(),
             relayed: c.endpoint.is_relayed(),
-            relay: c.relay().map(|relay| relay.to_string()),
+            relay: c.relay(&table).map(|relay| relay.to_string()),
             rtt_ms: c.rtt.map(|rtt| rtt.as_micros() as f64 / 1000.0),
         });
         links.collect()
@@ -174,21 +307,31 @@ mod tests {
     fn a_congested_connection_stays_open_for_a_limited_time() {
         let (connections, [bulk, _]) = pair(Duration::ZERO);
         for _ in 1..PING_FAILURES_MAX {
-            assert_eq!(connections.record_ping_failure(bulk), []);
+            assert_eq!(connections.record_ping_failure(bulk, Instant::now()), []);
         }
-        assert_eq!(connections.record_ping_failure(bulk), [bulk]);
+        assert_eq!(connections.record_ping_failure(bulk, Instant::now()), [bulk]);
+    }
+
+    #[test]
+    fn a_lone_connection_survives_failed_pings_while_bytes_arrive() {
+        let (connections, [id, other]) = pair(Duration::ZERO);
+        let now = Instant::now();
+        connections.remove(other, now);
+        connections.lock()[&id].activity.record_read(1, now);
+        assert_eq!(connections.record_ping_failure(id, now + SILENCE_MAX / 2), []);
+        assert_eq!(connections.record_ping_failure(id, now + SILENCE_MAX), [id]);
     }
 
     #[test]
     fn all_connections_close_when_the_last_one_fails() {
         let (connections, [bulk, control]) = pair(Duration::ZERO);
-        assert_eq!(connections.record_ping_failure(bulk), []);
-        assert_eq!(connections.record_ping_failure(control), [bulk, control]);
+        assert_eq!(connections.record_ping_failure(bulk, Instant::now()), []);
+        assert_eq!(connections.record_ping_failure(control, Instant::now()), [bulk, control]);
     }
 
     #[test]
     fn a_newer_connection_does_not_keep_an_old_one_open() {
         let (connections, [old, _]) = pair(Duration::from_secs(1));
-        assert_eq!(connections.record_ping_failure(old), [old]);
+        assert_eq!(connections.record_ping_failure(old, Instant::now()), [old]);
     }
 }

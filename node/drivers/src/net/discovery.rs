@@ -98,8 +98,8 @@ pub(super) fn usable(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Mult
     kept
 }
 
-/// Like [`usable`], but keeps relay addresses, which only lead to members.
-pub(super) fn usable_for_member(addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
+/// Like [`usable`], but keeps relay addresses, which come last.
+pub(super) fn usable_with_relays(addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
     let is_circuit = |address: &Multiaddr| {
         let mut relay = address.clone();
         relay.pop() == Some(Protocol::P2pCircuit)
@@ -116,6 +116,11 @@ pub(super) fn usable_for_member(addresses: Vec<Multiaddr>) -> Vec<Multiaddr> {
     kept.truncate(PEER_ADDRESSES_MAX - relayed.len());
     kept.extend(relayed);
     kept
+}
+
+/// Returns the one of a peer's usable addresses that another cluster is most likely to reach.
+pub(super) fn best_contact(addresses: &[Multiaddr]) -> Option<&Multiaddr> {
+    addresses.iter().find(|address| is_relayed(address)).or(addresses.first())
 }
 
 /// Ranks an address by how likely other machines are to reach it. Lower is better.
@@ -148,11 +153,18 @@ pub(super) fn peer_of(address: &Multiaddr) -> Option<PeerId> {
     }
 }
 
-/// Splits a diallable `<address>/p2p/<id>` into the peer and the address.
-pub(super) fn named_address(text: &str) -> Option<(PeerId, Multiaddr)> {
-    let address: Multiaddr = text.parse().ok()?;
-    let peer = peer_of(&address)?;
-    Some((peer, usable([address]).pop()?))
+/// Groups the diallable `<address>/p2p/<id>` texts by peer, in order of first appearance.
+pub(super) fn addresses_by_peer(texts: &[String]) -> Vec<(PeerId, Vec<Multiaddr>)> {
+    let mut peers: Vec<(PeerId, Vec<Multiaddr>)> = Vec::new();
+    for address in texts.iter().filter_map(|text| text.parse::<Multiaddr>().ok()) {
+        let Some(peer) = peer_of(&address) else { continue };
+        let Some(address) = usable_with_relays(vec![address]).pop() else { continue };
+        match peers.iter_mut().find(|(other, _)| *other == peer) {
+            Some((_, addresses)) => addresses.push(address),
+            None => peers.push((peer, vec![address])),
+        }
+    }
+    peers
 }
 
 pub(super) fn is_loopback(address: &Multiaddr) -> bool {

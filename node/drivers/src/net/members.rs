@@ -1,20 +1,53 @@
-//! The current member set, shared by the behaviours that treat members differently.
+//! The current members and friends, shared by the behaviours that treat them differently.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use libp2p::PeerId;
 
-/// The peer ids of the cluster's members. Clones share one set, which only the swarm task changes.
+/// How another peer is related to this cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Member,
+    Friend,
+    Stranger,
+}
+
+/// The peer ids of the cluster's members, and those of its friends. Clones share the sets, which
+/// only the swarm task changes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MemberSet(Arc<RwLock<BTreeSet<PeerId>>>);
+pub(super) struct MemberSet {
+    members: Arc<RwLock<BTreeSet<PeerId>>>,
+    friends: Arc<RwLock<BTreeSet<PeerId>>>,
+}
 
 impl MemberSet {
+    /// Returns whether `peer` is a member.
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
+        self.members.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
+    }
+
+    pub(super) fn role(&self, peer: &PeerId) -> Role {
+        if self.contains(peer) {
+            Role::Member
+        } else if self.friends.read().unwrap_or_else(PoisonError::into_inner).contains(peer) {
+            Role::Friend
+        } else {
+            Role::Stranger
+        }
+    }
+
+    pub(super) fn is_stranger(&self, peer: &PeerId) -> bool {
+        self.role(peer) == Role::Stranger
     }
 
     pub(super) fn replace(&self, members: BTreeSet<PeerId>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = members;
+        *self.members.write().unwrap_or_else(PoisonError::into_inner) = members;
+    }
+
+    /// Replaces the friends' peers, and returns the previous ones.
+    pub(super) fn replace_friends(&self, friends: BTreeSet<PeerId>) -> BTreeSet<PeerId> {
+        let mut current = self.friends.write().unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut current, friends)
     }
 }

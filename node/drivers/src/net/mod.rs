@@ -6,7 +6,8 @@
 //! members uses one connection for control traffic and another for blocks.
 //!
 //! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
-//! overlay. Apart from discovery, the layers above decide which peers to contact.
+//! overlay. Those of friends may also reserve a slot on the relay. Apart from discovery, the layers
+//! above decide which peers to contact.
 //!
 //! The *overlay* is the network that peers of all clusters form to find and read public content.
 

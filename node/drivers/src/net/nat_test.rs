@@ -1,14 +1,16 @@
 //! Relaying, connection limits and dead connections, on loopback.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Swarm, ping, relay};
-use node_runtime::env::{Net, NetEvent};
+use node_runtime::env::{FriendPeers, Net, NetEvent};
 use protocol_base::wire::Class;
 
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
+use super::nat::STRANGER_CIRCUITS_MAX;
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
 use super::transport::{self, TransportOptions};
 
@@ -24,7 +26,13 @@ fn client(key: &SecretKey) -> Swarm<Client> {
     let (circuits, relay) = relay::client::new(id);
     let transport = transport::with_relay(&key, TransportOptions::fastest(), circuits).unwrap();
     let behaviour = Client { relay, ping: ping::Behaviour::default() };
-    Swarm::new(transport, behaviour, id, libp2p::swarm::Config::with_tokio_executor())
+    let config = libp2p::swarm::Config::with_tokio_executor();
+    Swarm::new(
+        transport,
+        behaviour,
+        id,
+        config.with_idle_connection_timeout(Duration::from_secs(600)),
+    )
 }
 
 /// Returns whether the next change to the client's relay listener is a new address.
@@ -62,16 +70,20 @@ async fn connects(client: &mut Swarm<Client>, address: &str, peer: libp2p::PeerI
 }
 
 #[tokio::test]
-async fn a_member_relays_only_for_members() {
-    let target = generate();
-    let source = generate();
+async fn only_members_and_friends_reserve_and_strangers_cannot_take_every_circuit() {
+    let [target, source, friend] = [generate(), generate(), generate()];
     let members = BTreeSet::from([peer_id_of(&target), peer_id_of(&source)]);
     let mut relay = TestPeer::start(PeerOptions { members, ..PeerOptions::default() }).await;
+    relay.net.set_friends(vec![FriendPeers::new([peer_id_of(&friend)].into(), Vec::new())]);
     let circuit = format!("{}/p2p-circuit", relay.named_address());
 
     let mut non_member = client(&generate());
     non_member.listen_on(circuit.parse().unwrap()).unwrap();
     assert!(!is_reserved(&mut non_member).await);
+
+    let mut friend = client(&friend);
+    friend.listen_on(circuit.parse().unwrap()).unwrap();
+    assert!(is_reserved(&mut friend).await);
 
     let mut listener = client(&target);
     listener.listen_on(circuit.parse().unwrap()).unwrap();
@@ -79,7 +91,11 @@ async fn a_member_relays_only_for_members() {
     let id = *listener.local_peer_id();
     let address = format!("{circuit}/p2p/{id}");
     let dials = async {
-        assert!(!connects(&mut non_member, &address, id).await);
+        for _ in 0..STRANGER_CIRCUITS_MAX {
+            assert!(connects(&mut non_member, &address, id).await);
+        }
+        assert!(!connects(&mut client(&generate()), &address, id).await);
+        assert!(connects(&mut friend, &address, id).await);
         assert!(connects(&mut client(&source), &address, id).await);
     };
     tokio::select! {
@@ -89,6 +105,28 @@ async fn a_member_relays_only_for_members() {
 
     relay.admit(peer_id_of(&target), false);
     assert!(!is_reserved(&mut listener).await, "a removed member loses its reservation");
+    relay.net.set_friends(Vec::new());
+    assert!(!is_reserved(&mut friend).await, "a removed friend loses its reservation");
+}
+
+#[tokio::test]
+async fn a_friend_is_dialled_despite_a_wrong_address_and_gets_no_member_stream() {
+    let mut home = TestPeer::start(PeerOptions::default()).await;
+    let quic = PeerOptions { listen: QUIC.to_owned(), ..PeerOptions::default() };
+    let mut friend = TestPeer::start(quic).await;
+    let neighbour = TestPeer::start(PeerOptions::default()).await;
+    let contacts = vec![format!("{}/p2p/{}", neighbour.address, friend.id), friend.named_address()];
+    home.net.set_friends(vec![FriendPeers::new([friend.id].into(), contacts)]);
+    let connected = async {
+        while home.net.route_to(friend.id).is_none() {
+            tokio::task::yield_now().await;
+        }
+    };
+    within_deadline("the connection", connected).await;
+    assert_eq!(home.net.route_to(friend.id).unwrap().relay, None);
+    friend.admit(home.id, true);
+    assert!(friend.net.send(home.id, Class::Control, frame("hello", 0)).await.is_err());
+    assert!(!home.other_events().contains(&NetEvent::Connected(friend.id)));
 }
 
 #[tokio::test]

@@ -15,8 +15,9 @@ use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
-use super::discovery::usable;
+use super::discovery::{best_contact, usable_with_relays};
 use super::provider_store::ProviderStore;
+use super::sessions::Sessions;
 
 type Kademlia = kad::Behaviour<ProviderStore>;
 
@@ -70,25 +71,35 @@ impl ProviderQueries {
     }
 
     /// Stores inbound provider records, and passes query results to their callers.
-    pub(super) fn on_event(&mut self, kad: &mut Kademlia, own: PeerId, event: kad::Event) {
+    pub(super) fn on_event(
+        &mut self,
+        kad: &mut Kademlia,
+        sessions: &mut Sessions,
+        own: PeerId,
+        event: kad::Event,
+    ) {
         if let kad::Event::InboundRequest {
             request: InboundRequest::AddProvider { record: Some(mut record) },
         } = event
         {
-            record.addresses = usable(record.addresses);
+            record.addresses = usable_with_relays(record.addresses);
             if let Err(err) = kad.store_mut().add_provider(record) {
                 debug!(%err, "cannot store provider record");
             }
             return;
         }
         let kad::Event::OutboundQueryProgressed { id, result, step, .. } = event else { return };
-        if let QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, .. })) =
+        if let QueryResult::GetProviders(Ok(GetProvidersOk::FoundProviders { providers, key })) =
             &result
             && let Some((_, found)) = self.lookups.iter().find(|(query, _)| *query == id)
         {
             for peer in providers.iter().filter(|peer| **peer != own).collect::<BTreeSet<_>>() {
-                let address = addresses_of(kad, *peer).into_iter().next();
-                let address = address.map(|address| format!("{address}/p2p/{peer}"));
+                let addresses = addresses_of(kad, key, *peer);
+                let address = best_contact(&addresses).map(|at| format!("{at}/p2p/{peer}"));
+                // The reported address may be out of date, so a dial also tries the others.
+                if !sessions.admits(peer) {
+                    sessions.add_addresses(*peer, addresses);
+                }
                 // A full channel means that the caller has enough providers.
                 address.into_iter().for_each(|address| drop(found.try_send(address)));
             }
@@ -105,11 +116,13 @@ impl ProviderQueries {
     }
 }
 
-/// Returns the addresses of a peer that a Kademlia response named.
-fn addresses_of(kad: &mut Kademlia, peer: PeerId) -> Vec<Multiaddr> {
+/// Returns the addresses of a provider that a stored record or a Kademlia response named.
+fn addresses_of(kad: &mut Kademlia, key: &RecordKey, peer: PeerId) -> Vec<Multiaddr> {
     // The library exposes these addresses only through its dial hook, which ignores every argument
     // but the peer.
     let dial = ConnectionId::new_unchecked(0);
     let addresses = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
-    usable(addresses.unwrap_or_default())
+    let stored = kad.store_mut().providers(key).into_iter().filter(|it| it.provider == peer);
+    let stored = stored.flat_map(|record| record.addresses);
+    usable_with_relays(stored.chain(addresses.unwrap_or_default()).collect())
 }

@@ -6,11 +6,13 @@
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use libp2p::Multiaddr;
 use node_runtime::env::{
-    Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
+    FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
+    Reach, Route,
 };
 use protocol_api::Link;
 use protocol_base::PeerId;
@@ -19,12 +21,13 @@ use protocol_base::wire::{Class, Frame};
 use protocol_federation::catalog::ProviderKey;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::connections::Connections;
-use super::discovery::{OverlayPeers, named_address};
-use super::identity::{peer_from_libp2p, peer_id_of};
+use super::discovery::{OverlayPeers, addresses_by_peer};
+use super::guests::Reply;
+use super::identity::{peer_from_libp2p, peer_id_of, peer_to_libp2p};
 use super::latest::Latest;
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
@@ -39,6 +42,12 @@ const WORKER_THREADS: usize = 2;
 
 /// How long a send waits for a connection before it reports the peer as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Attempts at one guest request, if connections close under it as a peer changes routes.
+const GUEST_ATTEMPTS_MAX: usize = 3;
+
+/// How long after a stream fails the swarm may report that its connection has closed.
+const CLOSE_REPORT_DELAY: Duration = Duration::from_millis(50);
 
 /// Capacity of the swarm task's command queue. Each send that needs a connection uses one slot.
 const COMMANDS_MAX: usize = 1024;
@@ -72,6 +81,8 @@ struct Inner {
     gossip: Mutex<Option<mpsc::Receiver<Gossip>>>,
     overlay_peers: Arc<Mutex<OverlayPeers>>,
     admission: Arc<Latest<Admission>>,
+    friends: Arc<Latest<Vec<FriendPeers>>>,
+    reach: Arc<Mutex<Reach>>,
     stop: CancellationToken,
     _runtime: NetRuntime,
 }
@@ -139,6 +150,8 @@ impl RealNet {
         let (gossip_in, gossip) = mpsc::channel(GOSSIP_WAITING_MAX);
         let overlay_peers = Arc::new(Mutex::new(OverlayPeers::new()));
         let admission = Arc::new(Latest::default());
+        let friends = Arc::new(Latest::default());
+        let reach = Arc::new(Mutex::default());
         let connections = Connections::default();
         let members = MemberSet::default();
         let parts = SwarmShared {
@@ -154,6 +167,8 @@ impl RealNet {
             gossip: gossip_in,
             overlay_peers: Arc::clone(&overlay_peers),
             admission: Arc::clone(&admission),
+            friends: Arc::clone(&friends),
+            reach: Arc::clone(&reach),
             stop: stop.clone(),
         };
         {
@@ -179,6 +194,8 @@ impl RealNet {
             gossip: Mutex::new(Some(gossip)),
             overlay_peers,
             admission,
+            friends,
+            reach,
             stop,
             _runtime: runtime,
         })))
@@ -224,19 +241,42 @@ impl RealNet {
         timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or(Err(NetError::Unreachable { peer }))
     }
 
-    /// Sends a guest request to one address. Returns `None` if there is no response.
+    /// Sends a guest request to one peer. Returns `None` if there is no response.
     async fn request_at(
         &self,
         protocol: GuestProtocol,
-        address: String,
-        request: Bytes,
-    ) -> Result<Option<(PeerId, Bytes)>, NetError> {
-        let (reply, response) = oneshot::channel();
-        let Some((peer, address)) = named_address(&address) else { return Ok(None) };
-        let command = Command::GuestRequest { protocol, peer, address, request, reply };
-        self.0.commands.send(command).await.map_err(|_| NetError::Stopped)?;
-        let response = response.await.map_err(|_| NetError::Stopped)?;
-        Ok(response.and_then(|response| Some((peer_from_libp2p(&peer)?, response))))
+        peer: libp2p::PeerId,
+        addresses: Vec<Multiaddr>,
+        request: &Bytes,
+    ) -> Result<Option<Bytes>, NetError> {
+        let Inner { commands, connections, .. } = &*self.0;
+        let Some(address) = addresses.first().cloned() else { return Ok(None) };
+        if connections.count(peer) == 0 {
+            let (done, is_connected) = oneshot::channel();
+            let command = Command::ConnectAsGuest { peer, addresses, done };
+            commands.send(command).await.map_err(|_| NetError::Stopped)?;
+            if !matches!(timeout(NON_MEMBER_REQUEST_TIMEOUT, is_connected).await, Ok(Ok(true))) {
+                return if self.0.stop.is_cancelled() { Err(NetError::Stopped) } else { Ok(None) };
+            }
+        }
+        for _ in 0..GUEST_ATTEMPTS_MAX {
+            let started = Instant::now();
+            let (reply, response) = Reply::channel(request.len());
+            let address = address.clone();
+            let request = request.clone();
+            let command = Command::GuestRequest { protocol, peer, address, request, reply };
+            commands.send(command).await.map_err(|_| NetError::Stopped)?;
+            if let Some(response) = response.await.map_err(|_| NetError::Stopped)? {
+                return Ok(Some(response));
+            }
+            if connections.count(peer) > 1 {
+                sleep(CLOSE_REPORT_DELAY).await;
+            }
+            if !connections.has_switched(peer, started) {
+                break;
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -291,12 +331,10 @@ impl Net for RealNet {
         request: Bytes,
     ) -> Result<(PeerId, Bytes), NetError> {
         let tried = addresses.len();
-        for address in addresses {
-            let exchange = self.request_at(protocol, address, request.clone());
-            if let Some(responded) =
-                timeout(NON_MEMBER_REQUEST_TIMEOUT, exchange).await.unwrap_or(Ok(None))?
-            {
-                return Ok(responded);
+        for (peer, addresses) in addresses_by_peer(&addresses) {
+            let Some(responder) = peer_from_libp2p(&peer) else { continue };
+            if let Some(response) = self.request_at(protocol, peer, addresses, &request).await? {
+                return Ok((responder, response));
             }
         }
         Err(NetError::Unanswered { addresses: tried })
@@ -336,6 +374,21 @@ impl Net for RealNet {
 
     fn strangers(&self) -> Vec<String> {
         self.0.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).addresses()
+    }
+
+    fn set_friends(&self, friends: Vec<FriendPeers>) {
+        self.0.friends.put(friends);
+    }
+
+    fn route_to(&self, peer: PeerId) -> Option<Route> {
+        self.0.connections.route_to(peer_to_libp2p(peer)?)
+    }
+
+    fn reach(&self) -> Reach {
+        let mut reach = self.0.reach.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        // The only reachable peer among friends has nobody to test it.
+        reach.direct = reach.direct.or(self.0.connections.has_public_inbound().then_some(true));
+        reach
     }
 }
 

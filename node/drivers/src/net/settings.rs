@@ -21,7 +21,7 @@ pub struct NetSettings {
     /// Whether to find peers on the local network by multicast; ignored when every listen address is loopback.
     pub mdns: bool,
     /// Total bandwidth for serving public content to other clusters, in bytes per second. One peer
-    /// may use half of it.
+    /// may use half of it. Relaying for non-members has a separate allowance of the same size.
     pub guest_rate: u64,
     /// Connections above which non-members are refused.
     pub connections_max: u32,
@@ -37,6 +37,8 @@ pub struct NetSettings {
 pub struct NetOptions {
     /// Multiaddresses to advertise ahead of the listening addresses.
     pub announce: Vec<String>,
+    /// Whether to ask the router to forward the listening ports, through UPnP.
+    pub upnp: bool,
     /// The multi-threaded runtime that serves the connections. Sharing that of the network's users
     /// saves two thread handoffs per message. By default the network starts its own.
     pub runtime: Option<tokio::runtime::Handle>,

@@ -30,8 +30,8 @@ pub use extractor::{Extractor, StoredFile, ThumbnailFuture};
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
-    Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
-    NetEvent,
+    FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net,
+    NetError, NetEvent, Reach, Route,
 };
 pub use secret_key::SecretKey;
 pub use side_table::SideTable;

@@ -69,6 +69,42 @@ pub struct Membership {
     pub members: BTreeSet<PeerId>,
 }
 
+/// The peers of one friend, which is another cluster that an invitation has linked to this one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FriendPeers {
+    pub peers: BTreeSet<PeerId>,
+    /// Addresses that end in `/p2p/<id>`, best first. Those of peers outside `peers` are ignored.
+    pub contacts: Vec<String>,
+}
+
+impl FriendPeers {
+    #[must_use]
+    pub const fn new(peers: BTreeSet<PeerId>, contacts: Vec<String>) -> Self {
+        Self { peers, contacts }
+    }
+}
+
+/// How this peer is connected to another. The default is a direct connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Route {
+    /// The peer that relays the connection.
+    pub relay: Option<PeerId>,
+}
+
+/// How peers on other networks can reach this one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reach {
+    /// Whether a member or friend on another network could connect directly. `None` until one tries.
+    pub direct: Option<bool>,
+    /// The public address that the router forwards, or why it forwards none. `None` if UPnP is off.
+    pub upnp: Option<Result<String, String>>,
+    /// The members and friends' peers that accept connections for this peer.
+    pub relays: Vec<PeerId>,
+}
+
 /// A request-response protocol that is open to non-members (*guests*).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GuestProtocol {
@@ -151,12 +187,14 @@ pub trait Net: Clone + Send + Sync + 'static {
     /// dials, or at once if a connection exists and it has also added this peer.
     fn set_membership(&self, membership: Option<Membership>);
 
-    /// Sends a guest request to each address in turn until one responds. Returns the responding
+    /// Sends a guest request to each addressed peer in turn until one responds. Returns that
     /// peer and its response.
     ///
     /// Each address must end in `/p2p/<peer id>`, and only that peer's response is accepted.
-    /// `question` must fit the protocol's size limit, and may be delivered more than once. Each
-    /// address gets at most [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`]. Cancel-safe.
+    /// `question` must fit the protocol's size limit, and may be delivered more than once. An open
+    /// connection is used whatever the address. A peer fails once it has sent no response bytes for
+    /// [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`], so a response that keeps arriving may
+    /// take minutes. Cancel-safe.
     ///
     /// # Errors
     /// [`NetError::Unanswered`], [`NetError::Stopped`]
@@ -188,4 +226,18 @@ pub trait Net: Clone + Send + Sync + 'static {
     /// Returns the addresses of some non-member peers, most recently seen first, in the form that
     /// [`Self::ask_guest`] takes.
     fn strangers(&self) -> Vec<String>;
+
+    /// Replaces the friends. This peer stays connected to each, relays for their peers and may use
+    /// them as relays. They get no access to the cluster's protocols.
+    fn set_friends(&self, _friends: Vec<FriendPeers>) {}
+
+    /// Returns the best open connection to `peer`, if there is one.
+    fn route_to(&self, _peer: PeerId) -> Option<Route> {
+        None
+    }
+
+    /// Returns how other networks can reach this peer.
+    fn reach(&self) -> Reach {
+        Reach::default()
+    }
 }

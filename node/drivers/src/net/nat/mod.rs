@@ -1,26 +1,30 @@
-//! NAT traversal between members, with libp2p's AutoNAT v1, circuit relay v2 and DCUtR.
+//! NAT traversal, with UPnP and libp2p's AutoNAT v1, circuit relay v2 and DCUtR.
 //!
 //! See <https://github.com/libp2p/specs> for the protocols and `docs/operating/networks.md` for the policy.
 
-mod members_only;
+mod dial_filter;
 mod reachability;
+mod relay_quota;
+pub(super) mod upnp;
 
 use std::time::{Duration, Instant};
 
 use libp2p::{Multiaddr, PeerId, autonat, relay};
-use protocol_base::limits::SUPPORTED_PEERS_MAX;
 
 use super::members::MemberSet;
+use relay_quota::FRIEND_CIRCUITS_MAX;
 
-pub(super) use members_only::MembersOnly;
+pub(super) use dial_filter::{DialFilter, DialRule};
 pub(super) use reachability::{Observation, Reachability, Verdict};
+pub(super) use relay_quota::{RelayQuota, STRANGER_CIRCUITS_MAX};
 
-/// Circuits that one peer may have. Each is a stream on its connection to the relay, so this must
-/// stay well below the multiplexer's stream limit.
+/// Circuits that one peer may have to members, and to non-members. Each is a stream on its
+/// connection to the relay, so the sum must stay below the multiplexer's stream limit.
 pub(super) const CIRCUITS_PER_PEER_MAX: usize = 48;
+pub(super) const NON_MEMBER_CIRCUITS_MAX: usize = 32;
 
-/// Circuits through one relay.
-const CIRCUITS_MAX: usize = 1024;
+/// Circuits through one relay that only members can use.
+const MEMBER_CIRCUITS: usize = 1024;
 
 /// Limits of one circuit. They are high because replacing a circuit interrupts the requests on it.
 const CIRCUIT_DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -31,23 +35,24 @@ const RESERVATION_DURATION: Duration = Duration::from_secs(3600);
 
 impl relay::RateLimiter for MemberSet {
     fn try_next(&mut self, peer: PeerId, _: &Multiaddr, _: Instant) -> bool {
-        self.contains(&peer)
+        !self.is_stranger(&peer)
     }
 }
 
-/// Returns a relay that accepts reservations and circuits only from members.
+/// Returns a relay that accepts reservations from members and friends, and circuits from anyone
+/// within the [`RelayQuota`].
 pub(super) fn relay_server(local: PeerId, members: &MemberSet) -> relay::Behaviour {
     let config = relay::Config {
-        // A member that reconnects holds a second reservation until its old connection closes.
-        max_reservations: 2 * SUPPORTED_PEERS_MAX,
+        // Each reservation needs a connection, and `ConnectionLimits` keeps room for members.
+        max_reservations: usize::MAX,
         max_reservations_per_peer: 4,
         reservation_duration: RESERVATION_DURATION,
         reservation_rate_limiters: vec![Box::new(members.clone())],
-        max_circuits: CIRCUITS_MAX,
-        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX,
+        max_circuits: MEMBER_CIRCUITS + FRIEND_CIRCUITS_MAX + STRANGER_CIRCUITS_MAX,
+        max_circuits_per_peer: CIRCUITS_PER_PEER_MAX + STRANGER_CIRCUITS_MAX,
         max_circuit_duration: CIRCUIT_DURATION_MAX,
         max_circuit_bytes: CIRCUIT_BYTES_MAX,
-        circuit_src_rate_limiters: vec![Box::new(members.clone())],
+        circuit_src_rate_limiters: Vec::new(),
     };
     let mut server = relay::Behaviour::new(local, config);
     // The status must stay fixed: libp2p-relay 0.22 panics on relayed connections when it changes.

@@ -1,4 +1,4 @@
-//! Decides whether this peer needs relays, which members to use, and which addresses to advertise.
+//! Decides whether this peer needs relays, which peers to use, and which addresses to advertise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,11 +8,15 @@ use libp2p::core::transport::ListenerId;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
+use node_runtime::env::Reach;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::PEER_ADDRESSES_MAX;
 
 use super::RESERVATION_DURATION;
+use super::upnp::{Mapping, port_of};
 use crate::net::discovery::{ip_of, is_quic, usable};
+use crate::net::identity::peer_from_libp2p;
+use crate::net::members::Role;
 
 /// Relays in use at once, so that losing one does not isolate this peer.
 const RELAYS_MAX: usize = 2;
@@ -20,15 +24,15 @@ const RELAYS_MAX: usize = 2;
 /// Delay before asking a relay again after a reservation has failed or ended.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// What a member reported on a direct connection that this peer dialled.
+/// What a member or friend reported on a direct connection that this peer dialled.
 #[derive(Debug)]
 pub(in crate::net) struct Observation {
-    pub(in crate::net) member: PeerId,
-    /// The address at which this peer reached the member.
+    pub(in crate::net) peer: PeerId,
+    /// The address at which this peer reached the other peer.
     pub(in crate::net) dialled: Multiaddr,
-    /// This peer's address as the member sees it.
+    /// This peer's address as the other peer sees it.
     pub(in crate::net) observed: IpAddr,
-    /// Whether the member offers AutoNAT and a relay, and needs no relay itself.
+    /// Whether the other peer offers AutoNAT and a relay, and needs no relay itself.
     pub(in crate::net) can_relay: bool,
 }
 
@@ -56,6 +60,8 @@ pub(in crate::net) struct Reachability {
     pub(in crate::net) listening: BTreeSet<Multiaddr>,
     pub(in crate::net) observations: BTreeMap<ConnectionId, Observation>,
     pub(in crate::net) verdict: Verdict,
+    /// `None` if UPnP is off.
+    pub(in crate::net) upnp: Option<Mapping>,
     reservations: BTreeMap<PeerId, Reservation>,
     /// When each relay's last reservation ended.
     ended: BTreeMap<PeerId, Instant>,
@@ -66,12 +72,35 @@ impl Reachability {
         Self { announced, ..Self::default() }
     }
 
-    fn is_local(&self, ip: IpAddr) -> bool {
+    /// Returns the addresses that the operator or the router has declared reachable.
+    fn declared(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.announced.iter().chain(self.upnp.iter().flatten().flatten())
+    }
+
+    pub(in crate::net) fn report(&self) -> Reach {
+        let mut reach = Reach::default();
+        reach.direct = match self.verdict {
+            Verdict::Unknown => None,
+            Verdict::Reachable(_) => Some(true),
+            Verdict::Unreachable => Some(false),
+        };
+        let socket = |mapped: Vec<Multiaddr>| {
+            let first =
+                mapped.iter().find_map(|at| Some(format!("{}:{}", ip_of(at)?, port_of(at))));
+            first.unwrap_or_default()
+        };
+        reach.upnp = self.upnp.clone().map(|mapping| mapping.map(socket));
+        let held = self.reservations.iter().filter(|(_, held)| held.accepted.is_some());
+        reach.relays = held.filter_map(|(relay, _)| peer_from_libp2p(relay)).collect();
+        reach
+    }
+
+    pub(in crate::net) fn is_local(&self, ip: IpAddr) -> bool {
         ip.is_loopback() || self.listening.iter().any(|address| ip_of(address) == Some(ip))
     }
 
-    /// Returns the observations of members on other networks that can test and relay for this peer.
-    /// A member on the same private network would always find it reachable.
+    /// Returns the observations of peers on other networks that can test and relay for this peer.
+    /// A peer on the same private network would always find it reachable.
     pub(in crate::net) fn helpers(&self) -> impl Iterator<Item = &Observation> {
         self.observations.values().filter(|seen| {
             seen.can_relay && (is_public_ip(seen.observed) || !self.is_local(seen.observed))
@@ -84,31 +113,40 @@ impl Reachability {
             Verdict::Unreachable => true,
             // A dial-back takes over 10 s to fail, and most peers behind NAT are unreachable.
             Verdict::Unknown => {
-                self.announced.is_empty()
+                self.declared().next().is_none()
                     && self.helpers().any(|seen| !self.is_local(seen.observed))
             }
         }
     }
 
-    /// Returns a relay to ask for a reservation, and the address to listen on.
+    /// Returns a relay to ask for a reservation, and the address to listen on. `role` returns
+    /// `None` for a peer that is not ready to help.
     pub(in crate::net) fn next_relay(
         &mut self,
         now: Instant,
-        has_session: impl Fn(&PeerId) -> bool,
+        role: impl Fn(&PeerId) -> Option<Role>,
     ) -> Option<(PeerId, Multiaddr)> {
-        self.ended.retain(|relay, _| self.observations.values().any(|seen| seen.member == *relay));
-        if self.reservations.len() >= RELAYS_MAX || !self.needs_relay() {
+        self.ended.retain(|relay, _| self.observations.values().any(|seen| seen.peer == *relay));
+        if !self.needs_relay() {
             return None;
         }
-        let last_end = |seen: &Observation| self.ended.get(&seen.member).copied();
+        // If friends hold every place, a member is added, so that the cluster does not depend on them.
+        let is_member = |peer: &PeerId| role(peer) == Some(Role::Member);
+        let has_room = |peer: &PeerId| {
+            self.reservations.len() < RELAYS_MAX
+                || (self.reservations.len() == RELAYS_MAX
+                    && is_member(peer)
+                    && !self.reservations.keys().any(is_member))
+        };
+        let last_end = |seen: &Observation| self.ended.get(&seen.peer).copied();
         let relay = self
             .helpers()
-            .filter(|seen| has_session(&seen.member))
-            .filter(|seen| !self.reservations.contains_key(&seen.member))
+            .filter(|seen| role(&seen.peer).is_some() && has_room(&seen.peer))
+            .filter(|seen| !self.reservations.contains_key(&seen.peer))
             .filter(|seen| last_end(seen).is_none_or(|ended| now >= ended + RETRY_DELAY))
-            .min_by_key(|seen| last_end(seen))?;
-        let address = relay.dialled.clone().with_p2p(relay.member).ok()?;
-        Some((relay.member, address.with(Protocol::P2pCircuit)))
+            .min_by_key(|seen| (last_end(seen), !is_member(&seen.peer)))?;
+        let address = relay.dialled.clone().with_p2p(relay.peer).ok()?;
+        Some((relay.peer, address.with(Protocol::P2pCircuit)))
     }
 
     pub(in crate::net) fn requested(
@@ -150,7 +188,7 @@ impl Reachability {
     pub(in crate::net) fn addresses(&self) -> Vec<Multiaddr> {
         let held = self.reservations.values().filter(|held| held.accepted.is_some());
         let relayed: Vec<Multiaddr> = held.map(|held| held.address.clone()).collect();
-        let mut addresses = self.announced.clone();
+        let mut addresses: Vec<Multiaddr> = self.declared().cloned().collect();
         let confirmed = match &self.verdict {
             Verdict::Reachable(address) => Some(address.clone()),
             Verdict::Unknown | Verdict::Unreachable => None,
@@ -183,7 +221,7 @@ mod tests {
     use libp2p::swarm::ConnectionId;
     use libp2p::{Multiaddr, PeerId};
 
-    use super::{Observation, RETRY_DELAY, Reachability, Verdict};
+    use super::{Observation, RETRY_DELAY, Reachability, Role, Verdict};
 
     fn tcp(ip: &str) -> Multiaddr {
         format!("/ip4/{ip}/tcp/4779").parse().unwrap()
@@ -194,7 +232,7 @@ mod tests {
         let mut peer = Reachability::default();
         peer.listening.insert(tcp(local));
         let observation = Observation {
-            member: PeerId::random(),
+            peer: PeerId::random(),
             dialled: tcp("203.0.113.1"),
             observed: observed.parse().unwrap(),
             can_relay: true,
@@ -208,24 +246,24 @@ mod tests {
         for (local, observed) in [("192.168.1.2", "192.168.1.2"), ("127.0.0.2", "127.0.0.1")] {
             let mut peer = peer(local, observed);
             assert_eq!(peer.helpers().count(), 0);
-            assert_eq!(peer.next_relay(Instant::now(), |_| true), None);
+            assert_eq!(peer.next_relay(Instant::now(), |_| Some(Role::Member)), None);
         }
     }
 
     #[test]
     fn a_public_address_needs_a_relay_only_behind_a_firewall() {
         let mut peer = peer("203.0.113.2", "203.0.113.2");
-        assert_eq!(peer.next_relay(Instant::now(), |_| true), None);
+        assert_eq!(peer.next_relay(Instant::now(), |_| Some(Role::Member)), None);
         peer.verdict = Verdict::Unreachable;
-        assert!(peer.next_relay(Instant::now(), |_| true).is_some());
+        assert!(peer.next_relay(Instant::now(), |_| Some(Role::Member)).is_some());
     }
 
     #[test]
     fn a_peer_behind_nat_holds_a_reservation_until_a_dial_back_succeeds() {
         let mut peer = peer("192.168.1.2", "203.0.113.2");
         let now = Instant::now();
-        assert_eq!(peer.next_relay(now, |_| false), None);
-        let (relay, circuit) = peer.next_relay(now, |_| true).unwrap();
+        assert_eq!(peer.next_relay(now, |_| None), None);
+        let (relay, circuit) = peer.next_relay(now, |_| Some(Role::Member)).unwrap();
         let listener = ListenerId::next();
         peer.requested(relay, listener, circuit.clone());
         assert_eq!(peer.addresses(), [tcp("192.168.1.2")]);
@@ -237,7 +275,24 @@ mod tests {
         assert_eq!(peer.surplus(now), [listener]);
         assert_eq!(peer.closed(listener, now), Some(relay));
         assert_eq!(peer.addresses(), [tcp("203.0.113.2"), tcp("192.168.1.2")]);
-        assert_eq!(peer.next_relay(now + RETRY_DELAY, |_| true), None);
+        assert_eq!(peer.next_relay(now + RETRY_DELAY, |_| Some(Role::Member)), None);
+    }
+
+    #[test]
+    fn a_upnp_mapping_replaces_the_relay_until_it_is_lost_or_fails_the_test() {
+        let mut peer = peer("192.168.1.2", "203.0.113.2");
+        let mapped = Ok(vec![tcp("203.0.113.2")]);
+        for (mapping, verdict, needs_relay) in [
+            (Err("offline".to_owned()), Verdict::Unknown, true),
+            (mapped.clone(), Verdict::Unreachable, true),
+            (mapped, Verdict::Unknown, false),
+        ] {
+            peer.upnp = Some(mapping);
+            peer.verdict = verdict;
+            let relay = peer.next_relay(Instant::now(), |_| Some(Role::Friend));
+            assert_eq!(relay.is_some(), needs_relay);
+        }
+        assert_eq!(peer.addresses(), [tcp("203.0.113.2"), tcp("192.168.1.2")]);
     }
 
     #[test]

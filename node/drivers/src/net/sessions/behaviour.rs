@@ -100,16 +100,6 @@ impl Sessions {
         self.address_book.peek(peer).cloned().unwrap_or_default()
     }
 
-    /// Forgets an address of a peer unless it is the only one. Returns whether it did.
-    pub(in crate::net) fn forget_address(&mut self, peer: &PeerId, address: &Multiaddr) -> bool {
-        let Some(known) = self.address_book.peek_mut(peer) else { return false };
-        let can_forget = known.len() > 1 && known.contains(address);
-        if can_forget {
-            known.retain(|other| other != address);
-        }
-        can_forget
-    }
-
     /// Replaces the membership. Returns the connected peers that lost their session, whose streams
     /// the caller must close.
     pub(in crate::net) fn admit(&mut self, admission: Admission) -> Vec<PeerId> {

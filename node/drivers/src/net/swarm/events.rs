@@ -5,7 +5,8 @@
 use std::sync::PoisonError;
 use std::time::Instant;
 
-use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::core::ConnectedPoint;
+use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, identify, kad, mdns, ping, request_response};
 use node_runtime::env::{GuestProtocol, NetEvent};
@@ -13,17 +14,25 @@ use tracing::{debug, info, warn};
 
 use super::SwarmTask;
 use crate::net::behaviour::{KAD_PROTOCOL, ShoalBehaviourEvent};
-use crate::net::discovery::{is_relayed, usable, usable_for_member, without_peer};
+use crate::net::discovery::{best_contact, is_relayed, usable, usable_with_relays};
 use crate::net::gossip;
 use crate::net::guests::GuestEvent;
 use crate::net::identity::peer_from_libp2p;
 use crate::net::sessions::SessionEvent;
+use crate::net::transport::is_wrong_peer;
 
 impl SwarmTask {
     pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
             SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+                // Only AutoNAT asks for a new port. Guest requests would keep each dial-back open.
+                if matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::New, .. })
+                    && !self.parts.members.contains(&peer_id)
+                {
+                    self.swarm.close_connection(connection_id);
+                }
+                self.non_members.connected(peer_id);
                 self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
                 self.bootstrap.reached(connection_id, peer_id);
                 self.count_connections();
@@ -36,7 +45,7 @@ impl SwarmTask {
             } => {
                 debug!(peer = %peer_id, ?cause, num_established, "connection closed");
                 self.count_connections();
-                self.parts.connections.remove(connection_id);
+                self.parts.connections.remove(connection_id, Instant::now());
                 self.reachability.observations.remove(&connection_id);
                 self.unverified.remove(&connection_id);
                 let was_dead = self.dead.remove(&connection_id);
@@ -123,13 +132,9 @@ impl SwarmTask {
         if matches!(error, DialError::LocalPeerId { .. }) {
             self.bootstrap.forget_own(dial);
         } else {
-            self.bootstrap.failed(dial, matches!(error, DialError::WrongPeerId { .. }));
+            self.bootstrap.failed(dial, is_wrong_peer(error));
         }
-        if let DialError::WrongPeerId { address, .. } | DialError::LocalPeerId { address } = error
-            && peer.is_some_and(|peer| self.dial_elsewhere(peer, address))
-        {
-            return;
-        }
+        self.non_members.dial_failed(dial);
         match peer {
             // The peer may have connected to us meanwhile.
             Some(peer) if self.swarm.is_connected(&peer) => {}
@@ -180,7 +185,13 @@ impl SwarmTask {
             ShoalBehaviourEvent::Limits(never) => match never {},
             ShoalBehaviourEvent::Kad(event) => {
                 let own = *self.swarm.local_peer_id();
-                self.provider_queries.on_event(&mut self.swarm.behaviour_mut().kad, own, event);
+                let behaviour = self.swarm.behaviour_mut();
+                self.provider_queries.on_event(
+                    &mut behaviour.kad,
+                    &mut behaviour.sessions,
+                    own,
+                    event,
+                );
             }
             ShoalBehaviourEvent::Identify(_) | ShoalBehaviourEvent::Mdns(_) => {}
         }
@@ -197,7 +208,8 @@ impl SwarmTask {
             Err(ping::Failure::Unsupported) => {}
             // A stopped peer causes `Other`, because the second ping cannot open its stream.
             Err(err @ (ping::Failure::Timeout | ping::Failure::Other { .. })) => {
-                for failed in self.parts.connections.record_ping_failure(connection) {
+                for failed in self.parts.connections.record_ping_failure(connection, Instant::now())
+                {
                     debug!(%peer, %err, "closing connection: ping failed");
                     if self.swarm.close_connection(failed) {
                         self.dead.insert(failed);
@@ -207,22 +219,8 @@ impl SwarmTask {
         }
     }
 
-    /// Dials a peer at its other addresses, after a different peer responded at `address`.
-    ///
-    /// Sites reuse private ranges, so such an address would otherwise win against a relay every time.
-    fn dial_elsewhere(&mut self, peer: PeerId, address: &Multiaddr) -> bool {
-        let sessions = &mut self.swarm.behaviour_mut().sessions;
-        if !sessions.admits(&peer)
-            || !sessions.forget_address(&peer, &without_peer(address.clone()))
-        {
-            return false;
-        }
-        let options = DialOpts::peer_id(peer).addresses(sessions.addresses(&peer)).build();
-        self.swarm.dial(options).is_ok()
-    }
-
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
-        let addresses = usable(info.listen_addrs.iter().cloned());
+        let addresses = usable_with_relays(info.listen_addrs);
         let behaviour = self.swarm.behaviour_mut();
         behaviour.sessions.add_addresses(peer, addresses.clone());
         if info.protocols.contains(&KAD_PROTOCOL) {
@@ -234,13 +232,12 @@ impl SwarmTask {
         // The table stays consistent even if the lock is poisoned.
         let mut overlay_peers =
             self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner);
-        match addresses.first() {
+        match best_contact(&addresses) {
             Some(address) if !is_member => overlay_peers.insert(peer, address.clone()),
             Some(_) | None => overlay_peers.forget(&peer),
         }
         drop(overlay_peers);
         if is_member && let Some(peer) = peer_from_libp2p(&peer) {
-            let addresses = usable_for_member(info.listen_addrs);
             let addresses = addresses.iter().map(Multiaddr::to_string).collect();
             self.backlog.push_back(NetEvent::Discovered { peer, addresses });
         }

@@ -5,10 +5,13 @@
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 mod events;
+mod non_members;
 mod traversal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::net::IpAddr;
+use std::num::NonZeroU8;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,7 +20,9 @@ use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, Swarm, relay};
 use node_runtime::env::LogLimiter;
-use node_runtime::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
+use node_runtime::env::{
+    FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent, Reach,
+};
 use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -26,13 +31,16 @@ use tracing::{debug, warn};
 use super::behaviour::ShoalBehaviour;
 use super::bootstrap::Bootstrap;
 use super::connections::Connections;
-use super::discovery::{DialQueue, OverlayPeers, is_loopback, is_relayed, usable_for_member};
+use super::discovery::{
+    DialQueue, OverlayPeers, ip_of, is_loopback, is_quic, is_relayed, usable_with_relays,
+};
 use super::gossip::{self, GossipValidator};
 use super::guests::{self, GuestBehaviour, GuestClient, GuestServer, Limits, Reply};
 use super::identity::{keypair, peer_from_libp2p, peer_to_libp2p};
 use super::latest::Latest;
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
+use super::nat::upnp::{self, Mapping};
 use super::nat::{Observation, Reachability};
 use super::outboxes::{Outboxes, PerClass};
 use super::pending_connects::{PendingConnects, notify};
@@ -41,12 +49,16 @@ use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError};
 use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, TransportOptions};
+use non_members::NonMembers;
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;
 
 /// Discovered peers are dialled only while fewer than this many dials are pending.
 const DISCOVERY_DIALS_MAX: u32 = 8;
+
+/// Addresses that one dial tries at once. A relay must not wait for private addresses to time out.
+const DIAL_CONCURRENCY: NonZeroU8 = NonZeroU8::new(16).expect("16 is not zero");
 
 /// Closes connections that have no session or request streams. Most of these are to non-members.
 const IDLE_MAX: Duration = Duration::from_secs(300);
@@ -61,6 +73,8 @@ pub(super) enum Command {
     Connect { peer: protocol_base::PeerId, done: oneshot::Sender<bool> },
     /// Records addresses of a peer and connects to it.
     Dial { peer: protocol_base::PeerId, addresses: Vec<String> },
+    /// Connects to any peer, for a guest request. `done` is dropped if that fails.
+    ConnectAsGuest { peer: PeerId, addresses: Vec<Multiaddr>, done: oneshot::Sender<bool> },
     /// Sends a guest request, dialling `address` unless the peer is connected.
     GuestRequest {
         protocol: GuestProtocol,
@@ -91,6 +105,8 @@ pub(super) struct SwarmShared {
     pub(super) gossip: mpsc::Sender<Gossip>,
     pub(super) overlay_peers: Arc<Mutex<OverlayPeers>>,
     pub(super) admission: Arc<Latest<Admission>>,
+    pub(super) friends: Arc<Latest<Vec<FriendPeers>>>,
+    pub(super) reach: Arc<Mutex<Reach>>,
     pub(super) stop: CancellationToken,
 }
 
@@ -102,7 +118,12 @@ pub(super) struct SwarmTask {
     limiter: LogLimiter,
     started: Instant,
     reachability: Reachability,
-    /// Observations by non-members, which count only if those peers become members.
+    non_members: NonMembers,
+    mappings: Arc<Latest<Mapping>>,
+    /// The interface for the hole-punching port, until that port opens.
+    punch_host: Option<IpAddr>,
+    punch_address: Arc<OnceLock<Multiaddr>>,
+    /// Observations by strangers, which count only if those peers become members or friends.
     unverified: BTreeMap<ConnectionId, Observation>,
     advertised: Vec<Multiaddr>,
     autonat_servers: BTreeSet<PeerId>,
@@ -149,10 +170,30 @@ impl SwarmTask {
         let announced = parse(&options.announce)?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
         let transport = transport::with_relay(&key, stack, circuits)?;
-        let behaviour =
-            ShoalBehaviour::new(settings, &key, with_mdns, &parts.members, relay_client)?;
-        let config =
-            libp2p::swarm::Config::with_tokio_executor().with_idle_connection_timeout(IDLE_MAX);
+        let punch_host = listen
+            .iter()
+            .filter(|at| is_quic(at) && !is_loopback(at))
+            .filter_map(ip_of)
+            .find(IpAddr::is_ipv4);
+        let punch_address = Arc::new(OnceLock::new());
+        let transport = transport::metered(
+            transport::with_punch_port(&key, Arc::clone(&punch_address), transport),
+            parts.connections.clone(),
+            parts.members.clone(),
+            settings.guest_rate,
+        );
+        let connections = parts.connections.clone();
+        let behaviour = ShoalBehaviour::new(
+            settings,
+            &key,
+            with_mdns,
+            &parts.members,
+            connections,
+            relay_client,
+        )?;
+        let config = libp2p::swarm::Config::with_tokio_executor()
+            .with_idle_connection_timeout(IDLE_MAX)
+            .with_dial_concurrency_factor(DIAL_CONCURRENCY);
         let mut swarm = Swarm::new(transport, behaviour, key.public().to_peer_id(), config);
         // Probe all addresses before listening on any, because probing `::` also binds the port on
         // `0.0.0.0`.
@@ -169,10 +210,10 @@ impl SwarmTask {
                 }
             }
         }
-        for address in free {
+        for address in &free {
             let text = address.to_string();
             swarm
-                .listen_on(address)
+                .listen_on(address.clone())
                 .map_err(|source| StartError::Listen { address: text, source: source.into() })?;
         }
         let (stream_tasks, failures) = StreamTasks::new(
@@ -192,6 +233,10 @@ impl SwarmTask {
             limiter: LogLimiter::new(),
             started: Instant::now(),
             reachability: Reachability::new(announced.clone()),
+            non_members: NonMembers::default(),
+            mappings: Arc::default(),
+            punch_host,
+            punch_address,
             unverified: BTreeMap::new(),
             advertised: Vec::new(),
             autonat_servers: BTreeSet::new(),
@@ -210,6 +255,12 @@ impl SwarmTask {
         for address in &announced {
             task.test_announced(address);
         }
+        if options.upnp {
+            task.reachability.upnp = Some(Err("the router has not responded yet".to_owned()));
+            let local = *task.swarm.local_peer_id();
+            let forward = upnp::keep_forwarded(local, free, Arc::clone(&task.mappings));
+            tokio::spawn(task.parts.stop.clone().run_until_cancelled_owned(forward));
+        }
         task.advertise();
         Ok(task)
     }
@@ -220,6 +271,8 @@ impl SwarmTask {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let events = self.parts.events.clone();
         let admission = Arc::clone(&self.parts.admission);
+        let friends = Arc::clone(&self.parts.friends);
+        let mappings = Arc::clone(&self.mappings);
         loop {
             // While the backlog is full, skip the branches that produce most events.
             let has_room = self.backlog.len() < BACKLOG_MAX;
@@ -231,6 +284,8 @@ impl SwarmTask {
                 biased;
                 () = self.parts.stop.cancelled() => break,
                 admission = admission.take() => self.admit(admission),
+                friends = friends.take() => self.set_friends(friends),
+                mapping = mappings.take() => self.on_mapping(mapping),
                 Some(failure) = self.failures.recv() => self.on_stream_failure(failure),
                 permit = events.reserve(), if !self.backlog.is_empty() => match permit {
                     Ok(permit) => {
@@ -275,6 +330,8 @@ impl SwarmTask {
         self.provider_queries.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);
         self.dial_discovered(now);
+        self.dial_friend(now);
+        self.review_circuits(now);
         self.traverse(now);
         for peer in gossip::graylisted(&self.swarm.behaviour().gossip) {
             self.disconnect_graylisted(peer);
@@ -286,13 +343,17 @@ impl SwarmTask {
         self.parts.members.replace(admission.members());
         self.review_observations();
         for peer in self.swarm.behaviour_mut().sessions.admit(admission) {
-            if self.relay_peers.contains(&peer) {
-                // Reservations and circuits end only with their connection.
-                let _was_connected = self.swarm.disconnect_peer_id(peer);
-            }
+            self.stop_relaying(peer);
             self.stream_tasks.end_readers(peer);
             self.end_session(peer);
             self.report_unreachable(peer);
+        }
+    }
+
+    fn stop_relaying(&mut self, peer: PeerId) {
+        if self.relay_peers.contains(&peer) {
+            // Reservations and circuits end only with their connection.
+            let _was_connected = self.swarm.disconnect_peer_id(peer);
         }
     }
 
@@ -319,12 +380,15 @@ impl SwarmTask {
             Command::Dial { peer, addresses } => {
                 let Some(id) = peer_to_libp2p(peer) else { return };
                 // These addresses come from another peer, so invalid ones are skipped.
-                let addresses = usable_for_member(
+                let addresses = usable_with_relays(
                     addresses.iter().filter_map(|text| text.parse().ok()).collect(),
                 );
                 let has_new_address = !addresses.is_empty()
                     && self.swarm.behaviour_mut().sessions.add_addresses(id, addresses);
                 self.connect(id, None, has_new_address);
+            }
+            Command::ConnectAsGuest { peer, addresses, done } => {
+                self.connect_as_guest(peer, addresses, done);
             }
             Command::GuestRequest { protocol, peer, address, request, reply } => {
                 let (endpoint, guests) = self.endpoint(protocol);

@@ -2,7 +2,8 @@
 //! tests, hole punching and the advertised addresses.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use libp2p::multiaddr::Protocol;
@@ -12,49 +13,58 @@ use libp2p::swarm::{
 };
 use libp2p::{Multiaddr, PeerId, autonat, identify, relay};
 use node_runtime::env::NetEvent;
-use tracing::{debug, info};
+use protocol_base::address::is_public_ip;
+use tracing::{debug, info, warn};
 
 use super::SwarmTask;
 use crate::net::discovery::{ip_of, is_quic, is_relayed, usable, without_peer};
+use crate::net::members::{MemberSet, Role};
+use crate::net::nat::upnp::Mapping;
 use crate::net::nat::{Observation, Verdict};
+use crate::net::stream_tasks::StreamTasks;
 
 /// Interval between attempts to reach relayed peers at their direct addresses.
 const DIRECT_DIAL_INTERVAL: Duration = Duration::from_secs(30);
 
+/// Returns the role of a peer that is ready to test and relay for this one.
+fn helper_role(members: &MemberSet, streams: &StreamTasks, peer: &PeerId) -> Option<Role> {
+    let role = members.role(peer);
+    (role == Role::Friend || streams.has_session(peer)).then_some(role)
+}
+
 impl SwarmTask {
-    /// Records how a peer sees this one. It takes effect once the peer is known to be a member.
-    pub(super) fn observe(&mut self, id: ConnectionId, member: PeerId, info: &identify::Info) {
+    /// Records how a peer sees this one. It takes effect once the peer is a member or a friend.
+    pub(super) fn observe(&mut self, id: ConnectionId, peer: PeerId, info: &identify::Info) {
         let offers_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME)
             && info.protocols.contains(&autonat::DEFAULT_PROTOCOL_NAME)
             && !info.listen_addrs.iter().any(is_relayed);
-        // A QUIC address that the member does not advertise is a punched hole, closed to others.
+        // A QUIC address that the peer does not advertise is a punched hole, closed to others.
         let can_relay = |dialled: &Multiaddr| {
             offers_relay && (!is_quic(dialled) || info.listen_addrs.contains(dialled))
         };
         // An update arrives on only one of the peer's connections.
-        for seen in self.reachability.observations.values_mut().filter(|seen| seen.member == member)
-        {
+        for seen in self.reachability.observations.values_mut().filter(|seen| seen.peer == peer) {
             seen.can_relay = can_relay(&seen.dialled);
         }
         let Some(dialled) = self.parts.connections.dialled_directly(id) else { return };
         let Some(observed) = ip_of(&info.observed_addr) else { return };
         let dialled = without_peer(dialled);
-        let observation = Observation { member, can_relay: can_relay(&dialled), dialled, observed };
-        if self.parts.members.contains(&member) {
-            self.add_observation(id, observation);
-        } else {
+        let observation = Observation { peer, can_relay: can_relay(&dialled), dialled, observed };
+        if self.parts.members.is_stranger(&peer) {
             self.unverified.insert(id, observation);
+        } else {
+            self.add_observation(id, observation);
         }
     }
 
-    /// Applies the observations of new members, and sets aside those of former members.
+    /// Applies the observations of new members and friends, and sets aside those of former ones.
     pub(super) fn review_observations(&mut self) {
         let members = &self.parts.members;
         let observations = &mut self.reachability.observations;
         self.unverified
-            .extend(observations.extract_if(.., |_, seen| !members.contains(&seen.member)));
+            .extend(observations.extract_if(.., |_, seen| members.is_stranger(&seen.peer)));
         let verified: Vec<_> =
-            self.unverified.extract_if(.., |_, seen| members.contains(&seen.member)).collect();
+            self.unverified.extract_if(.., |_, seen| !members.is_stranger(&seen.peer)).collect();
         for (id, observation) in verified {
             self.add_observation(id, observation);
         }
@@ -62,6 +72,7 @@ impl SwarmTask {
 
     fn add_observation(&mut self, id: ConnectionId, observation: Observation) {
         let mut candidates = self.reachability.punch_addresses(observation.observed);
+        candidates.extend(self.punch_port_at(observation.observed));
         // Peers behind one router may reach each other only at their private addresses.
         candidates
             .extend(usable(self.reachability.listening.iter().filter(|a| is_quic(a)).cloned()));
@@ -72,12 +83,52 @@ impl SwarmTask {
         self.reachability.observations.insert(id, observation);
     }
 
+    /// Returns the public address of the hole-punching port, if this peer is behind NAT at
+    /// `observed`. Opens the port on first use.
+    fn punch_port_at(&mut self, observed: IpAddr) -> Option<Multiaddr> {
+        if !observed.is_ipv4() || !is_public_ip(observed) || self.reachability.is_local(observed) {
+            return None;
+        }
+        if let Some(host) = self.punch_host.take() {
+            let port = UdpSocket::bind((host, 0)).ok()?.local_addr().ok()?.port();
+            let address = Multiaddr::from(host).with(Protocol::Udp(port)).with(Protocol::QuicV1);
+            if let Err(err) =
+                self.swarm.listen_on(self.punch_address.get_or_init(|| address).clone())
+            {
+                debug!(%err, "cannot open a port for hole punching");
+            }
+        }
+        self.punch_address.get()?.replace(0, |_| Some(observed.into()))
+    }
+
+    pub(super) fn on_mapping(&mut self, mapping: Mapping) {
+        if self.reachability.upnp.as_ref() == Some(&mapping) {
+            return;
+        }
+        match &mapping {
+            Ok(addresses) => info!(?addresses, "the router forwards the peer port"),
+            Err(err) => warn!(%err, "cannot forward the peer port with UPnP"),
+        }
+        for address in mapping.iter().flatten() {
+            self.test_announced(address);
+        }
+        self.expire_verdict();
+        self.reachability.upnp = Some(mapping);
+        self.advertise();
+    }
+
+    /// Makes AutoNAT test again if it has found this peer reachable.
+    fn expire_verdict(&mut self) {
+        let autonat = &mut self.swarm.behaviour_mut().autonat.inner;
+        if let Some(addr) = &autonat.public_address().cloned() {
+            autonat.on_swarm_event(FromSwarm::ExternalAddrExpired(ExternalAddrExpired { addr }));
+        }
+    }
+
     pub(super) fn traverse(&mut self, now: Instant) {
         self.update_autonat();
-        let stream_tasks = &self.stream_tasks;
-        if let Some((relay, address)) =
-            self.reachability.next_relay(now, |peer| stream_tasks.has_session(peer))
-        {
+        let role = |peer: &PeerId| helper_role(&self.parts.members, &self.stream_tasks, peer);
+        if let Some((relay, address)) = self.reachability.next_relay(now, role) {
             match self.swarm.listen_on(address.clone()) {
                 Ok(listener) => self.reachability.requested(relay, listener, address),
                 Err(err) => debug!(%relay, %err, "cannot request a relay reservation"),
@@ -89,17 +140,27 @@ impl SwarmTask {
         if now >= self.next_direct_dial {
             self.next_direct_dial = now + DIRECT_DIAL_INTERVAL;
             for peer in self.parts.connections.relayed_peers() {
-                self.dial_directly(peer);
+                if !self.parts.members.is_stranger(&peer) {
+                    self.dial_directly(peer);
+                }
             }
         }
     }
 
     /// Keeps AutoNAT's servers current, and discards its result if this peer's address has changed.
     fn update_autonat(&mut self) {
-        let helpers =
-            self.reachability.helpers().filter(|seen| self.stream_tasks.has_session(&seen.member));
-        let (servers, observed): (BTreeSet<PeerId>, BTreeSet<IpAddr>) =
-            helpers.map(|seen| (seen.member, seen.observed)).unzip();
+        let helpers = |role| {
+            let helpers = self.reachability.helpers().filter(|seen| {
+                helper_role(&self.parts.members, &self.stream_tasks, &seen.peer) == Some(role)
+            });
+            helpers.map(|seen| (seen.peer, seen.observed)).unzip()
+        };
+        let (mut servers, mut observed): (BTreeSet<PeerId>, BTreeSet<IpAddr>) =
+            helpers(Role::Member);
+        // A friend's false result must not end the reservations that the cluster itself needs.
+        if servers.is_empty() {
+            (servers, observed) = helpers(Role::Friend);
+        }
         let autonat = &mut self.swarm.behaviour_mut().autonat.inner;
         for gone in self.autonat_servers.difference(&servers) {
             autonat.remove_server(gone);
@@ -107,15 +168,13 @@ impl SwarmTask {
         for new in servers.difference(&self.autonat_servers) {
             autonat.add_server(*new, None);
         }
-        if let Some(addr) = autonat.public_address().cloned()
+        if let Some(address) = autonat.public_address()
             && !servers.is_empty()
-            && ip_of(&addr).is_some_and(|ip| !observed.contains(&ip))
+            && ip_of(address).is_none_or(|ip| !observed.contains(&ip))
         {
-            autonat.on_swarm_event(FromSwarm::ExternalAddrExpired(ExternalAddrExpired {
-                addr: &addr,
-            }));
+            self.expire_verdict();
         }
-        let verdict = match autonat.nat_status() {
+        let verdict = match self.swarm.behaviour().autonat.inner.nat_status() {
             autonat::NatStatus::Public(address) => {
                 usable([address]).pop().map_or(Verdict::Unknown, Verdict::Reachable)
             }
@@ -176,6 +235,8 @@ impl SwarmTask {
 
     /// Publishes this peer's addresses to identify, Kademlia and the cluster, if they have changed.
     pub(super) fn advertise(&mut self) {
+        *self.parts.reach.lock().unwrap_or_else(PoisonError::into_inner) =
+            self.reachability.report();
         let addresses = self.reachability.addresses();
         if addresses == self.advertised {
             return;

@@ -6,12 +6,17 @@
 
 mod dialling;
 mod gather;
+mod metering;
 mod muxer;
+mod punch_port;
 mod read_ahead;
 mod security;
 mod stack;
 mod tls;
 
+pub(super) use metering::metered;
 #[cfg(test)]
 pub(super) use stack::build;
-pub(super) use stack::{TransportOptions, check_is_free, is_absent_ipv6, with_relay};
+pub(super) use stack::{
+    TransportOptions, check_is_free, is_absent_ipv6, is_wrong_peer, with_punch_port, with_relay,
+};

@@ -1,7 +1,9 @@
 //! Builds the transport: TCP with TLS or Noise and Yamux, QUIC, relay circuits and DNS resolution.
 
+use std::future::ready;
 use std::io;
 use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use libp2p::core::muxing::StreamMuxerBox;
@@ -9,15 +11,18 @@ use libp2p::core::transport::{Boxed, PortUse, Transport};
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
+use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
 use socket2::SockRef;
 use tracing::{debug, warn};
 
 use super::dialling::DialPolicy;
 use super::muxer::YamuxUpgrade;
+use super::punch_port::PunchPort;
 use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
+use crate::net::discovery::peer_of;
 use crate::net::settings::StartError;
 
 /// Timeout for setting up encryption and multiplexing, inbound or outbound.
@@ -45,6 +50,12 @@ const QUIC_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(900);
 const QUIC_IDLE_TIMEOUT_MS: u32 = 4_000;
 /// Keeps a healthy connection from reaching [`QUIC_IDLE_TIMEOUT_MS`].
 const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(1);
+
+/// Timeouts on the hole-punching port. They allow for loss and full queues on a home's uplink.
+const PUNCH_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
+const PUNCH_IDLE_TIMEOUT_MS: u32 = 10_000;
+
+const WRONG_PEER: &str = "a different peer responded";
 
 /// The receive window of a QUIC stream. The two streams that carry blocks must leave room in the
 /// connection's send window of 10 MB, or they would block heartbeats on a slow link.
@@ -117,7 +128,46 @@ pub(in crate::net) fn with_relay(
     };
     // The relay comes first, because the DNS transport accepts every address.
     let either = relayed.or_transport(build(key, stack)?).map(|output, _| output.into_inner());
-    Ok(either.boxed())
+    // Homes reuse private addresses. libp2p would abandon a peer's other addresses as soon as a
+    // different peer responded at one of them.
+    let checked = either.boxed().and_then(|(peer, muxer), endpoint| {
+        let is_wrong = peer_of(endpoint.get_remote_address()).is_some_and(|named| named != peer);
+        ready(if is_wrong { Err(io::Error::other(WRONG_PEER)) } else { Ok((peer, muxer)) })
+    });
+    Ok(checked.boxed())
+}
+
+/// Returns whether a dial reached a peer other than the one that it named.
+pub(in crate::net) fn is_wrong_peer(error: &DialError) -> bool {
+    // libp2p's error wrappers expose the cause only through `Debug`.
+    matches!(error, DialError::WrongPeerId { .. }) || format!("{error:?}").contains(WRONG_PEER)
+}
+
+/// Adds a [`PunchPort`], which opens when the swarm listens on `address`.
+pub(in crate::net) fn with_punch_port(
+    key: &Keypair,
+    address: Arc<OnceLock<Multiaddr>>,
+    others: Boxed<(PeerId, StreamMuxerBox)>,
+) -> Boxed<(PeerId, StreamMuxerBox)> {
+    let inner = quic_transport(key, PUNCH_HANDSHAKE_TIMEOUT, PUNCH_IDLE_TIMEOUT_MS);
+    let port = PunchPort { inner, address, is_open: false };
+    port.or_transport(others).map(|output, _| output.into_inner()).boxed()
+}
+
+fn quic_transport(
+    key: &Keypair,
+    handshake_timeout: Duration,
+    idle_timeout_ms: u32,
+) -> DialPolicy<Boxed<(PeerId, StreamMuxerBox)>> {
+    let mut config = quic::Config::new(key);
+    config.handshake_timeout = handshake_timeout;
+    config.max_idle_timeout = idle_timeout_ms;
+    config.keep_alive_interval = QUIC_KEEP_ALIVE;
+    config.max_stream_data = QUIC_STREAM_WINDOW_BYTES;
+    let inner = quic::tokio::Transport::new(config)
+        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
+        .boxed();
+    DialPolicy { inner, delay: TCP_HEAD_START, retry_after: None, port: PortUse::Reuse }
 }
 
 /// Returns the TCP and QUIC transport without DNS resolution.
@@ -134,24 +184,16 @@ fn without_dns(
         .multiplex(YamuxUpgrade::new(stack.split_bytes))
         .timeout(HANDSHAKE_TIMEOUT)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
-    let mut quic = quic::Config::new(key);
-    quic.handshake_timeout = QUIC_HANDSHAKE_TIMEOUT;
-    quic.max_idle_timeout = QUIC_IDLE_TIMEOUT_MS;
-    quic.keep_alive_interval = QUIC_KEEP_ALIVE;
-    quic.max_stream_data = QUIC_STREAM_WINDOW_BYTES;
-    let quic = quic::tokio::Transport::new(quic)
-        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
-    let either =
-        DialPolicy { inner: quic, delay: TCP_HEAD_START, retry_after: None, port: PortUse::Reuse }
-            // Dial from a new port. Simultaneous dials between listening ports would merge into one
-            // connection with two clients.
-            .or_transport(DialPolicy {
-                inner: tcp,
-                delay: Duration::ZERO,
-                retry_after: Some(TCP_RETRY_AFTER),
-                port: PortUse::New,
-            })
-            .map(|output, _| output.into_inner());
+    let either = quic_transport(key, QUIC_HANDSHAKE_TIMEOUT, QUIC_IDLE_TIMEOUT_MS)
+        // Dial from a new port. Simultaneous dials between listening ports would merge into one
+        // connection with two clients.
+        .or_transport(DialPolicy {
+            inner: tcp,
+            delay: Duration::ZERO,
+            retry_after: Some(TCP_RETRY_AFTER),
+            port: PortUse::New,
+        })
+        .map(|output, _| output.into_inner());
     Ok(either.boxed())
 }
 
