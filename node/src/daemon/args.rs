@@ -124,6 +124,7 @@ fn command() -> Command {
         .args([file, moved, rejoin, reset])
         .args(settings)
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
+        .mut_arg("upnp", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .subcommand(setup::command())
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
         .subcommands([export_command(), rotate_key_command(), extract_text])
@@ -143,6 +144,7 @@ fn related_options(subcommand: &str) -> &'static [&'static str] {
             "blocks-dir",
             "capacity",
             "witness",
+            "upnp",
             "encryption-key-file",
             "acme-domain",
         ],

@@ -119,6 +119,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         .saturating_add(settings.cache_bytes);
     let mut net_options = NetOptions::default();
     net_options.announce.clone_from(&config.announce);
+    net_options.upnp = config.upnp;
     net_options.runtime = Some(tokio::runtime::Handle::current());
     let net_settings = NetSettings {
         key: key.clone(),

@@ -51,6 +51,7 @@ impl Config {
                 "health-socket" => {
                     self.health_socket.as_ref().map(|path| quoted(&path.to_string_lossy()))
                 }
+                "upnp" => Some(self.upnp.to_string()),
                 "witness" => Some(self.witness.to_string()),
                 "ocr" => Some(quoted(self.ocr.as_deref().unwrap_or("off"))),
                 "extract-timeout" => Some(quoted(&duration::format(self.extract_timeout))),

@@ -49,6 +49,8 @@ pub struct Config {
     pub trusted_proxies: Vec<Network>,
     /// `announce`
     pub announce: Vec<String>,
+    /// `upnp`
+    pub upnp: bool,
     /// `print-admin-token`
     pub print_admin_token: bool,
     /// `timeouts`
@@ -217,6 +219,7 @@ impl Config {
         let (website, website_domains) = website::parse(&mut reader);
         let trusted_proxies = reader.take("trusted-proxy", networks).unwrap_or_default();
         let announce = reader.take("announce", announced).unwrap_or_default();
+        let upnp = reader.take("upnp", value::boolean).unwrap_or(false);
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
         let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
@@ -237,6 +240,7 @@ impl Config {
             website_domains,
             trusted_proxies,
             announce,
+            upnp,
             print_admin_token,
             timeouts,
             stale_reads,

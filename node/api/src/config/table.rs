@@ -320,6 +320,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         value_name: "TIME",
         help: "CPU time for extracting the text of one file, from 1s to 2m. A file that needs more is skipped. Text recognition may take ten times as long. Default: 30s.",
     },
+    SettingInfo {
+        name: "upnp",
+        value_name: "BOOL",
+        help: "Ask the router to forward the peer port, so that friends and other sites can connect. Default: false.",
+    },
 ];
 
 /// The name and help of a setting in [`KEYS`].

@@ -26,6 +26,9 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     if request.is_interactive && is_new_peer {
         has_asked = questions::ask_missing(machine, &given, is_new_file, &mut flags)?;
     }
+    if has_asked && questions::offers_upnp(&given) {
+        flags.insert("upnp".into(), questions::ask_upnp()?.into());
+    }
     settings::normalise(machine, &file, &mut flags)?;
     let membership = take_membership(machine, &file, &mut flags)?;
 
@@ -35,9 +38,12 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
         let settings = settings::with_defaults(machine, &flags, request.port)?;
         (config_file::parse(machine, &file, &settings)?, Some(Step::CreateConfig(settings)))
     } else {
+        let mut changes = membership;
+        let upnp = flags.remove("upnp").filter(|wanted| file.get("upnp") != Some(wanted));
+        changes.extend(upnp.map(|wanted| ("upnp".to_owned(), wanted)));
         settings::check_compatible(machine, &file, &flags, request.port)?;
-        let config = config_file::parse(machine, &file, &membership)?;
-        (config, (!membership.is_empty()).then_some(Step::EditConfig(membership)))
+        let config = config_file::parse(machine, &file, &changes)?;
+        (config, (!changes.is_empty()).then_some(Step::EditConfig(changes)))
     };
     // Setup creates the data directory before the file. If it is gone, its disk may not be mounted,
     // and a new one would start a second, empty cluster.
@@ -156,6 +162,9 @@ fn notes(machine: &Machine, config: &Config, is_new_file: bool, is_new_peer: boo
     }
     if config.settings.http.ip().is_loopback() {
         notes.push("http is a loopback address, so other devices cannot connect".into());
+    }
+    if is_new_file && questions::offers_upnp(config) {
+        notes.push("to let friends connect through your router, run setup with --upnp".into());
     }
     if is_new_file && !is_new_peer {
         notes.push(format!("the peer in {} keeps its data", config.settings.data_dir.display()));

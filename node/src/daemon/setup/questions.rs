@@ -1,4 +1,4 @@
-//! The questions that setup asks on a terminal: the cluster, the disks and a confirmation.
+//! The questions that setup asks on a terminal: the cluster, the disks, UPnP and a confirmation.
 
 use std::io::{self, Write};
 
@@ -83,6 +83,21 @@ pub(super) fn ask_missing(
         flags.insert("blocks-dir".into(), config_file::paths_value(&chosen));
     }
     Ok(true)
+}
+
+/// Returns whether UPnP could help this peer, and the operator has not decided on it.
+pub(super) fn offers_upnp(config: &Config) -> bool {
+    let is_on_network = |at: &String| at.starts_with("/ip4/") && !at.starts_with("/ip4/127.");
+    !config.sources.contains_key("upnp")
+        && config.announce.is_empty()
+        && config.settings.federate
+        && config.settings.listen.iter().any(is_on_network)
+}
+
+pub(super) fn ask_upnp() -> anyhow::Result<bool> {
+    print_line("To share with friends, one of you needs a peer port that the internet can reach.")?;
+    let answer = ask("Ask the router to forward that port, and no other (UPnP)? [y/N]")?;
+    Ok(matches!(answer.to_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Returns the `cluster` or `join` setting that an answer stands for.
