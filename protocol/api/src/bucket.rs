@@ -60,7 +60,10 @@ pub struct Bucket {
     /// Whether every object in the bucket is public.
     #[serde(default)]
     pub public: bool,
-    /// Whether the catalog is still being updated after a change of `public`.
+    /// The published folders, which include later files. Each ends in a slash.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub public_folders: Vec<String>,
+    /// Whether the catalog is still being updated after a change of `public` or `public_folders`.
     #[serde(default)]
     pub scanning: bool,
     /// `replicated` or `K+M`. Older peers omit it.

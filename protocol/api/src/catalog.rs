@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::SearchState;
+use super::{Listing, SearchState};
 
 /// The clusters that a peer knows. Response to `GET catalog/clusters`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -63,4 +63,20 @@ pub struct KnownCluster {
     pub state: SearchState,
     /// Addresses of some of its peers.
     pub contacts: Vec<String>,
+}
+
+/// A page of another cluster's catalog. Response to `GET remote/{cluster}[/{bucket}]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RemoteListing {
+    /// Objects have no version or owner. Buckets are listed as prefixes, such as `photos/`.
+    #[serde(flatten)]
+    pub listing: Listing,
+    /// The cluster's local name if it is a friend, and otherwise its id.
+    pub cluster: String,
+    /// Cluster id.
+    pub cluster_id: String,
+    /// False while this peer has received only part of the catalog.
+    pub complete: bool,
+    /// Why the listing may be incomplete or outdated; null if it is current.
+    pub warning: Option<String>,
 }

@@ -80,18 +80,18 @@ pub struct CreateInvite {
     pub label: String,
 }
 
-/// A new join ticket. It is shown once.
+/// A new ticket for a peer or a friend. It is shown once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invited {
     /// Id for listing and revoking the ticket.
     pub id: String,
-    /// The value to pass to `shoald --join`.
+    /// The value to pass to `shoald --join`, or to `shoal friend add`.
     pub ticket: String,
     /// Expiry time (RFC 3339).
     pub expires: String,
 }
 
-/// An unused join ticket.
+/// An unused ticket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invite {
     /// Ticket id.

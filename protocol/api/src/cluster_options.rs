@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Audience;
+
 /// Response to `GET cluster/options`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
@@ -15,6 +17,9 @@ pub struct ClusterOptions {
     /// Whether uploads wait for a slow zone. Older daemons omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_zones: Option<bool>,
+    /// Who can search and fetch what is published. Older daemons omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audience: Option<Audience>,
 }
 
 /// Body of `PATCH cluster/options`. Absent fields are unchanged.
@@ -31,4 +36,7 @@ pub struct SetClusterOptions {
     /// Whether uploads wait for a slow zone. Turning it off needs feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for_zones: Option<bool>,
+    /// Who can search and fetch what is published. `friends` needs feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audience: Option<Audience>,
 }

@@ -28,6 +28,8 @@ mod encryption;
 mod endpoints;
 mod file_attributes;
 mod file_grant;
+mod follow;
+mod friend;
 mod fsck;
 pub mod gateway;
 mod health;
@@ -67,7 +69,7 @@ pub use accounts::{
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{Bucket, BucketUpdate, Buckets, DefaultRetentionInfo, LifecycleRuleInfo};
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
-pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog};
+pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog, RemoteListing};
 pub use changes::{ChangeList, FeedReset, ObjectChange};
 pub use class::{ClassList, ClassPreview, Conversion};
 pub use class_status::{ClassFacts, ClassStatus, CodedClass};
@@ -86,6 +88,11 @@ pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use file_grant::{
     CreateFileGrant, FileGrantInfo, FileGrantList, HOME_FOLDER, Home, People, SHARED_FOLDER,
     SharedItem, SharedList,
+};
+pub use follow::{AddFollow, FollowInfo, FollowList, FollowState, SetFollow};
+pub use friend::{
+    AddFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, InviteFriend, Reach,
+    RenameFriend,
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use health::{Health, HealthState, clock_error, quorum_error};
@@ -107,7 +114,7 @@ pub use quota::{QuotaReport, SetQuota};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};
-pub use search::{Hit, Mark, Marked, SearchPage, SearchState, Searched};
+pub use search::{Hit, Holder, Mark, Marked, SearchPage, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{
     CreateShare, DropLimits, DropUsage, MovedFolder, ShareInfo, ShareList, ZipSummary,

@@ -52,7 +52,7 @@ pub type ObjectSchema = Object;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct ObjectStatus {
-    /// Whether this is the current version of an object in a published bucket.
+    /// Whether this is the current version of an object in a published bucket or folder.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub public_bucket: bool,
     /// Whether anonymous S3 requests can download this version (the `public-read` ACL).

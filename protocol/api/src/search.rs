@@ -62,6 +62,26 @@ pub struct Hit {
     /// The best match in the document's text. Omitted if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snippet: Option<Snippet>,
+    /// With `fold=true`, the places that have this content, starting with this hit's own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<Holder>,
+}
+
+/// A place that has the content of a search result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Holder {
+    /// The name that the cluster gave itself.
+    pub cluster: String,
+    /// Cluster id.
+    pub cluster_id: String,
+    /// The cluster's local name; null unless it is a friend.
+    pub friend: Option<String>,
+    /// Whether it is this cluster.
+    pub local: bool,
+    /// Bucket.
+    pub bucket: String,
+    /// Key.
+    pub key: String,
 }
 
 /// A span of a hit that matches the query, exactly or approximately.

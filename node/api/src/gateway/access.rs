@@ -16,6 +16,7 @@ use node_services::meta::Freshness;
 use protocol_base::dag::pb::versioned_links;
 use protocol_base::limits::GATEWAY_LINKS_MAX;
 use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::friends::{self, Audience};
 use protocol_metadata::metadata::{Principal, Source, UserName, query};
 
 use super::public_index::PublicIndex;
@@ -48,7 +49,13 @@ impl Authorizer {
                 let read = move |state: &dyn Source| user.may_read_any_cid(state);
                 self.node.meta().read(Freshness::Local, read).await?
             }
-            None => false,
+            None => {
+                let audience = self.node.meta().read(Freshness::Latest, friends::query::audience);
+                if audience.await? != Audience::Everyone {
+                    return Ok(None);
+                }
+                false
+            }
         };
         let root = match reads_any {
             true => None,
@@ -73,8 +80,6 @@ impl Authorizer {
     ) -> Result<Option<Cid>, Fault> {
         let key = (user.map(|user| user.user().name.clone()), cid);
         let recent = self.recent().get(&key).copied();
-        // Authenticating a user has already caught up with the leader.
-        let freshness = if user.is_some() { Freshness::Local } else { Freshness::Latest };
         let user = user.cloned();
         let read = move |state: &dyn Source| {
             for root in recent.into_iter().chain([cid]) {
@@ -88,7 +93,8 @@ impl Authorizer {
             }
             Ok(None)
         };
-        match self.node.meta().read(freshness, read).await? {
+        // Authenticating a user, or reading the audience, has already caught up with the leader.
+        match self.node.meta().read(Freshness::Local, read).await? {
             Some(root) => Ok(Some(root)),
             None => self.index.root_of(cid).await,
         }

@@ -63,7 +63,8 @@ struct ContentPath {
 
 /// Reads content through the IPFS gateway.
 ///
-/// Without a bearer token, only published content is served. Session cookies are ignored.
+/// Without a bearer token, only published content is served, and none while the audience is
+/// `friends`. Session cookies are ignored.
 #[utoipa::path(get, path = "/ipfs/{cid}", security((), ("token" = [])),
     params(("format" = Option<String>, Query), ("dag-scope" = Option<String>, Query),
         ("entity-bytes" = Option<String>, Query), ("car-dups" = Option<String>, Query),

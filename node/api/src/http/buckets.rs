@@ -12,7 +12,8 @@ use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{
-    AccessOp, BucketName, BucketSetting, ClassOp, Op, RequestId, SettingOp, Source, UserName,
+    AccessOp, BucketName, BucketSetting, ClassOp, ObjectKey, Op, RequestId, SettingOp, Source,
+    UserName,
 };
 
 use super::{PAGE_MAX, access, acl, classes, info, limit_of, named, proposed, request_id};
@@ -34,12 +35,21 @@ pub(super) async fn list(
     let after = params.take("after")?.map(|text| named(BucketName::new(&text))).transpose()?;
     let limit = limit_of(&mut params)?;
     let read = move |state: &dyn Source| {
-        let found = caller.principal.listed_buckets(state, after.as_ref(), limit)?;
-        found.iter().map(|found| info::bucket(state, found, false)).collect::<Result<Vec<_>, _>>()
+        let (mut found, mut folders) = (Vec::new(), 0);
+        for rights in caller.principal.listed_buckets(state, after.as_ref(), limit)? {
+            let bucket = info::bucket(state, &rights, false)?;
+            folders += bucket.public_folders.len();
+            found.push(bucket);
+            // Each bucket can have hundreds of published folders, so those also fill a page.
+            if found.len() == limit || folders >= PAGE_MAX {
+                return Ok((found, true));
+            }
+        }
+        Ok((found, false))
     };
-    let mut found = api.node.meta().read(GUARDED, read).await?;
+    let (mut found, is_full) = api.node.meta().read(GUARDED, read).await?;
     classes::explain_waits(&api, &services, &mut found).await?;
-    let next = found.last().filter(|_| found.len() == limit).map(|last| last.name.clone());
+    let next = found.last().filter(|_| is_full).map(|last| last.name.clone());
     debug_assert!(limit <= PAGE_MAX);
     Ok(Json(api::Buckets { buckets: found, next }))
 }
@@ -144,34 +154,40 @@ pub(super) async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Makes a bucket public, including the objects that are added later.
+/// Makes a bucket or a folder public, including the objects that are added later.
 ///
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
-#[utoipa::path(put, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::Bucket)))]
+#[utoipa::path(put, path = "/api/v1/buckets/{name}/public",
+    params(("prefix" = Option<String>, Query, description = "Change only this folder. Needs feature level 5")),
+    responses((status = 200, body = api::Bucket)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
     headers: HeaderMap,
 ) -> Result<Json<api::Bucket>, Failure> {
-    set_public(&api, &services, caller, &name, &headers, true).await
+    set_public(&api, &services, caller, &name, Params::new(query), &headers, true).await
 }
 
-/// Makes a public bucket private at once.
+/// Makes a public bucket or folder private at once, with the published folders inside it.
 ///
-/// Also removes the bucket's `public-read` ACL. Objects that are public individually stay public.
+/// A bucket also loses its `public-read` ACL. Objects that are public individually stay public.
 /// Requires the bucket's owner or an administrator.
-#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public", responses((status = 200, body = api::Bucket)))]
+#[utoipa::path(delete, path = "/api/v1/buckets/{name}/public",
+    params(("prefix" = Option<String>, Query, description = "Change only this folder. Needs feature level 5")),
+    responses((status = 200, body = api::Bucket)))]
 pub(super) async fn unpublish(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(name): Path<String>,
+    Query(query): Query<Vec<(String, String)>>,
     headers: HeaderMap,
 ) -> Result<Json<api::Bucket>, Failure> {
-    set_public(&api, &services, caller, &name, &headers, false).await
+    set_public(&api, &services, caller, &name, Params::new(query), &headers, false).await
 }
 
 async fn set_public(
@@ -179,10 +195,21 @@ async fn set_public(
     services: &Services,
     caller: Caller,
     name: &str,
+    mut params: Params,
     headers: &HeaderMap,
     public: bool,
 ) -> Result<Json<api::Bucket>, Failure> {
     let name = named(BucketName::new(name))?;
+    if let Some(mut prefix) = params.take("prefix")? {
+        // An empty prefix, as a script sends for an unset variable, is refused as a key.
+        if !prefix.is_empty() && !prefix.ends_with('/') {
+            prefix.push('/');
+        }
+        let prefix = named(ObjectKey::new(&prefix))?;
+        let op = SettingOp::PublishFolder { bucket: name.clone(), prefix, public };
+        proposed(api, &caller, headers, Op::Setting(op)).await?;
+        return bucket(api, services, caller, name).await.map(Json);
+    }
     let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
     proposed(api, &caller, headers, op).await?;
     if !public {

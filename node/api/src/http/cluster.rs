@@ -203,15 +203,7 @@ pub(super) async fn invite(
     body: Option<Json<api::CreateInvite>>,
 ) -> Result<(StatusCode, Json<api::Invited>), Failure> {
     let Json(create) = body.unwrap_or_default();
-    let valid = create.valid_ms.map_or(TICKET_TTL_DEFAULT, Duration::from_millis);
-    if valid.is_zero() || valid > TICKET_TTL_MAX {
-        let days = TICKET_TTL_MAX.as_secs() / 86_400;
-        return Err(Failure::invalid(format!(
-            "valid_ms must be between 1 millisecond and {days} days"
-        )));
-    }
-    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
-    let expires = WallTime::from_unix_millis(api.node.env().wall().as_unix_millis() + valid_ms);
+    let expires = ticket_expiry(&api, create.valid_ms)?;
     let (secret, ticket) = api.node.new_ticket(expires)?;
     let label = named(Label::new(&create.label))?;
     let op =
@@ -222,6 +214,19 @@ pub(super) async fn invite(
     let expires = documents::time_text(expires);
     let invited = api::Invited { id: id.to_string(), ticket: ticket.to_text(), expires };
     Ok((StatusCode::CREATED, Json(invited)))
+}
+
+/// Returns when a ticket with the requested lifetime expires.
+pub(super) fn ticket_expiry(api: &Api, valid_ms: Option<u64>) -> Result<WallTime, Failure> {
+    let valid = valid_ms.map_or(TICKET_TTL_DEFAULT, Duration::from_millis);
+    if valid.is_zero() || valid > TICKET_TTL_MAX {
+        let days = TICKET_TTL_MAX.as_secs() / 86_400;
+        return Err(Failure::invalid(format!(
+            "valid_ms must be between 1 millisecond and {days} days"
+        )));
+    }
+    let valid_ms = u64::try_from(valid.as_millis()).unwrap_or(u64::MAX);
+    Ok(WallTime::from_unix_millis(api.node.env().wall().as_unix_millis() + valid_ms))
 }
 
 /// Creates a join ticket. Alias of `POST /api/v1/cluster/invites`.

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/options`: the cluster's URL, and the copies that an upload waits for.
+//! `/api/v1/cluster/options`: the cluster's URL, its audience, and the copies that an upload waits for.
 
 use std::sync::Arc;
 
@@ -8,8 +8,10 @@ use axum::http::HeaderMap;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_metadata::metadata::address::parse_base_url;
+use protocol_metadata::metadata::friends::{self, Audience};
 use protocol_metadata::metadata::{FeatureLevel, Op, SettingOp, Source, query};
 
+use super::friends::audience_document;
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
@@ -17,7 +19,7 @@ use crate::common::problem::Failure;
 
 type Options = Result<Json<api::ClusterOptions>, Failure>;
 
-/// Returns the cluster's URL, and the copies that an upload waits for.
+/// Returns the cluster's URL, its audience, and the copies that an upload waits for.
 ///
 /// Works without quorum.
 #[utoipa::path(get, path = "/api/v1/cluster/options", responses((status = 200, body = api::ClusterOptions)))]
@@ -25,7 +27,7 @@ pub(super) async fn show(State(api): State<Arc<Api>>) -> Options {
     describe(&api, Freshness::Local).await
 }
 
-/// Changes the cluster's URL, or the copies that an upload waits for.
+/// Changes the cluster's URL, its audience, or the copies that an upload waits for.
 ///
 /// Requires an administrator and feature level 4.
 #[utoipa::path(patch, path = "/api/v1/cluster/options", request_body = api::SetClusterOptions,
@@ -42,13 +44,20 @@ pub(super) async fn set(
         Some("") => Some(SettingOp::ClusterUrl(None)),
         Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
     };
-    // Below level 5 uploads always wait, so only `false` is refused. It goes first, so that a
+    // Below level 5 only the defaults of these two are accepted. They go first, so that a
     // refused request changes nothing.
     let level = api.node.meta().read(Freshness::Latest, query::level).await?;
     let zones = change.wait_for_zones.filter(|waits| !waits || level >= FeatureLevel::RESILIENCE);
-    for op in zones
-        .map(SettingOp::WaitForZones)
+    let audience = change.audience.and_then(|audience| match audience {
+        api::Audience::Friends => Some(Audience::Friends),
+        api::Audience::Everyone => {
+            (level >= FeatureLevel::RESILIENCE).then_some(Audience::Everyone)
+        }
+    });
+    for op in audience
+        .map(SettingOp::Audience)
         .into_iter()
+        .chain(zones.map(SettingOp::WaitForZones))
         .chain(url)
         .chain(change.degraded_writes.map(SettingOp::DegradedWrites))
     {
@@ -63,6 +72,7 @@ async fn describe(api: &Api, freshness: Freshness) -> Options {
         options.url = query::cluster_url(state)?;
         options.degraded_writes = query::allows_degraded_writes(state)?;
         options.wait_for_zones = Some(query::waits_for_zones(state)?);
+        options.audience = Some(audience_document(friends::query::audience(state)?));
         Ok(options)
     };
     Ok(Json(api.node.meta().read(freshness, read).await?))

@@ -33,7 +33,10 @@ pub(super) fn object(
     let customer_key = attributes.sealed_key().is_some();
     let root = version.content.as_ref().map(|content| content.root);
     let status = api::ObjectStatus {
-        public_bucket: is_current && !customer_key && query::is_bucket_public(state, &name.bucket)?,
+        public_bucket: is_current
+            && !customer_key
+            && (query::is_bucket_public(state, &name.bucket)?
+                || query::public_folder_of(state, &name.bucket, name.key.as_str())?.is_some()),
         public_read,
         public_policy: root.is_some() && rights.is_open_to_anonymous(&on(Action::GetObject)),
         customer_key,
@@ -132,6 +135,7 @@ pub(super) fn bucket(
         quota_objects: record.quota_objects,
         access: rights.highest_access().to_string(),
         public: query::is_bucket_public(state, name)?,
+        public_folders: query::public_folders(state, name)?,
         scanning: query::is_scanning(state, name)?,
         class: stored.class.to_string(),
         conversion: (conversion.pending_versions > 0 || conversion.scanning).then_some(conversion),
@@ -149,6 +153,15 @@ pub(super) fn bucket(
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
         index_contents: query::indexes_contents(state, name)?,
     };
+    if !rights.allows(&Operation::listing(Action::ListBucket, "", None)) {
+        let shared = rights.shared_paths();
+        info.public_folders.retain(|folder| {
+            shared.iter().any(|path| {
+                path.starts_with(folder.as_str())
+                    || (path.ends_with('/') && folder.starts_with(path))
+            })
+        });
+    }
     // A public policy opens the bucket's objects, and says nothing about its owner.
     if !rights.is_listed() {
         info.owner.clear();

@@ -35,13 +35,7 @@ pub(super) async fn list(
 ) -> Result<Json<api::Listing>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let mut params = Params::new(query);
-    let list = ListQuery {
-        prefix: params.take("prefix")?.unwrap_or_default(),
-        delimiter: params.take("delimiter")?.filter(|text| !text.is_empty()),
-        after: params.take("after")?,
-        owner: params.take("owner")?.map(|text| named(UserName::new(&text))).transpose()?,
-        limit: limit_of(&mut params)?,
-    };
+    let list = list_query(&mut params)?;
     let with_metadata = params.flag("metadata")?.unwrap_or(false);
     let read = move |state: &dyn Source, rights: &Rights| {
         let listing =
@@ -69,6 +63,16 @@ pub(super) async fn list(
         Ok(api::Listing { objects, prefixes: found.prefixes, next: found.next })
     };
     access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
+}
+
+pub(super) fn list_query(params: &mut Params) -> Result<ListQuery, Failure> {
+    Ok(ListQuery {
+        prefix: params.take("prefix")?.unwrap_or_default(),
+        delimiter: params.take("delimiter")?.filter(|text| !text.is_empty()),
+        after: params.take("after")?,
+        owner: params.take("owner")?.map(|text| named(UserName::new(&text))).transpose()?,
+        limit: limit_of(params)?,
+    })
 }
 
 /// Returns the file that was shared under exactly this key. Clients look a file up by listing its

@@ -15,13 +15,17 @@ mod changes;
 mod classes;
 mod cluster;
 mod cluster_options;
+mod connectivity;
 mod content;
 mod digest;
 mod disclosure;
 mod documents;
 mod encryption;
 mod endpoints;
+mod exposure;
 mod file_grants;
+mod follows;
+mod friends;
 mod fsck;
 mod grants;
 mod groups;
@@ -45,6 +49,7 @@ mod photos;
 mod public;
 mod queue;
 mod quotas;
+mod remote;
 mod repair;
 mod restore_check;
 mod s3_keys;
@@ -211,6 +216,11 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(text::routes())
         .merge(photos::routes())
         .routes(routes!(catalog::clusters))
+        .routes(routes!(remote::buckets))
+        .routes(routes!(remote::objects))
+        .merge(friends::routes())
+        .merge(follows::routes())
+        .routes(routes!(exposure::show))
         .routes(routes!(locks::list))
         .routes(routes!(locks::show, locks::change))
         .routes(routes!(cluster::set, cluster::remove))

@@ -155,6 +155,7 @@ fn complete_operation(path: &str, method: &str, operation: &mut Value) {
         for parameter in parameters {
             if let Some((_, text)) =
                 COMMON_PARAMETERS.iter().find(|(name, _)| parameter["name"] == *name)
+                && parameter["description"].is_null()
             {
                 parameter["description"] = (*text).into();
             }
@@ -204,6 +205,7 @@ fn is_repeatable(path: &str) -> bool {
         "buckets",
         "grants",
         "file-grants",
+        "follows",
         "home",
         "users",
         "content",

@@ -9,6 +9,7 @@ use axum::response::Response;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::friends::{self, Audience};
 use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
 use protocol_metadata::metadata::{Source, query, s3};
 
@@ -22,8 +23,9 @@ use crate::common::{Api, Services};
 
 /// Downloads the current version of a published object, without a token.
 ///
-/// Private and missing objects give the same 404. Bandwidth is limited by `--guest-rate`. Unknown query
-/// parameters are ignored, because shared links pick up tracking parameters.
+/// Private and missing objects give the same 404, as do all objects while the audience is `friends`.
+/// Bandwidth is limited by `--guest-rate`. Unknown query parameters are ignored, because
+/// shared links pick up tracking parameters.
 #[utoipa::path(get, path = "/public/{bucket}/{*key}", security(()),
     params(("download" = Option<String>, Query)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
@@ -52,6 +54,9 @@ async fn find(
     let name = objects::name_of(bucket, key).map_err(|_| not_found())?;
     let wanted = name.clone();
     let read = move |state: &dyn Source| {
+        if friends::query::audience(state)? != Audience::Everyone {
+            return Ok(None);
+        }
         let rights = Rights::of_anonymous(state, &wanted.bucket, Arc::clone(&client))?;
         let Some((rights, found)) = rights.zip(s3::query::current(state, &wanted)?) else {
             return Ok(None);

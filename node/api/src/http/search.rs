@@ -17,6 +17,7 @@ use protocol_federation::catalog::Reachability;
 use protocol_federation::search::Query as SearchQuery;
 use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::Source;
+use protocol_metadata::metadata::friends::{self, Friend};
 
 use super::documents::time_text;
 use crate::common::Api;
@@ -40,9 +41,12 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// Words and phrases also match the text of documents in local buckets that have `index_contents`.
 /// Name matches rank first. `contents=true` also sends the query to other clusters, which search
 /// their published documents. `contents=false` searches only names and tags.
+///
+/// With `fold=true`, hits with equal content become one, whose `holders` name the places that have it.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
-        ("contents" = Option<bool>, Query), ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
+        ("contents" = Option<bool>, Query), ("fold" = Option<bool>, Query),
+        ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
     responses((status = 200, body = api::SearchPage)))]
 pub(super) async fn find(
     State(api): State<Arc<Api>>,
@@ -58,6 +62,7 @@ pub(super) async fn find(
         Some(true) => ContentScope::Everywhere,
         Some(false) => ContentScope::Off,
     };
+    let fold = params.flag("fold")?.unwrap_or(false);
     let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(PAGE_HITS_DEFAULT);
     let after =
         params.parse::<usize>("after", "the `next` value of the previous page")?.unwrap_or(0);
@@ -75,21 +80,47 @@ pub(super) async fn find(
     };
     let page = Page { after, limit: limit.min(SEARCH_HITS_MAX) };
     let begun = api.node.env().now();
-    let read = move |state: &dyn Source| Visible::to(state, &caller.principal);
-    let visible = api.node.meta().read(GUARDED, read).await?;
-    let search = ContentSearch { query: parsed, scope, contents, page };
+    let read = move |state: &dyn Source| {
+        let friends = if fold { friends::query::friends(state)? } else { Vec::new() };
+        Ok((Visible::to(state, &caller.principal)?, friends))
+    };
+    let (visible, friends) = api.node.meta().read(GUARDED, read).await?;
+    let search = ContentSearch { query: parsed, scope, contents, page, fold };
     let results = Box::pin(api.node.search_contents(visible, search)).await?;
     let took = api.node.env().now().since(begun);
-    Ok(Json(document(results, page, millis(took))))
+    Ok(Json(document(results, &friends, page, millis(took))))
 }
 
-fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPage {
+fn document(
+    results: ContentResults,
+    friends: &[Friend],
+    page: Page,
+    took_ms: u64,
+) -> api::SearchPage {
     let Searched { hits, total, clusters } = results.searched;
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
     let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
     let mut snippets = results.snippets.into_iter();
-    let hit = |FoundHit { document, score, part, marks }: FoundHit| {
+    let mut copies = results.copies.into_iter();
+    let holder = |found: &FoundHit| {
+        let part = clusters.get(found.part)?;
+        let friend = friends.iter().find(|friend| friend.cluster == part.cluster);
+        Some(api::Holder {
+            cluster: part.name.clone(),
+            cluster_id: part.cluster.to_string(),
+            friend: friend.map(|friend| friend.name.to_string()),
+            local: part.reach.is_none(),
+            bucket: found.document.bucket.clone(),
+            key: found.document.key.clone(),
+        })
+    };
+    let hit = |found: FoundHit| {
+        let holders = match copies.next() {
+            Some(others) => [&found].into_iter().chain(&others).filter_map(holder).collect(),
+            None => Vec::new(),
+        };
+        let FoundHit { document, score, part, marks } = found;
         let part = clusters.get(part);
         api::Hit {
             cluster: part.map(|part| part.name.clone()).unwrap_or_default(),
@@ -106,6 +137,7 @@ fn document(results: ContentResults, page: Page, took_ms: u64) -> api::SearchPag
             age_ms: part.and_then(|part| part.age).map(millis),
             marks,
             snippet: snippets.next().flatten().map(snippet_of),
+            holders,
         }
     };
     api::SearchPage {

@@ -1,0 +1,104 @@
+//! `/api/v1/follows`: copies of other clusters' folders, which the peers keep current.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use protocol_api as api;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::follows::FollowOp;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::{id_of, proposed, request_id};
+use crate::common::Api;
+use crate::common::auth::Caller;
+use crate::common::problem::Failure;
+
+type Described = Result<Json<api::FollowInfo>, Failure>;
+
+pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
+    OpenApiRouter::new()
+        .routes(routes!(list, add))
+        .routes(routes!(set, remove))
+        .routes(routes!(confirm))
+}
+
+/// Lists the caller's followed folders, or all of them for an administrator.
+#[utoipa::path(get, path = "/api/v1/follows", responses((status = 200, body = api::FollowList)))]
+async fn list(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::FollowList>, Failure> {
+    Ok(Json(api::FollowList { follows: visible(&api, &caller).await? }))
+}
+
+/// Starts keeping a copy of another cluster's published folder.
+///
+/// The copy is written with the caller's rights. Requires feature level 5.
+#[utoipa::path(post, path = "/api/v1/follows", request_body = api::AddFollow,
+    responses((status = 201, body = api::FollowInfo)))]
+async fn add(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    headers: HeaderMap,
+    Json(body): Json<api::AddFollow>,
+) -> Result<(StatusCode, Json<api::FollowInfo>), Failure> {
+    let id =
+        Box::pin(api.node.add_follow(caller.actor(), request_id(&api, &headers)?, body)).await?;
+    Ok((StatusCode::CREATED, describe(&api, &caller, id).await?))
+}
+
+/// Changes the size limit of a copy.
+#[utoipa::path(patch, path = "/api/v1/follows/{id}", request_body = api::SetFollow,
+    responses((status = 200, body = api::FollowInfo)))]
+async fn set(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    Json(api::SetFollow { max_bytes }): Json<api::SetFollow>,
+) -> Described {
+    let id = id_of(&id, "a follow")?;
+    proposed(&api, &caller, &headers, FollowOp::SetLimit { id, max_bytes }.into()).await?;
+    describe(&api, &caller, id).await
+}
+
+/// Accepts that the origin has rewritten many files.
+#[utoipa::path(post, path = "/api/v1/follows/{id}/confirm", responses((status = 200, body = api::FollowInfo)))]
+async fn confirm(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Described {
+    let id = id_of(&id, "a follow")?;
+    Box::pin(api.node.confirm_follow(caller.actor(), request_id(&api, &headers)?, id)).await?;
+    describe(&api, &caller, id).await
+}
+
+/// Stops following a folder. The copy is kept.
+#[utoipa::path(delete, path = "/api/v1/follows/{id}", responses((status = 204)))]
+async fn remove(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = FollowOp::Remove { id: id_of(&id, "a follow")? };
+    proposed(&api, &caller, &headers, op.into()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn visible(api: &Api, caller: &Caller) -> Result<Vec<api::FollowInfo>, Fault> {
+    api.node.follows((!caller.is_admin()).then_some(&caller.user().name)).await
+}
+
+async fn describe(api: &Api, caller: &Caller, id: u64) -> Described {
+    let id = id.to_string();
+    let found = visible(api, caller).await?.into_iter().find(|follow| follow.id == id);
+    let removed =
+        || Fault::new(Kind::NotFound, format!("follow {id} was removed by another request"));
+    Ok(Json(found.ok_or_else(removed)?))
+}

@@ -1,0 +1,201 @@
+//! `/api/v1/friends` and `/api/v1/friend-invites`: links this cluster with others.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, StatusCode};
+use node_peer::cluster::all_members;
+use node_runtime::env::{Env, Net};
+use node_services::meta::Freshness;
+use protocol_api as api;
+use protocol_base::invite::{Ticket, secret_hash};
+use protocol_base::{ClusterId, Fault, PeerId};
+use protocol_metadata::metadata::friends::{
+    Audience, Friend, FriendName, FriendOp, FriendRefusal, query,
+};
+use protocol_metadata::metadata::{FeatureLevel, Outcome, Source};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::cluster::ticket_expiry;
+use super::documents::{time_text, unexpected_outcome};
+use super::{connectivity, id_of, named, proposed};
+use crate::common::Api;
+use crate::common::auth::{Caller, GUARDED};
+use crate::common::problem::Failure;
+
+pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
+    OpenApiRouter::new()
+        .routes(routes!(list, add))
+        .routes(routes!(rename, remove))
+        .routes(routes!(invites, invite))
+        .routes(routes!(revoke))
+}
+
+/// Lists the friends, and how this peer reaches each.
+#[utoipa::path(get, path = "/api/v1/friends", responses((status = 200, body = api::FriendList)))]
+async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::FriendList>, Failure> {
+    Ok(Json(describe_all(&api, GUARDED).await?))
+}
+
+/// Redeems another cluster's ticket, which makes the two clusters friends.
+///
+/// Repeating it is harmless. Requires an administrator and feature level 5.
+#[utoipa::path(post, path = "/api/v1/friends", request_body = api::AddFriend,
+    responses((status = 201, body = api::FriendInfo)))]
+async fn add(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Json(body): Json<api::AddFriend>,
+) -> Result<(StatusCode, Json<api::FriendInfo>), Failure> {
+    // Everything that can refuse the friend here is checked before the ticket is spent.
+    caller.must_be_admin()?;
+    let name = named(FriendName::new(&body.name))?;
+    let ticket = Ticket::from_friend_text(&body.ticket)?;
+    api.node.meta().require_level(FeatureLevel::RESILIENCE).await?;
+    let cluster = ticket.cluster;
+    let wanted = name.clone();
+    let check = move |state: &dyn Source| query::check_addition(state, cluster, &wanted);
+    api.node.meta().read(GUARDED, check).await?.map_err(Fault::from)?;
+
+    let (key, roster) = Box::pin(api.node.redeem_friend_ticket(&ticket)).await?;
+    let cluster = key.cluster();
+    proposed(&api, &caller, &HeaderMap::new(), FriendOp::Add { key, name, roster }.into()).await?;
+    Ok((StatusCode::CREATED, Json(describe(&api, cluster).await?)))
+}
+
+/// Changes the local name of a friend, given by its name or cluster id.
+///
+/// Requires an administrator.
+#[utoipa::path(patch, path = "/api/v1/friends/{name}", request_body = api::RenameFriend,
+    responses((status = 200, body = api::FriendInfo)))]
+async fn rename(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(body): Json<api::RenameFriend>,
+) -> Result<Json<api::FriendInfo>, Failure> {
+    caller.must_be_admin()?;
+    let cluster = resolve(&api, name).await?;
+    let op = FriendOp::Rename { cluster, name: named(FriendName::new(&body.name))? };
+    proposed(&api, &caller, &headers, op.into()).await?;
+    Ok(Json(describe(&api, cluster).await?))
+}
+
+/// Removes a friend, given by its name or cluster id.
+///
+/// Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/friends/{name}", responses((status = 204)))]
+async fn remove(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    caller.must_be_admin()?;
+    let op = FriendOp::Remove { cluster: resolve(&api, name).await? };
+    proposed(&api, &caller, &headers, op.into()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Creates a ticket with which one other cluster can become a friend. It cannot add a peer.
+///
+/// Requires an administrator and feature level 5.
+#[utoipa::path(post, path = "/api/v1/friend-invites", request_body = api::InviteFriend,
+    responses((status = 201, body = api::Invited)))]
+async fn invite(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    body: Option<Json<api::InviteFriend>>,
+) -> Result<(StatusCode, Json<api::Invited>), Failure> {
+    caller.must_be_admin()?;
+    let Json(body) = body.unwrap_or_default();
+    let name = body.name.map(|name| named(FriendName::new(&name))).transpose()?;
+    let expires = ticket_expiry(&api, body.valid_ms)?;
+    let ticket = api.node.new_friend_ticket(expires).await?;
+    let op = FriendOp::Invite { secret_hash: secret_hash(&ticket.secret), expires, name };
+    let Outcome::Invited { id } = proposed(&api, &caller, &HeaderMap::new(), op.into()).await?
+    else {
+        return Err(unexpected_outcome().into());
+    };
+    let ticket = ticket.to_friend_text();
+    let invited = api::Invited { id: id.to_string(), ticket, expires: time_text(expires) };
+    Ok((StatusCode::CREATED, Json(invited)))
+}
+
+/// Lists the unused tickets for friends. A ticket's label is the name that its friend will get.
+///
+/// Requires an administrator.
+#[utoipa::path(get, path = "/api/v1/friend-invites", responses((status = 200, body = api::Invites)))]
+async fn invites(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::Invites>, Failure> {
+    caller.must_be_admin()?;
+    let now = api.node.env().wall();
+    let mut found = api.node.meta().read(GUARDED, query::invitations).await?;
+    found.retain(|invitation| invitation.used_by.is_none() && now < invitation.expires);
+    let invites = found.into_iter().map(|open| api::Invite {
+        id: open.id.to_string(),
+        label: open.name.map(|name| name.to_string()).unwrap_or_default(),
+        expires: time_text(open.expires),
+    });
+    Ok(Json(api::Invites { invites: invites.collect() }))
+}
+
+/// Revokes a ticket for a friend.
+///
+/// Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/friend-invites/{id}", responses((status = 204)))]
+async fn revoke(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = FriendOp::Revoke { id: id_of(&id, "a ticket")? };
+    proposed(&api, &caller, &headers, op.into()).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(super) fn audience_document(audience: Audience) -> api::Audience {
+    if audience == Audience::Everyone { api::Audience::Everyone } else { api::Audience::Friends }
+}
+
+async fn resolve(api: &Api, name: String) -> Result<ClusterId, Fault> {
+    let missing = FriendRefusal::NoFriend(name.clone());
+    let read = move |state: &dyn Source| query::named(state, &name);
+    Ok(api.node.meta().read(GUARDED, read).await?.ok_or(missing)?.cluster)
+}
+
+async fn describe(api: &Api, cluster: ClusterId) -> Result<api::FriendInfo, Fault> {
+    let id = cluster.to_string();
+    let mut friends = describe_all(api, Freshness::Latest).await?.friends.into_iter();
+    Ok(friends.find(|friend| friend.id == id).ok_or(FriendRefusal::NoFriend(id))?)
+}
+
+async fn describe_all(api: &Api, freshness: Freshness) -> Result<api::FriendList, Fault> {
+    let read = |state: &dyn Source| {
+        Ok((query::audience(state)?, query::friends(state)?, all_members(state)?))
+    };
+    let (audience, mut friends, members) = api.node.meta().read(freshness, read).await?;
+    friends.sort_by_key(|friend| friend.name.as_str().to_ascii_lowercase());
+    let name_of = |relay: PeerId| {
+        if let Some(member) = members.iter().find(|member| member.peer == relay) {
+            return member.name.to_string();
+        }
+        let friend = friends.iter().find(|friend| friend.roster.peers.contains(&relay));
+        friend.map_or_else(|| relay.to_string(), |friend| friend.name.to_string())
+    };
+    let own = connectivity::of_this_peer(&api.node.env().net().reach(), name_of);
+    let document = |friend: &Friend| api::FriendInfo {
+        name: friend.name.to_string(),
+        id: friend.cluster.to_string(),
+        audience: audience_document(friend.roster.audience),
+        connectivity: connectivity::of_friend(&api.node.friend_status(friend), own.state, name_of),
+    };
+    let friends = friends.iter().map(document).collect();
+    Ok(api::FriendList { audience: audience_document(audience), own, friends })
+}

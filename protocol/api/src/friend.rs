@@ -1,0 +1,100 @@
+//! HTTP API types for friends, which are linked clusters, and for what is published to them.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Who can search and fetch what a cluster publishes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Audience {
+    /// Every cluster, and HTTP clients without a token.
+    #[default]
+    Everyone,
+    /// Only friends.
+    Friends,
+}
+
+/// The network path to a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Reach {
+    Direct,
+    Relayed,
+    Unreachable,
+    /// Not determined yet.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// How a cluster is reached.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Connectivity {
+    pub state: Reach,
+    /// Local names of the friends or members that relay, or else their peer ids.
+    pub relays: Vec<String>,
+    /// The state in words, such as `connected through ann`.
+    pub summary: String,
+    /// What to do; null if nothing is needed.
+    pub advice: Option<String>,
+}
+
+/// A friend.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FriendInfo {
+    /// The name that this cluster gave it.
+    pub name: String,
+    /// Cluster id.
+    pub id: String,
+    /// Who can read what the friend publishes.
+    pub audience: Audience,
+    /// How the responding peer reaches the friend.
+    #[serde(flatten)]
+    pub connectivity: Connectivity,
+}
+
+/// Response to `GET friends`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FriendList {
+    /// Who can read what this cluster publishes.
+    pub audience: Audience,
+    /// How other clusters reach the responding peer.
+    pub own: Connectivity,
+    /// Friends, sorted by name.
+    pub friends: Vec<FriendInfo>,
+}
+
+/// Body of `POST friend-invites`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct InviteFriend {
+    /// Local name for the cluster that redeems the ticket; by default derived from its id.
+    pub name: Option<String>,
+    /// Lifetime of the ticket in milliseconds; defaults to one day.
+    pub valid_ms: Option<u64>,
+}
+
+/// Body of `POST friends`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddFriend {
+    /// The ticket that the other cluster created.
+    pub ticket: String,
+    /// Local name for that cluster.
+    pub name: String,
+}
+
+/// Body of `PATCH friends/{name}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RenameFriend {
+    /// The new local name.
+    pub name: String,
+}
+
+/// What strangers can reach whatever the audience is. Response to `GET cluster/exposure`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Exposure {
+    /// One sentence for each kind of access.
+    pub open: Vec<String>,
+}
