@@ -197,6 +197,12 @@ impl fmt::Display for Destination {
     }
 }
 
+/// Splits the bucket of a target into a cluster's name and its bucket, if it is `NAME:BUCKET` or
+/// `NAME:`. A local bucket's name has no colon, and a colon in a key means nothing.
+pub fn split_cluster(bucket: &str) -> Option<(&str, &str)> {
+    bucket.split_once(':')
+}
+
 /// Percent-encodes one path segment.
 pub fn segment(text: &str) -> String {
     utf8_percent_encode(text, ENCODED).to_string()
@@ -218,6 +224,11 @@ fn is_dot_segment(part: &str) -> bool {
 }
 
 fn check_bucket(bucket: &str) -> Result<(), String> {
+    if let Some((cluster, bucket)) = split_cluster(bucket)
+        && (cluster.is_empty() || is_dot_segment(cluster) || is_dot_segment(bucket))
+    {
+        return Err("expected NAME:BUCKET, with a friend's name or a cluster ID".to_owned());
+    }
     match bucket {
         "" => Err("expected the name of a bucket before the slash".to_owned()),
         "." | ".." => Err(format!(
@@ -248,7 +259,9 @@ mod tests {
         assert_eq!(format!("{cid}/k").parse(), Ok(Target::Name(name(&cid.to_string(), "k"))));
         let message = "photo.jpg".parse::<Target>().unwrap_err();
         assert!(message.contains("BUCKET/KEY") && message.contains("CID"), "{message}");
-        for invalid in ["", "b", "b/", "/k", "./k", "../k", "b/.", "b/.."] {
+        for invalid in
+            ["", "b", "b/", "/k", "./k", "../k", "b/.", "b/..", ":b/k", "..:b/k", "a:../k"]
+        {
             assert!(invalid.parse::<Target>().is_err(), "{invalid}");
         }
     }

@@ -4,6 +4,7 @@ use protocol_api::{HOME_FOLDER, Home};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
+use crate::catalog::check_local;
 use crate::endpoint::Endpoints;
 use crate::metadata::read_bucket;
 use crate::request::ApiRequest;
@@ -21,11 +22,13 @@ pub async fn fetch(endpoints: &Endpoints, create: bool) -> Result<Home, Fault> {
     }
 }
 
-/// Refuses `Home`, and a missing bucket `home` or `shared`, which an upload would create.
+/// Refuses another cluster's bucket, `Home`, and a missing bucket `home` or `shared`, which an
+/// upload would create.
 ///
 /// A user with neither a home nor shares can only mean a bucket. A failed request refuses nothing,
 /// because a watch may start during an outage.
 pub async fn check_spelling(endpoints: &Endpoints, bucket: &str) -> Result<(), Fault> {
+    check_local(bucket)?;
     if bucket == HOME_FOLDER {
         let detail = "Home exists only on a network drive; `shoal home` prints the name to use";
         return Err(Fault::new(Kind::Invalid, detail));

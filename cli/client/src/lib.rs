@@ -4,6 +4,7 @@
     reason = "each `expect` states an invariant that no caller can break"
 )]
 
+pub mod catalog;
 pub mod changes;
 pub mod discovery;
 pub mod endpoint;

@@ -2,7 +2,7 @@
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::{BucketPrefix, segment};
+use cli_base::target::{BucketPrefix, segment, split_cluster};
 use protocol_api::{
     AuditLog, BrowserSessions, Buckets, FileGrantList, Listing, RestorePlan, ShareList, Tokens,
     TrashList, Users, Versions,
@@ -20,11 +20,13 @@ const PAGE_ROWS_MAX: u64 = 1000;
 
 /// Builds the request that lists `location`.
 pub fn list_request(location: &BucketPrefix, is_delimited: bool) -> ApiRequest {
-    let request = ApiRequest::get(
-        format!("objects/{}", segment(&location.bucket)),
-        format!("list {location}"),
-    )
-    .parameter("prefix", &location.prefix);
+    let path = match split_cluster(&location.bucket) {
+        None => format!("objects/{}", segment(&location.bucket)),
+        Some((cluster, "")) => format!("remote/{}", segment(cluster)),
+        Some((cluster, bucket)) => format!("remote/{}/{}", segment(cluster), segment(bucket)),
+    };
+    let request =
+        ApiRequest::get(path, format!("list {location}")).parameter("prefix", &location.prefix);
     if is_delimited { request.parameter("delimiter", "/") } else { request }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The name travels in headers, which older peers ignore. They would reject a query parameter.
 
-use cli_base::target::{Name, segment};
+use cli_base::target::{Name, segment, split_cluster};
 use protocol_api::{OBJECT_HEADER, VERSION_HEADER};
 
 use crate::request::ApiRequest;
@@ -19,6 +19,10 @@ pub enum Origin<'a> {
 impl Origin<'_> {
     pub fn apply(self, request: ApiRequest) -> ApiRequest {
         let Self::Object(name, version) = self else { return request };
+        // Every user can read another cluster's content by its CID.
+        if split_cluster(&name.bucket).is_some() {
+            return request;
+        }
         let object = format!("{}/{}", segment(&name.bucket), segment(&name.key));
         let request = request.header(OBJECT_HEADER, object);
         match version {

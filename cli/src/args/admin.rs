@@ -71,7 +71,7 @@ fn grace_period(text: &str) -> Result<Duration, String> {
     }
 }
 
-fn ticket_lifetime(text: &str) -> Result<Duration, String> {
+pub(super) fn ticket_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = duration(text)?;
     if lifetime.is_zero() || lifetime > TICKET_LIFETIME_MAX {
         return Err("expected more than 0 and at most 30d".to_owned());
@@ -415,6 +415,9 @@ pub(crate) enum ClusterCommand {
         /// Make uploads wait for a slow zone; with false they are faster, but can be at one site only for a while
         #[arg(long, value_name = "BOOL")]
         wait_for_zones: Option<bool>,
+        /// Who can search and fetch what you publish: everyone, or friends, which also lists what remains open
+        #[arg(long, value_name = "WHO", value_parser = super::friend::audience)]
+        audience: Option<protocol_api::Audience>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\

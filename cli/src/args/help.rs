@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         &["cat", "stat", "cp", "mv", "rm", "versions", "restore", "tag", "home", "bucket"],
     ),
     ("Automate", &["update", "write", "append", "watch", "lock", "webhook"]),
-    ("Publish and exchange", &["publish", "unpublish", "catalog", "car"]),
+    ("Publish and exchange", &["publish", "unpublish", "friend", "follow", "catalog", "car"]),
     ("Control access", &["user", "group", "grant", "key", "session", "oidc", "audit"]),
     ("Run the cluster", &["cluster", "doctor", "top", "repair", "scrub", "fsck", "gc", "queue"]),
     ("Set up this client", &["profiles", "logout", "completions", "man"]),

@@ -6,6 +6,7 @@ pub(crate) mod bucket_settings;
 mod car;
 pub(crate) mod changes;
 pub(crate) mod folder;
+pub(crate) mod friend;
 mod help;
 mod object;
 pub(crate) mod oidc;
@@ -164,7 +165,7 @@ pub(crate) enum Command {
     /// Download an object, a folder or a CID, verifying every block
     #[command(
         after_help = "Examples:\n  shoal download photos/oslo.jpg\n  shoal download photos/oslo.jpg --version 17 -o old.jpg\n  \
-                      shoal download -r photos/2024 -o album\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
+                      shoal download -r photos/2024 -o album\n  shoal download -r ann:photos/2024\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
                       shoal download bafy... --import photos/oslo.jpg    (stores what another cluster published)\n\n\
                       An interrupted download resumes if you run the command again. With -r, identical local files are \
                       left alone, and different ones are replaced only with --force."
@@ -196,11 +197,11 @@ pub(crate) enum Command {
     /// List buckets, or the objects in a bucket
     #[command(
         after_help = "Examples:\n  shoal ls\n  shoal ls photos/2024/\n  shoal ls photos --recursive --json\n  \
-                      shoal ls --owner ann\n  shoal ls photos --public\n\n\
+                      shoal ls --owner ann\n  shoal ls photos --public\n  shoal ls ann:\n  shoal ls ann:photos/2024/\n\n\
                       Keys are grouped at the next slash after PREFIX unless --recursive is given. \
                       To continue after --limit, pass the JSON's `next` value to --after.\n\n\
                       On a terminal and with --public, labels say why an object is public: `published`, \
-                      `public-bucket`, `public-read` (an S3 ACL), `public-policy` or `public-cid` (the same content is published elsewhere). \
+                      `public-bucket` (its bucket or folder is published), `public-read` (an S3 ACL), `public-policy` or `public-cid` (the same content is published elsewhere). \
                       `customer-key` marks an object that only an S3 client with its key can read."
     )]
     Ls(List),
@@ -278,7 +279,7 @@ pub(crate) enum Command {
                       shoal restore -r photos --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
                       status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
-                      A restored object is private until you publish it, unless its bucket is public."
+                      A restored object is private until you publish it, unless its bucket or folder is published."
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags
@@ -289,12 +290,13 @@ pub(crate) enum Command {
     /// Share files and folders with users, with groups or by link
     #[command(subcommand, after_help = "Example: shoal share create photos/2024/ --expires 7d")]
     Share(share::ShareCommand),
-    /// Make objects searchable and readable by anyone who can reach a peer, and print their links
+    /// Make objects searchable and readable by other clusters, and print their public links
     #[command(
-        after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n  shoal publish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n  shoal publish --folder photos/2024\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
                       makes it private unless --public is given. Copies, restored versions and objects added \
-                      later under the same prefix are private, unless the whole bucket is published with --bucket."
+                      later under the same prefix are private, unless you use --folder or --bucket.\n\n\
+                      Anyone who can reach a peer can read them, unless `shoal cluster config --audience friends` is set."
     )]
     Publish(Publish),
     /// Make public objects private again
@@ -307,6 +309,12 @@ pub(crate) enum Command {
                       Copies that were already downloaded are unaffected."
     )]
     Unpublish(Publish),
+    /// Link this cluster with the clusters of friends
+    #[command(subcommand, after_help = "Example: shoal friend invite --as ben")]
+    Friend(friend::FriendCommand),
+    /// Keep copies of other clusters' folders up to date
+    #[command(subcommand, after_help = "Example: shoal follow ls")]
+    Follow(friend::FollowCommand),
     /// Exchange content with IPFS tools as CAR files
     #[command(subcommand, after_help = "Example: shoal car export photos/oslo.jpg -o oslo.car")]
     Car(CarCommand),
@@ -372,7 +380,7 @@ pub(crate) enum Command {
     /// Check the cluster for problems and suggest remedies
     #[command(after_help = "Examples:\n  shoal doctor\n  shoal doctor --strict --json\n\n\
                       Checks endpoints, quorum, reachability and links between peers, replication, storage classes, zones, clock skew, disk space, \
-                      file limits and versions. It changes nothing and works without quorum.\n\n\
+                      file limits, versions, friends and followed folders. It changes nothing and works without quorum.\n\n\
                       Clock skew is a warning from 2 s and a failure from 60 s, disk usage from 85% and 95%, and open files \
                       from 80% and 95% of the limit. A file limit below 4096 is a warning.\n\n\
                       The exit status is 8 if a check fails and 0 otherwise. If no endpoint can be queried, it is that of \
@@ -555,6 +563,10 @@ mod tests {
             "shoal download b/k --import b/l -o x",
             "shoal publish",
             "shoal publish --bucket --recursive b",
+            "shoal publish --folder --recursive b/p",
+            "shoal friend add ticket",
+            "shoal follow add ann:b --to c",
+            "shoal cluster config --audience nobody",
             "shoal catalog",
             "shoal search x --local --cluster y",
             "shoal queue p",

@@ -115,7 +115,7 @@ pub(crate) enum ChunkerName {
 
 #[derive(Debug, Args)]
 pub(crate) struct Download {
-    /// BUCKET/KEY or a CID; with --recursive, BUCKET or BUCKET/PREFIX
+    /// BUCKET/KEY or a CID; with --recursive, BUCKET or BUCKET/PREFIX. NAME:BUCKET is a bucket of another cluster
     #[arg(value_name = "TARGET")]
     pub(crate) target: String,
     /// Download every object below PREFIX/ into the output directory
@@ -136,7 +136,7 @@ pub(crate) struct Download {
     /// Restore the mode and modification time from the object's user metadata
     #[arg(long, conflicts_with_all = ["range", "import"])]
     pub(crate) preserve: bool,
-    /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID
+    /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID or NAME:BUCKET/KEY
     #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::parse_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,
 }
@@ -169,8 +169,8 @@ pub(crate) struct Stat {
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Bucket and key prefix to list [default: list the buckets]
-    #[arg(value_name = "BUCKET[/PREFIX]")]
+    /// Bucket and key prefix to list; NAME is a friend's name or another cluster's ID [default: list the buckets]
+    #[arg(value_name = "[NAME:]BUCKET[/PREFIX]")]
     pub(crate) place: Option<BucketPrefix>,
     /// List only objects written by this user, in all buckets unless one is given
     #[arg(long, value_name = "NAME")]
@@ -213,6 +213,9 @@ pub(crate) struct Search {
     /// Search only names and tags, and not the text of documents
     #[arg(long)]
     pub(crate) names_only: bool,
+    /// Show equal content once, with the other places that have it [default: true on a terminal]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) fold: Option<bool>,
     /// Require this tag (repeatable)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
@@ -229,12 +232,15 @@ pub(crate) struct Search {
 
 #[derive(Debug, Args)]
 pub(crate) struct Publish {
-    /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --bucket, BUCKET
+    /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --folder, BUCKET/PREFIX; with --bucket, BUCKET
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
     /// Include every existing object below KEY/ or in the bucket
     #[arg(short, long)]
     pub(crate) recursive: bool,
+    /// Change the folder as a whole, which also covers files that are added or replaced later
+    #[arg(long, conflicts_with_all = ["recursive", "bucket"])]
+    pub(crate) folder: bool,
     /// Change the bucket as a whole, which also covers objects that are added later
     #[arg(long, conflicts_with = "recursive")]
     pub(crate) bucket: bool,

@@ -186,6 +186,7 @@ fn describe(
         let source = if bucket.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
         ("deleted kept", format!("{}{source}", period(millis)))
     }));
+    fields.extend(bucket.public_folders.iter().map(|folder| ("public folder", folder.clone())));
     fields.extend(settings);
     fields.extend((!bucket.class.is_empty()).then(|| ("class", bucket.class.clone())));
     fields.extend(bucket.conversion.as_ref().map(|it| ("conversion", class::describe(it))));

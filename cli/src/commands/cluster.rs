@@ -96,25 +96,9 @@ pub(crate) async fn run(
             if json { output::json(&peers) } else { table(peers) }
         }
         ClusterCommand::Invite(args) => invite(endpoints, args, json).await,
-        ClusterCommand::Invites => {
-            let request = ApiRequest::get("cluster/invites", "list join tickets");
-            let invites: Invites = request.send(endpoints).await?;
-            if json {
-                return output::json(&invites);
-            }
-            let rows = invites.invites.into_iter();
-            let rows: Vec<_> =
-                rows.map(|ticket| [ticket.id, ticket.expires, ticket.label]).collect();
-            output::table(["ID", "EXPIRES", "LABEL"], &rows)
-        }
+        ClusterCommand::Invites => list_tickets(endpoints, "cluster/invites", json).await,
         ClusterCommand::Uninvite { id } => {
-            let path = format!("cluster/invites/{}", segment(id));
-            let request = ApiRequest::write(Method::DELETE, path, format!("revoke ticket {id}"));
-            request.execute(endpoints).await?;
-            if json {
-                return output::json(&json!({ "id": id }));
-            }
-            output::line(&output::plain(&format!("revoked ticket {id}")))
+            revoke_ticket(endpoints, "cluster/invites", id, json).await
         }
         ClusterCommand::Drain { peer, wait, force } => {
             drain(endpoints, peer, *wait, *force, json).await
@@ -140,6 +124,7 @@ pub(crate) async fn run(
             url,
             degraded_writes,
             wait_for_zones,
+            audience,
         } => {
             let change = SetClusterSettings {
                 replicas: *replicas,
@@ -150,6 +135,7 @@ pub(crate) async fn run(
             options.url.clone_from(url);
             options.degraded_writes = *degraded_writes;
             options.wait_for_zones = *wait_for_zones;
+            options.audience = *audience;
             settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,
@@ -195,6 +181,36 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
     let key_flag = setup_line::encryption_flag(endpoints).await;
     output::warning(&format!("on the new machine, run: {line}{key_flag}"));
     Ok(())
+}
+
+/// Lists the unused tickets of the collection at `path`.
+pub(super) async fn list_tickets(
+    endpoints: &Endpoints,
+    path: &str,
+    json: bool,
+) -> Result<(), Failure> {
+    let invites: Invites = ApiRequest::get(path, "list tickets").send(endpoints).await?;
+    if json {
+        return output::json(&invites);
+    }
+    let rows = invites.invites.into_iter();
+    let rows: Vec<_> = rows.map(|ticket| [ticket.id, ticket.expires, ticket.label]).collect();
+    output::table(["ID", "EXPIRES", "LABEL"], &rows)
+}
+
+pub(super) async fn revoke_ticket(
+    endpoints: &Endpoints,
+    path: &str,
+    id: &str,
+    json: bool,
+) -> Result<(), Failure> {
+    let path = format!("{path}/{}", segment(id));
+    let request = ApiRequest::write(Method::DELETE, path, format!("revoke ticket {id}"));
+    request.execute(endpoints).await?;
+    if json {
+        return output::json(&json!({ "id": id }));
+    }
+    output::line(&output::plain(&format!("revoked ticket {id}")))
 }
 
 async fn set(

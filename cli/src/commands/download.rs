@@ -10,8 +10,9 @@ use bytes::Bytes;
 use cli_base::failure::{Failure, io_fault, stdout_failure};
 use cli_base::output::{self, Progress};
 use cli_base::platform;
-use cli_base::target::{BucketPrefix, Target};
+use cli_base::target::{BucketPrefix, Target, split_cluster};
 use cli_base::value::Range;
+use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::{cid_of, read_downloadable};
 use cli_client::origin::Origin;
@@ -32,6 +33,10 @@ use crate::args::{Cat, Download};
 use crate::commands::{import, object};
 use crate::render::ObjectRow;
 
+/// Concurrent files from another cluster. The gateway combines their requests, so that small files
+/// do not cost a round trip each.
+const OTHER_CLUSTER_JOBS: usize = 64;
+
 const PRESERVE_NEEDS: &str =
     "--preserve needs a named file as the source and a regular file as the output";
 
@@ -46,7 +51,15 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
             format!("cannot download {:?}: {reason}; see --help", args.target),
         )
     };
+    let is_other_cluster =
+        args.target.parse::<BucketPrefix>().is_ok_and(|it| split_cluster(&it.bucket).is_some());
     if args.preserve {
+        if is_other_cluster {
+            return Err(invalid(
+                "other clusters publish no modes or times for --preserve".to_owned(),
+            )
+            .into());
+        }
         preserve::check_supported(endpoints).await?;
     }
     let source = &match args.target.parse() {
@@ -56,7 +69,12 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         parsed => parsed.map_err(invalid)?,
     };
     if let Some(name) = &args.import {
-        return import::run(endpoints, source, name, json).await;
+        catalog::check_local(&name.bucket)?;
+        let source = match is_other_cluster {
+            true => Target::Content(resolve(endpoints, source, None).await?.0),
+            false => source.clone(),
+        };
+        return import::run(endpoints, &source, name, json).await;
     }
     let output = args.output.as_deref();
     if output.is_some_and(is_stdout) {
@@ -152,7 +170,15 @@ pub(super) async fn resolve(
 ) -> Result<(Cid, Option<Object>), Fault> {
     match target {
         Target::Name(name) => {
-            let object = read_downloadable(endpoints, name, version).await?;
+            let object = match (split_cluster(&name.bucket), version) {
+                (None, _) => read_downloadable(endpoints, name, version).await?,
+                (Some(_), None) => catalog::read_object(endpoints, name).await?,
+                (Some(_), Some(_)) => {
+                    let detail =
+                        "another cluster publishes only current versions; remove --version";
+                    return Err(Fault::new(Kind::Invalid, detail));
+                }
+            };
             Ok((cid_of(name, &object)?, Some(object)))
         }
         Target::Content(cid) => {
@@ -248,8 +274,25 @@ async fn folder(
     args: &Download,
     json: bool,
 ) -> Result<(), Failure> {
-    let last =
-        location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(&location.bucket);
+    let report = &Report::new(true);
+    let (bucket, jobs) = match split_cluster(&location.bucket) {
+        None => (location.bucket.as_str(), JOBS_DEFAULT.into()),
+        Some((cluster, bucket)) => {
+            let page = catalog::probe(endpoints, &location).await?;
+            if !page.complete {
+                let detail = format!(
+                    "the list of files in {location} may be incomplete; run the same command again later"
+                );
+                report.fail(Fault::new(Kind::Unavailable, detail));
+            } else if page.listing.objects.is_empty() {
+                let detail =
+                    format!("{location} is not a published folder; see `shoal ls {cluster}:`");
+                return Err(Fault::new(Kind::NotFound, detail).into());
+            }
+            (bucket, OTHER_CLUSTER_JOBS)
+        }
+    };
+    let last = location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(bucket);
     let default = platform::check_download_path(last).is_ok().then(|| PathBuf::from(last));
     let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
         let detail = format!("cannot download {location}: name a directory with -o");
@@ -262,8 +305,8 @@ async fn folder(
         preserve: args.preserve,
         options: SyncOptions {
             filter: &Filter::default(),
-            report: &Report::new(true),
-            jobs: JOBS_DEFAULT.into(),
+            report,
+            jobs,
             delete: false,
             max_delete: None,
             trust_source: false,

@@ -4,7 +4,8 @@
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
-use cli_base::target::{BucketPrefix, Name};
+use cli_base::target::{BucketPrefix, Name, split_cluster};
+use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
 use cli_client::home::check_spelling;
 use cli_client::listing::{Pages, list_request, public_versions};
@@ -23,7 +24,14 @@ use crate::render::visibility;
 /// The most specific error from the endpoints. Earlier pages have already been printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Result<(), Failure> {
     if let Some(place) = &args.place {
-        Box::pin(check_spelling(endpoints, &place.bucket)).await?;
+        if split_cluster(&place.bucket).is_none() {
+            Box::pin(check_spelling(endpoints, &place.bucket)).await?;
+        } else if args.deleted || args.public || args.owner.is_some() {
+            let detail = "--deleted, --public and --owner do not apply to another cluster";
+            return Err(Fault::new(Kind::Invalid, detail).into());
+        } else {
+            catalog::probe(endpoints, place).await?;
+        }
     }
     let Some(path) = args.place.as_ref().and_then(SharedPath::of) else {
         return list(endpoints, args, args.place.as_ref(), None, json).await;
@@ -174,7 +182,7 @@ fn bucket_table(buckets: &[Bucket]) -> Result<(), Failure> {
         10
     } else if any(|info| !matches!(info.versioning.as_str(), "" | "native")) {
         8
-    } else if any(|info| info.public || info.public_read || info.public_access) {
+    } else if any(|info| visibility::bucket_label(info) != "no") {
         7
     } else {
         6

@@ -18,6 +18,8 @@ mod copy;
 mod doctor;
 mod download;
 mod folder;
+mod follow;
+mod friend;
 mod fsck;
 mod grant;
 mod group;
@@ -117,6 +119,8 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Share(subcommand) => share::run(endpoints, subcommand, json).await,
         Command::Publish(args) => publish::run(endpoints, args, true, json).await,
         Command::Unpublish(args) => publish::run(endpoints, args, false, json).await,
+        Command::Friend(subcommand) => Box::pin(friend::run(endpoints, subcommand, json)).await,
+        Command::Follow(subcommand) => Box::pin(follow::run(endpoints, subcommand, json)).await,
         Command::Car(subcommand) => car::run(endpoints, subcommand, json).await,
         Command::Catalog(subcommand) => catalog::run(endpoints, subcommand, json).await,
         Command::Lock(args) => lock::run(endpoints, args, json).await,

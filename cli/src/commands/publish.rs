@@ -1,26 +1,28 @@
 //! `shoal publish` and `shoal unpublish`: control what non-members can find and read.
 //!
-//! The target is an object, a prefix, a whole bucket or a pin. A pin appears in no catalog, so its
-//! readers need the CID. Unpublishing also removes S3 `public-read` ACLs.
+//! The target is an object, a prefix, a whole folder or bucket, or a pin. A pin appears in no catalog,
+//! so its readers need the CID. Unpublishing also removes S3 `public-read` ACLs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, Target, segment};
-use cli_client::discovery::link_base;
+use cli_client::discovery::{link_base, options};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request, public_versions};
 use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
+use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{Bucket, Listing, Object, ObjectOp, SetContent, Versions};
+use protocol_api::{Audience, Bucket, Listing, Object, ObjectOp, SetContent, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
 use reqwest::{Method, Url};
 use serde::Serialize;
 
+use super::friend;
 use crate::args::Publish;
 
 /// Concurrent requests. Each waits for a metadata commit.
@@ -35,13 +37,22 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let report = &Report::new(false);
     let (rows, public_by_policy) = (json.then(Vec::new), BTreeMap::new());
-    let base = if is_public { Some(link_base(endpoints).await) } else { None };
+    let audience = match is_public {
+        true => options(endpoints).await.ok().flatten().and_then(|options| options.audience),
+        false => None,
+    };
+    let is_for_friends = audience == Some(Audience::Friends);
+    let base = if is_public && !is_for_friends { Some(link_base(endpoints).await) } else { None };
     let mut command = PublishCommand { endpoints, base, is_public, report, rows, public_by_policy };
     let result = match (args.bucket, args.recursive) {
+        _ if args.folder => Box::pin(command.whole_folders(&args.names)).await,
         (true, _) => command.buckets(&args.names).await,
         (false, true) => command.folders(&args.names).await,
         (false, false) => command.targets(&args.names).await,
     };
+    if result.is_ok() && is_public && (args.folder || is_for_friends) {
+        command.note(&Box::pin(readers(endpoints)).await);
+    }
     result.unwrap_or_else(|fault| report.fail(fault));
     for (bucket, (key, count)) in &command.public_by_policy {
         let others = if *count > 1 { format!(" and {} more", count - 1) } else { String::new() };
@@ -52,9 +63,24 @@ pub(crate) async fn run(
     report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
 }
 
+/// Says who can read what was just published.
+async fn readers(endpoints: &Endpoints) -> String {
+    match friend::fetch(endpoints).await {
+        Ok(list) if list.audience == Audience::Friends => {
+            let names: Vec<_> = list.friends.into_iter().map(|friend| friend.name).collect();
+            let names = if names.is_empty() { "none yet".to_owned() } else { names.join(", ") };
+            format!(
+                "your friends ({names}) can find and read this, as can those that you add later"
+            )
+        }
+        Ok(_) => "anyone who can reach this cluster can find and read this".to_owned(),
+        Err(fault) => fault.detail,
+    }
+}
+
 struct PublishCommand<'a> {
     endpoints: &'a Endpoints,
-    /// The base of public links. Unpublishing prints none.
+    /// The base of public links. There are none after unpublishing, or if the audience is friends.
     base: Option<Url>,
     is_public: bool,
     report: &'a Report,
@@ -115,6 +141,42 @@ impl PublishCommand<'_> {
         Ok(())
     }
 
+    /// Changes folders as a whole, including the files that are added later.
+    async fn whole_folders(&mut self, names: &[String]) -> Result<(), Fault> {
+        let folders = names.iter().map(|text| match text.parse().map(Folder::new) {
+            Ok(folder) if folder.is_bucket() => {
+                Err(self.invalid(text, "expected BUCKET/PREFIX; use --bucket for a whole bucket"))
+            }
+            parsed => parsed.map_err(|reason| self.invalid(text, &reason)),
+        });
+        for folder in folders.collect::<Result<Vec<_>, _>>()? {
+            let BucketPrefix { bucket, prefix } = folder.location();
+            let method = if self.is_public { Method::PUT } else { Method::DELETE };
+            let path = format!("buckets/{}/public", segment(bucket));
+            let request =
+                ApiRequest::write(method, path, format!("{} {folder}", verb(self.is_public)));
+            let info: Bucket = request.parameter("prefix", prefix).send(self.endpoints).await?;
+            let is_website = info.website;
+            let line = self.line(&format!("folder {folder} and its later files"), None);
+            self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
+            if !self.is_public {
+                self.note(&format!(
+                    "objects that are public individually stay public; list them with `shoal ls --public {folder}`"
+                ));
+            } else if is_website {
+                self.report.warn(&format!(
+                    "bucket {bucket} is a website, whose visitors can read these files"
+                ));
+            }
+            let first = list_request(folder.location(), false).parameter("limit", 1);
+            if first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
+            {
+                self.report.warn(&format!("{folder} has no files; check its spelling"));
+            }
+        }
+        Ok(())
+    }
+
     async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
         // Parse everything first, so that a typo changes nothing.
         let targets = names.iter().map(|text| {
@@ -145,9 +207,16 @@ impl PublishCommand<'_> {
         for location in places.collect::<Result<Vec<_>, _>>()? {
             self.folder(&location).await?;
             let name = &location.bucket;
-            if !self.is_public
-                && read_bucket(self.endpoints, name).await.is_ok_and(|info| info.public_read)
-            {
+            if self.is_public {
+                continue;
+            }
+            let Ok(info) = read_bucket(self.endpoints, name).await else { continue };
+            for folder in info.public_folders.iter().filter(|it| it.starts_with(&location.prefix)) {
+                self.report.warn(&format!(
+                    "later files in {name}/{folder} will be public; stop that with `shoal unpublish --folder`"
+                ));
+            }
+            if info.public_read {
                 self.report.warn(&format!(
                     "anyone can still list bucket {name} over S3; stop that with `shoal unpublish --bucket {name}`"
                 ));

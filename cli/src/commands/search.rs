@@ -4,7 +4,9 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{ContentCoverage, Hit, Marked, SearchPage, SearchState, Searched, Snippet};
+use protocol_api::{
+    ContentCoverage, Hit, Holder, Marked, SearchPage, SearchState, Searched, Snippet,
+};
 use protocol_base::limits::SEARCH_HITS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
@@ -31,17 +33,24 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     let mut all = SearchPage::default();
     let mut after = args.after.clone();
     let mut contents = (args.contents || args.names_only).then_some(args.contents);
+    // Scripts expect every copy as a hit of its own.
+    let mut folds = args.fold.unwrap_or(!json && output::is_terminal());
     loop {
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
         let request = ApiRequest::get("search", format!("search {query:?}"))
             .parameter("q", &query)
             .parameter("limit", left)
             .parameter_if("contents", contents)
+            .parameter_if("fold", folds.then_some(true))
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
         let request = if args.local { request.flag("local") } else { request };
         let page = match request.send::<SearchPage>(endpoints).await {
-            Err(fault) if contents.is_some() && rejects_contents(&fault) => {
+            Err(fault) if folds && rejects(&fault, "fold") => {
+                folds = false;
+                continue;
+            }
+            Err(fault) if contents.is_some() && rejects(&fault, "contents") => {
                 if args.contents {
                     output::warning(&format!("{PEER_TOO_OLD}; searching only names and tags"));
                 }
@@ -70,16 +79,21 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
         if shows_snippets && let Some(snippet) = &hit.snippet {
             output::line(&snippet_line(snippet, highlighter))?;
         }
+        for holder in hit.holders.iter().skip(1) {
+            let Holder { bucket, key, .. } = holder;
+            let line = format!("{:SNIPPET_INDENT$}also {}{bucket}/{key}", "", qualifier(holder));
+            output::line(&output::plain(&line))?;
+        }
     }
     let gaps = content_warnings(all.contents.unwrap_or_default(), args, all.hits.is_empty());
     warnings(&all).iter().chain(&gaps).for_each(|warning| output::warning(warning));
     Ok(())
 }
 
-/// Returns whether the peer is too old to know the `contents` parameter. The wording of the error
+/// Returns whether the peer is too old to know a parameter. The wording of the error
 /// depends on its version.
-fn rejects_contents(fault: &Fault) -> bool {
-    fault.kind == Kind::Invalid && fault.detail.contains("contents")
+fn rejects(fault: &Fault, parameter: &str) -> bool {
+    fault.kind == Kind::Invalid && fault.detail.contains(parameter)
 }
 
 /// Joins the words and `--tag` options into one query.
@@ -97,9 +111,20 @@ fn query(args: &Search) -> Result<String, Fault> {
     Ok(words.join(" "))
 }
 
+/// Returns the `NAME:` with which commands address a holder. It is never a name that a stranger chose.
+fn qualifier(holder: &Holder) -> String {
+    if holder.local {
+        return String::new();
+    }
+    format!("{}:", holder.friend.as_ref().unwrap_or(&holder.cluster_id))
+}
+
 /// Returns the name of a hit's cluster. Names are not unique, so an ambiguous one gets an id
 /// prefix.
 fn cluster(hit: &Hit, found: &SearchPage) -> String {
+    if let Some(holder) = hit.holders.first().filter(|holder| !holder.local) {
+        return qualifier(holder);
+    }
     let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
     let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
         || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
@@ -280,6 +305,7 @@ mod tests {
             local: false,
             contents: false,
             names_only: false,
+            fold: None,
             tags: tags.iter().map(|tag| tag.parse().expect("a tag")).collect(),
             limit: 20,
             after: None,
@@ -309,6 +335,7 @@ mod tests {
             modified: "2024-01-01T00:00:00Z".to_owned(),
             score: 1.0,
             snippet: None,
+            holders: Vec::new(),
             age_ms: Some(0),
             marks: vec![
                 Mark { part: Marked::Key, tag: None, start: 0, end: 4 },

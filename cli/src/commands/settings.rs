@@ -9,8 +9,8 @@ use cli_client::discovery;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::{
-    Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, SetClusterOptions,
-    SetClusterSettings, SetEncryption, SetGc,
+    Audience, Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, Exposure,
+    SetClusterOptions, SetClusterSettings, SetEncryption, SetGc,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -65,7 +65,14 @@ pub(crate) async fn config(
             settings.members.len()
         ));
     }
-    print(&settings, encryption.as_ref(), options.as_ref(), json)
+    print(&settings, encryption.as_ref(), options.as_ref(), json)?;
+    if options_change.audience == Some(Audience::Friends) {
+        let request = ApiRequest::get("cluster/exposure", "list what remains open");
+        let Exposure { open } = request.send(endpoints).await?;
+        output::warning("only friends can search and fetch what you publish; these remain open:");
+        open.iter().for_each(|sentence| output::warning(&format!("- {sentence}")));
+    }
+    Ok(())
 }
 
 /// Applies a change to the options. Returns `None` if it is empty and the peer predates them.
@@ -193,6 +200,10 @@ fn print(
         fields.push(("URL", options.url.as_deref().unwrap_or("none").to_owned()));
         fields.push(("Degraded writes", options.degraded_writes.to_string()));
         fields.extend(options.wait_for_zones.map(|waits| ("Wait for zones", waits.to_string())));
+        fields.extend(options.audience.map(|audience| match audience {
+            Audience::Everyone => ("Audience", "everyone".to_owned()),
+            Audience::Friends => ("Audience", "friends".to_owned()),
+        }));
     }
     output::fields(&fields)
 }

@@ -5,7 +5,8 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use cli_base::target::BucketPrefix;
+use cli_base::target::{BucketPrefix, split_cluster};
+use cli_client::catalog::check_local;
 use cli_client::endpoint::Endpoints;
 use cli_client::home::check_spelling;
 use cli_client::shared::{SharedPath, is_folder, received};
@@ -28,12 +29,15 @@ impl<T: Display + FromStr<Err: Display>> PathArgument for T {
 
 /// Makes no request unless an argument is in `Shared`, or may be a misspelling of it or the home.
 pub(super) async fn resolve(endpoints: &Endpoints, command: &mut Command) -> Result<(), Fault> {
-    // A removal creates no bucket, and has its own rules for missing targets.
-    if !matches!(command, Command::Rm(_)) {
-        let locations: Vec<BucketPrefix> =
-            arguments(command).iter().filter_map(|it| it.to_string().parse().ok()).collect();
-        for location in &locations {
-            Box::pin(check_spelling(endpoints, &location.bucket)).await?;
+    let locations: Vec<BucketPrefix> =
+        arguments(command).iter().filter_map(|it| it.to_string().parse().ok()).collect();
+    let is_download = matches!(command, Command::Download(_) | Command::Cat(_));
+    for BucketPrefix { bucket, .. } in &locations {
+        if matches!(command, Command::Rm(_)) {
+            // A removal creates no bucket, and has its own rules for missing targets.
+            check_local(bucket)?;
+        } else if !is_download || split_cluster(bucket).is_none() {
+            Box::pin(check_spelling(endpoints, bucket)).await?;
         }
     }
     if arguments(command).iter().all(|argument| shared_path(argument).is_none()) {

@@ -30,8 +30,12 @@ pub(crate) fn labels(info: &Object) -> Vec<String> {
 /// Returns the `PUBLIC` column of a bucket.
 pub(crate) fn bucket_label(info: &Bucket) -> String {
     let published = if info.scanning { "scanning" } else { "yes" };
-    let labels =
-        [(info.public, published), (info.public_read, "listing"), (info.public_access, "access")];
+    let labels = [
+        (info.public, published),
+        (!info.public_folders.is_empty(), "folders"),
+        (info.public_read, "listing"),
+        (info.public_access, "access"),
+    ];
     let labels: Vec<_> =
         labels.into_iter().filter_map(|(applies, it)| applies.then_some(it)).collect();
     if labels.is_empty() { "no".to_owned() } else { labels.join(",") }

@@ -6,6 +6,7 @@ mod classes;
 mod copies;
 mod disks;
 mod encryption;
+mod friends;
 mod https;
 mod links;
 #[cfg(test)]
@@ -105,6 +106,7 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
         findings.extend(encryption::check(endpoints).await);
         findings.extend(webhooks::check(endpoints).await);
+        findings.extend(Box::pin(friends::check(endpoints)).await);
     }
     let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);
     let health = best.map(|snapshot| &snapshot.status.health);

@@ -15,7 +15,7 @@ use std::path::Path;
 use cli_base::failure::io_fault;
 use cli_base::output::Progress;
 use cli_base::platform;
-use cli_base::target::parents;
+use cli_base::target::{parents, split_cluster};
 use cli_client::metadata::customer_key_fault;
 use cli_plan::one_way::{Difference, PathOutcome, PathState, SyncState, Uncopyable};
 use cli_transfer::download::fetch::Fetch;
@@ -274,7 +274,11 @@ impl Direction for Puller<'_> {
         if why == Uncopyable::CustomerKey {
             options.report.fail(customer_key_fault("download", &folder.listed_name(path)));
         } else {
-            let reason = format!("{}; rename it with `shoal mv`", describe(why));
+            let remedy = match split_cluster(&folder.location().bucket) {
+                Some(_) => "download it separately with -o",
+                None => "rename it with `shoal mv`",
+            };
+            let reason = format!("{}; {remedy}", describe(why));
             options.report.omit(format!("{folder}{path}"), &reason);
         }
     }

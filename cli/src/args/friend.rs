@@ -1,0 +1,118 @@
+//! Arguments of `shoal friend` and `shoal follow`.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use cli_base::target::BucketPrefix;
+use cli_base::value::{bytes, identifier};
+use protocol_api::Audience;
+
+use super::admin::ticket_lifetime;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FriendCommand {
+    /// Print a ticket with which one other cluster can become a friend
+    #[command(after_help = "Example: shoal friend invite --as ben")]
+    Invite {
+        /// Your name for that cluster [default: derived from its ID]
+        #[arg(long = "as", value_name = "NAME")]
+        name: Option<String>,
+        /// Ticket lifetime, in seconds or with a unit, up to 30d [default: 1d]
+        #[arg(long, value_name = "TIME", value_parser = ticket_lifetime)]
+        valid_for: Option<Duration>,
+    },
+    /// Redeem another cluster's ticket, which makes the two clusters friends
+    #[command(after_help = "Example: shoal friend add TICKET --as ann")]
+    Add {
+        /// Ticket from `shoal friend invite` on the other cluster
+        ticket: String,
+        /// Your name for that cluster, as in `shoal ls NAME:`
+        #[arg(long = "as", value_name = "NAME")]
+        name: String,
+    },
+    /// List friends and how each is reached
+    #[command(after_help = "Example: shoal friend ls")]
+    Ls,
+    /// Change your name for a friend
+    #[command(after_help = "Example: shoal friend rename ann anna")]
+    Rename {
+        /// Friend's name or cluster ID
+        #[arg(value_parser = identifier)]
+        name: String,
+        /// New name
+        new_name: String,
+    },
+    /// End a friendship; both sides keep the files that they have copied
+    #[command(after_help = "Example: shoal friend rm ann")]
+    Rm {
+        /// Friend's name or cluster ID
+        #[arg(value_parser = identifier)]
+        name: String,
+    },
+    /// List unused tickets
+    #[command(after_help = "Example: shoal friend invites")]
+    Invites,
+    /// Revoke a ticket
+    #[command(after_help = "Example: shoal friend uninvite ID")]
+    Uninvite {
+        /// Ticket ID from `shoal friend invites`
+        #[arg(value_parser = identifier)]
+        id: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FollowCommand {
+    /// Start keeping a copy of another cluster's published folder
+    #[command(
+        after_help = "Example: shoal follow add ann:photos/2024 --to copies/ann --max-size 50GB\n\n\
+                      The cluster updates the copy with no client running. Files that the origin deletes are kept, \
+                      and files that you change are not overwritten."
+    )]
+    Add {
+        /// Folder to follow; NAME is a friend's name or a cluster ID
+        #[arg(value_name = "NAME:BUCKET[/PREFIX]")]
+        from: BucketPrefix,
+        /// Empty folder for the copy
+        #[arg(long, value_name = "BUCKET[/PREFIX]")]
+        to: BucketPrefix,
+        /// Limit on the copy, including replaced files, such as 50GB
+        #[arg(long, value_name = "SIZE", value_parser = bytes)]
+        max_size: u64,
+        /// Publish the copy, so that the files stay available without their origin
+        #[arg(long)]
+        publish: bool,
+    },
+    /// List followed folders and their states
+    #[command(after_help = "Example: shoal follow ls")]
+    Ls,
+    /// Change the size limit of a copy
+    #[command(after_help = "Example: shoal follow set copies/ann --max-size 80GB")]
+    Set {
+        /// The copy's folder, or its ID from `shoal follow ls`
+        follow: String,
+        /// Limit on the copy, including replaced files
+        #[arg(long, value_name = "SIZE", value_parser = bytes)]
+        max_size: u64,
+    },
+    /// Accept that the origin has rewritten many files, and update them
+    #[command(after_help = "Example: shoal follow confirm copies/ann")]
+    Confirm {
+        /// The copy's folder, or its ID from `shoal follow ls`
+        follow: String,
+    },
+    /// Stop following a folder, and keep the copy
+    #[command(after_help = "Example: shoal follow rm copies/ann")]
+    Rm {
+        /// The copy's folder, or its ID from `shoal follow ls`
+        follow: String,
+    },
+}
+
+pub(super) fn audience(text: &str) -> Result<Audience, String> {
+    match text {
+        "everyone" => Ok(Audience::Everyone),
+        "friends" => Ok(Audience::Friends),
+        _ => Err("expected `everyone` or `friends`".to_owned()),
+    }
+}

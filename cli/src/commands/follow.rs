@@ -1,0 +1,108 @@
+//! `shoal follow`: manages the copies of other clusters' folders, which the peers keep current.
+
+use cli_base::failure::Failure;
+use cli_base::output::{self, bytes_text};
+use cli_base::target::{BucketPrefix, segment, split_cluster};
+use cli_client::endpoint::Endpoints;
+use cli_client::home::check_spelling;
+use cli_client::request::ApiRequest;
+use cli_transfer::remote::Folder;
+use protocol_api::{AddFollow, FollowInfo, FollowList, FollowState, SetFollow};
+use protocol_base::{Fault, Kind};
+use reqwest::Method;
+
+use super::settings::explain_missing_route;
+use crate::args::friend::FollowCommand;
+
+pub(super) async fn run(
+    endpoints: &Endpoints,
+    command: &FollowCommand,
+    json: bool,
+) -> Result<(), Failure> {
+    let request = match command {
+        FollowCommand::Add { from, to, max_size, publish } => {
+            let origin = split_cluster(&from.bucket).filter(|(_, bucket)| !bucket.is_empty());
+            let Some((cluster, bucket)) = origin else {
+                let detail = format!(
+                    "cannot follow {from}: expected NAME:BUCKET/PREFIX, such as ann:photos/2024"
+                );
+                return Err(Fault::new(Kind::Invalid, detail).into());
+            };
+            check_spelling(endpoints, &to.bucket).await?;
+            ApiRequest::write(Method::POST, "follows", format!("follow {from}")).json(&AddFollow {
+                cluster: cluster.to_owned(),
+                from: format!("{bucket}/{}", from.prefix),
+                to: to.to_string(),
+                max_bytes: *max_size,
+                publish: *publish,
+            })
+        }
+        FollowCommand::Ls => {
+            let list = fetch(endpoints).await?;
+            return if json { output::json(&list) } else { table(&list.follows) };
+        }
+        FollowCommand::Set { follow, max_size } => {
+            let path = path(&find(endpoints, follow).await?);
+            ApiRequest::write(Method::PATCH, path, format!("change the limit of {follow}"))
+                .json(&SetFollow { max_bytes: *max_size })
+        }
+        FollowCommand::Confirm { follow } => {
+            let found = find(endpoints, follow).await?;
+            if found.state != FollowState::NeedsConsent {
+                let detail = format!("{follow} is not waiting for consent: {}", found.message);
+                return Err(Fault::new(Kind::Conflict, detail).into());
+            }
+            let path = format!("{}/confirm", path(&found));
+            ApiRequest::write(Method::POST, path, format!("confirm the changes to {follow}"))
+        }
+        FollowCommand::Rm { follow } => {
+            let found = find(endpoints, follow).await?;
+            let FollowInfo { cluster, from, to, .. } = &found;
+            let operation = format!("stop following {cluster}:{from}");
+            ApiRequest::write(Method::DELETE, path(&found), operation).execute(endpoints).await?;
+            if json {
+                return output::json(&found);
+            }
+            let stay = if found.publish { "stay published" } else { "stay" };
+            let line = format!("stopped following {cluster}:{from}; the files {stay} in {to}");
+            return output::line(&output::plain(&line));
+        }
+    };
+    let follow: FollowInfo = request.send(endpoints).await?;
+    if json { output::json(&follow) } else { table(&[follow]) }
+}
+
+pub(super) async fn fetch(endpoints: &Endpoints) -> Result<FollowList, Fault> {
+    let request = ApiRequest::get("follows", "list followed folders");
+    request.send(endpoints).await.map_err(explain_missing_route)
+}
+
+/// Finds a follow by its id, or else by its destination.
+async fn find(endpoints: &Endpoints, text: &str) -> Result<FollowInfo, Fault> {
+    let follows = fetch(endpoints).await?.follows;
+    let folder = text.parse::<BucketPrefix>().ok().map(|it| Folder::new(it).to_string());
+    let by_folder = || follows.iter().find(|it| Some(&it.to) == folder.as_ref());
+    follows.iter().find(|it| it.id == text).or_else(by_folder).cloned().ok_or_else(|| {
+        let detail =
+            format!("{text} is not the ID or the copy of a followed folder; see `shoal follow ls`");
+        Fault::new(Kind::NotFound, detail)
+    })
+}
+
+fn path(follow: &FollowInfo) -> String {
+    format!("follows/{}", segment(&follow.id))
+}
+
+fn table(follows: &[FollowInfo]) -> Result<(), Failure> {
+    let row = |follow: &FollowInfo| {
+        [
+            follow.id.clone(),
+            format!("{}:{}", follow.cluster, follow.from),
+            format!("{}{}", follow.to, if follow.publish { " [published]" } else { "" }),
+            format!("{} of {}", bytes_text(follow.used_bytes), bytes_text(follow.max_bytes)),
+            follow.message.clone(),
+        ]
+    };
+    let rows: Vec<_> = follows.iter().map(row).collect();
+    output::table(["ID", "ORIGIN", "COPY", "SIZE", "STATE"], &rows)
+}
