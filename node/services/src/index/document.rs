@@ -13,6 +13,7 @@ use tantivy::schema::{
 };
 
 use super::dates::DateFields;
+use super::paths::path_term;
 use super::words::{PARTS_TOKENIZER, WORDS_TOKENIZER, Words, has_compound};
 
 /// Separates the parts of a term. It occurs in no name and sorts first, so ids sort like their
@@ -266,9 +267,13 @@ impl Fields {
         if document.public && document.listed.is_none() {
             self.published.add(&mut doc, document);
         }
-        doc.add_text(self.owner, &document.owner);
+        if !document.owner.is_empty() {
+            doc.add_text(self.owner, &document.owner);
+        }
         if let Some((cluster, _)) = &document.listed {
             doc.add_text(self.cluster, cluster.to_string());
+            let path = format!("{}/{}", document.bucket, document.key);
+            doc.add_text(self.cluster, path_term(*cluster, &path));
         }
         doc.add_text(self.cid, &document.cid);
         doc.add_bool(self.public, document.public);

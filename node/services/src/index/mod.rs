@@ -14,6 +14,7 @@ mod integrity;
 mod marks;
 mod paged;
 mod parts;
+mod paths;
 mod phrase;
 mod query;
 mod removal;
@@ -36,6 +37,7 @@ pub use dates::{EmbeddedDate, MediaDate};
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;
+pub use paths::{CatalogPage, CatalogSnapshot};
 pub use search::{Hit, Page, SearchResults};
 pub use timeline::{TimelineCounts, TimelineEntry, TimelineFilter, TimelinePage, TimelinePosition};
 pub use visible::Visible;
@@ -61,5 +63,7 @@ mod integrity_test;
 mod paged_test;
 #[cfg(test)]
 mod parts_test;
+#[cfg(test)]
+mod paths_test;
 #[cfg(test)]
 mod timeline_test;

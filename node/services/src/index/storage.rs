@@ -25,7 +25,7 @@ use tracing::{info, warn};
 use super::dates::MediaDate;
 use super::directory::{self, CheckedDirectory, META_FILE};
 use super::document::{Fields, LAYOUT, PREVIOUS_LAYOUT, UNDATED_LAYOUT};
-use super::{contents, words};
+use super::{contents, paths, words};
 
 /// A larger index of local objects is not copied, because that would delay startup. It is refilled
 /// from the metadata in the background.
@@ -88,14 +88,20 @@ impl Storage {
                 discard(&previous)?;
             }
         }
-        Self::open_verified(&current, fields, kind).or_else(|err| {
-            if !is_corruption(&err) {
-                return Err(err);
+        match Self::open_verified(&current, fields, kind) {
+            Ok(storage)
+                if !kind.is_contents()
+                    && paths::lacks_paths(&storage.reader.searcher(), fields)? =>
+            {
+                info!(path = %folder.display(), "upgrading the search index");
             }
-            warn!(path = %folder.display(), %err, "search index is corrupt; rebuilding it");
-            rebuild(&CheckedDirectory::open(&current)?, &current, fields, kind)?;
-            Self::open_verified(&current, fields, kind)
-        })
+            Err(err) if is_corruption(&err) => {
+                warn!(path = %folder.display(), %err, "search index is corrupt; rebuilding it");
+            }
+            opened => return opened,
+        }
+        rebuild(&CheckedDirectory::open(&current)?, &current, fields, kind)?;
+        Self::open_verified(&current, fields, kind)
     }
 
     fn open_verified(path: &Path, fields: &Fields, kind: &IndexKind) -> tantivy::Result<Self> {
