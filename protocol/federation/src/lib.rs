@@ -3,6 +3,7 @@
 //! This crate is internal; programs depend on `protocol`.
 
 pub mod catalog;
+pub mod follow;
 pub mod media;
 pub mod search;
 pub mod text;

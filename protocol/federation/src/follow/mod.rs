@@ -1,0 +1,19 @@
+//! Plans how a local folder follows a folder in the catalog of another cluster, its *origin*.
+//!
+//! A *copy* is an object that still has the content that the follow wrote. Any other object at a
+//! listed path is a *local edit*. The invariants:
+//!
+//! 1. No step deletes anything or replaces a local edit.
+//! 2. A copy is unpublished only if a complete catalog of its own epoch omits it, or the origin's
+//!    audience requires it.
+//! 3. A catalog that is older than a copy changes nothing about it.
+//! 4. All versions below the destination together stay within the limit.
+//! 5. Only copies lend their blocks to an import, so an origin cannot obtain a private file by
+//!    listing its CID.
+
+mod plan;
+mod trail;
+
+pub use plan::{
+    Counts, Import, LocalFile, Page, Plan, Planner, RemoteFile, Step, Terms, local_files,
+};

@@ -1,0 +1,357 @@
+//! Compares the two folders page by page, and yields the steps that bring the copy up to date.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol_base::{Cid, ClusterId, OwnerId, WallTime};
+use protocol_metadata::metadata::follows::{
+    self, CopyRecord, Folder, Follow, FollowCopy, FollowOp,
+};
+use protocol_metadata::metadata::query::{self, ListQuery, NamedObject};
+use protocol_metadata::metadata::{
+    Content, ContentType, ObjectKey, ObjectName, Op, Source, SourceError,
+};
+use serde::{Deserialize, Serialize};
+
+use super::trail;
+
+/// Steps of each kind in one plan. The next plan has the rest.
+const STEPS_MAX: usize = 4_096;
+/// Copies that a plan remembers by CID, so that a renamed file need not be fetched again.
+const ROOTS_MAX: usize = 1 << 18;
+
+/// A follow may store this many versions, and one more for each KiB of its limit. Otherwise empty
+/// files could fill the metadata.
+const FREE_VERSIONS: u64 = 10_000;
+
+/// Rewriting more files than this always needs consent.
+const REWRITES_MAX: u64 = 500;
+/// From this many files, rewriting over half of the folder needs consent.
+const MASS_REWRITE_MIN: u64 = 10;
+/// Completed rewrites count too, if they were within this time of the latest one.
+const REWRITE_WINDOW: Duration = Duration::from_secs(24 * 3600);
+
+/// What a plan depends on, apart from the files.
+#[derive(Debug)]
+pub struct Terms {
+    /// Must be read before the usage, so that a concurrent import cannot escape the limit.
+    pub follow: Follow,
+    pub own_cluster: ClusterId,
+    /// Whether the follow publishes, and the origin's audience allows that.
+    pub publishes: bool,
+    /// The epoch and sequence of the complete catalog, or `None` if there is none.
+    pub catalog: Option<(u64, u64)>,
+    pub used_bytes: u64,
+    pub used_versions: u64,
+    pub now: WallTime,
+    /// Keys that get no step, because one is running or has just failed.
+    pub postponed: BTreeSet<ObjectKey>,
+}
+
+/// An entry of the origin's catalog.
+#[derive(Clone, Debug)]
+pub struct RemoteFile {
+    pub sequence: u64,
+    pub root: Cid,
+    pub size: u64,
+    pub content_type: ContentType,
+    pub tags: BTreeMap<String, String>,
+}
+
+/// An object below the destination.
+#[derive(Debug)]
+pub struct LocalFile {
+    version: u64,
+    root: Cid,
+    is_public: bool,
+    record: Option<CopyRecord>,
+}
+
+/// Files by their path within a folder, and the last path if more follow.
+pub type Page<T> = (BTreeMap<String, T>, Option<String>);
+
+/// A file to fetch and commit.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Import {
+    pub origin: ClusterId,
+    /// The commit. [`Self::op`] sets its upload.
+    pub copy: FollowCopy,
+    /// A copy whose blocks need not be fetched.
+    pub basis: Option<Cid>,
+}
+
+/// A change to one local object.
+#[derive(Debug)]
+pub enum Step {
+    Import(Box<Import>),
+    /// Updates a copy's record, which publishes or unpublishes it.
+    Mark {
+        name: ObjectName,
+        version: u64,
+        record: CopyRecord,
+    },
+}
+
+/// The number of files in each state.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Copies that match the origin.
+    pub current: u64,
+    /// Files that need a step, in this plan or a later one.
+    pub pending: u64,
+    pub awaiting_consent: u64,
+    pub over_limit: u64,
+    /// Copies that the origin no longer lists.
+    pub withdrawn: u64,
+    /// Files that the origin copied from this cluster.
+    pub own: u64,
+    /// Files whose path is too long or leaves the folder.
+    pub invalid: u64,
+    pub local_edits: u64,
+    pub first_local_edit: Option<ObjectKey>,
+}
+
+/// The result of a comparison.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    pub counts: Counts,
+    /// The content that each postponed key still needs.
+    pub postponed: BTreeMap<ObjectKey, Cid>,
+}
+
+/// A comparison in progress.
+#[derive(Debug)]
+pub struct Planner {
+    terms: Terms,
+    plan: Plan,
+    written_max: u64,
+    imports: Vec<Import>,
+    /// Replacements without consent, which go ahead unless they are too many.
+    rewrites: Vec<Import>,
+    /// When each current copy was rewritten without consent.
+    rewritten: Vec<WallTime>,
+    /// Number of copies whose path the origin lists.
+    listed_copies: u64,
+    roots: BTreeSet<Cid>,
+}
+
+/// Reads a page of the destination.
+pub fn local_files(
+    state: &dyn Source,
+    Folder { bucket, prefix }: &Folder,
+    after: Option<&str>,
+) -> Result<Page<LocalFile>, SourceError> {
+    let path_of = |key: &str| key.strip_prefix(prefix.as_str()).unwrap_or(key).to_owned();
+    let after = after.map(|path| format!("{prefix}{path}"));
+    let range = ListQuery { prefix: prefix.clone(), after, ..ListQuery::default() };
+    let listing = query::list(state, bucket, &range)?;
+    let mut files = BTreeMap::new();
+    for NamedObject { name, object } in listing.objects {
+        let Some(Content { root, .. }) = object.content else { continue };
+        let record = follows::query::record(state, &name)?;
+        let file = LocalFile { version: object.version, root, is_public: object.public, record };
+        files.insert(path_of(name.key.as_str()), file);
+    }
+    Ok((files, listing.next.as_deref().map(path_of)))
+}
+
+impl Import {
+    /// Returns the command that commits the blocks in `upload`.
+    #[must_use]
+    pub fn op(&self, upload: OwnerId) -> Op {
+        let mut copy = Box::new(self.copy.clone());
+        copy.content.upload = upload;
+        FollowOp::Copy(copy).into()
+    }
+}
+
+impl Planner {
+    #[must_use]
+    pub fn new(terms: Terms) -> Self {
+        let room = terms.follow.max_bytes.saturating_sub(terms.used_bytes);
+        Self {
+            written_max: terms.follow.written_bytes.saturating_add(room),
+            terms,
+            plan: Plan::default(),
+            imports: Vec::new(),
+            rewrites: Vec::new(),
+            rewritten: Vec::new(),
+            listed_copies: 0,
+            roots: BTreeSet::new(),
+        }
+    }
+
+    /// Compares two pages that start after the same path, as far as both reach. Returns the path
+    /// after which the next pages start.
+    pub fn merge(
+        &mut self,
+        (mut remote, remote_end): Page<RemoteFile>,
+        (mut local, local_end): Page<LocalFile>,
+    ) -> Option<String> {
+        let end = remote_end.into_iter().chain(local_end).min();
+        let paths: BTreeSet<String> = remote.keys().chain(local.keys()).cloned().collect();
+        // The empty path is the marker of the folder itself.
+        let paths = paths.iter().filter(|path| !path.is_empty());
+        for path in paths.take_while(|path| end.as_ref().is_none_or(|end| *path <= end)) {
+            self.compare(path, remote.remove(path), local.remove(path));
+        }
+        end
+    }
+
+    fn compare(&mut self, path: &str, mut remote: Option<RemoteFile>, local: Option<LocalFile>) {
+        let Terms { follow, own_cluster, .. } = &self.terms;
+        let counts = &mut self.plan.counts;
+        if remote.take_if(|it| trail::came_from(&it.tags, *own_cluster)).is_some() {
+            counts.own += 1;
+        }
+        let key = ObjectKey::try_from(format!("{}{path}", follow.to.prefix)).ok();
+        let Some(key) = key.filter(|_| path.split('/').all(|part| part != "..")) else {
+            counts.invalid += u64::from(remote.is_some());
+            return;
+        };
+        let name = ObjectName { bucket: follow.to.bucket.clone(), key };
+        if let Some(local) = &local
+            && let Some(record) = local.record
+            && (record.follow, record.root) == (follow.id, local.root)
+        {
+            return self.update_copy(name, remote, local, record);
+        }
+        let Some(remote) = remote else { return };
+        if local.as_ref().is_some_and(|local| local.root != remote.root) {
+            counts.local_edits += 1;
+            counts.first_local_edit.get_or_insert(name.key);
+        } else if let Some(import) = self.reserve(name, remote, local.map(|it| it.version)) {
+            // An equal local file is fetched too, which proves that the origin has its content.
+            self.queue(import);
+        }
+    }
+
+    fn update_copy(
+        &mut self,
+        name: ObjectName,
+        remote: Option<RemoteFile>,
+        local: &LocalFile,
+        record: CopyRecord,
+    ) {
+        if self.roots.len() < ROOTS_MAX {
+            self.roots.insert(record.root);
+        }
+        let catalog = self.catalog_of(remote.as_ref());
+        let is_stale = self.terms.catalog.is_none() || catalog < record.catalog;
+        let is_current = remote.as_ref().is_some_and(|it| it.root == record.root);
+        let mut wanted = record;
+        if !is_stale && (is_current || remote.is_none() && catalog.0 == record.catalog.0) {
+            wanted = CopyRecord { catalog, is_published: is_current, ..record };
+        }
+        wanted.is_published &= self.terms.publishes;
+        let is_exposed = local.is_public && self.terms.follow.friends_only && !self.terms.publishes;
+        // A later withdrawal counts only if the record has the new epoch.
+        let has_new_epoch = wanted.is_published && wanted.catalog.0 != record.catalog.0;
+        // Consent covers one replacement of each copy that existed when it was given.
+        let consent = self.terms.follow.consent.filter(|it| local.version < it.index);
+        self.listed_copies += u64::from(remote.is_some());
+        let counts = &mut self.plan.counts;
+        if wanted.is_published != record.is_published || has_new_epoch || is_exposed {
+            counts.pending += 1;
+            if self.plan.steps.len() < STEPS_MAX && !self.terms.postponed.contains(&name.key) {
+                self.plan.steps.push(Step::Mark { name, version: local.version, record: wanted });
+            }
+            return;
+        }
+        match remote {
+            None => counts.withdrawn += u64::from(!is_stale),
+            Some(_) if is_current => {
+                counts.current += 1;
+                self.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
+            }
+            Some(_) if is_stale => counts.pending += 1,
+            Some(remote) => {
+                let is_approved =
+                    consent.is_some_and(|it| (catalog.0, remote.sequence) <= it.catalog);
+                let Some(mut import) = self.reserve(name, remote, Some(local.version)) else {
+                    return;
+                };
+                import.basis = Some(record.root);
+                import.copy.record.replaced_at = (!is_approved).then_some(self.terms.now);
+                self.queue(import);
+            }
+        }
+    }
+
+    /// Returns the version of the catalog. A pull can include entries that are newer than its head.
+    fn catalog_of(&self, remote: Option<&RemoteFile>) -> (u64, u64) {
+        let (epoch, sequence) = self.terms.catalog.unwrap_or_default();
+        (epoch, sequence.max(remote.map_or(0, |it| it.sequence)))
+    }
+
+    /// Returns the import of a file if it fits within the limit.
+    fn reserve(
+        &mut self,
+        name: ObjectName,
+        remote: RemoteFile,
+        replaces: Option<u64>,
+    ) -> Option<Import> {
+        let catalog = self.catalog_of(Some(&remote));
+        let RemoteFile { root, size, content_type, tags, .. } = remote;
+        let Terms { follow, publishes, used_bytes, used_versions, .. } = &mut self.terms;
+        if size > follow.max_bytes.saturating_sub(*used_bytes)
+            || *used_versions >= FREE_VERSIONS + follow.max_bytes / 1024
+        {
+            self.plan.counts.over_limit += 1;
+            return None;
+        }
+        *used_bytes += size;
+        *used_versions += 1;
+        let is_published = *publishes;
+        let copy = FollowCopy {
+            content: Content { root, size, content_type, upload: OwnerId::from_bytes([0; 16]) },
+            tags: trail::extend(tags, follow.origin, &name.key),
+            record: CopyRecord {
+                follow: follow.id,
+                root,
+                catalog,
+                is_published,
+                replaced_at: None,
+            },
+            written_max: self.written_max,
+            name,
+            replaces,
+        };
+        Some(Import { origin: follow.origin, copy, basis: None })
+    }
+
+    fn queue(&mut self, import: Import) {
+        let (count, list) = match import.copy.record.replaced_at {
+            Some(_) => (&mut self.plan.counts.awaiting_consent, &mut self.rewrites),
+            None => (&mut self.plan.counts.pending, &mut self.imports),
+        };
+        *count += 1;
+        if self.terms.postponed.contains(&import.copy.name.key) {
+            self.plan.postponed.insert(import.copy.name.key, import.copy.content.root);
+        } else if list.len() < STEPS_MAX {
+            list.push(import);
+        }
+    }
+
+    fn is_mass_rewrite(&self) -> bool {
+        // The window ends at the latest rewrite, so that waiting never replaces consent.
+        let latest = self.rewritten.iter().copied().max().unwrap_or_default();
+        let recent = self.rewritten.iter().filter(|at| latest.since(**at) < REWRITE_WINDOW);
+        let files = self.plan.counts.awaiting_consent + recent.count() as u64;
+        files > REWRITES_MAX || (files >= MASS_REWRITE_MIN && 2 * files > self.listed_copies)
+    }
+
+    #[must_use]
+    pub fn finish(mut self) -> Plan {
+        if !self.is_mass_rewrite() {
+            self.plan.counts.pending += core::mem::take(&mut self.plan.counts.awaiting_consent);
+            self.imports.append(&mut self.rewrites);
+        }
+        for mut import in self.imports {
+            import.basis = self.roots.get(&import.copy.content.root).copied().or(import.basis);
+            self.plan.steps.push(Step::Import(Box::new(import)));
+        }
+        self.plan
+    }
+}
