@@ -6,6 +6,7 @@
 pub mod cluster;
 pub mod compat;
 pub mod federation;
+mod follow;
 pub mod node;
 pub mod objects;
 pub mod repair;

@@ -24,12 +24,13 @@ const PEER_CRATES: [&str; 5] =
 const IMPORTERS: &[(&str, &[&str])] = &[
     ("node", &["compat"]),
     ("serve", &["node"]),
+    ("follow", &["node", "serve"]),
     ("search", &["compat", "node"]),
     ("texts", &["node", "search", "serve"]),
-    ("repair", &["compat", "node", "serve", "texts"]),
-    ("federation", &["compat", "node", "search"]),
+    ("repair", &["compat", "follow", "node", "serve", "texts"]),
+    ("federation", &["compat", "follow", "node", "search"]),
     ("cluster", &["compat", "node", "repair"]),
-    ("objects", &["compat", "node", "federation", "repair", "serve", "texts"]),
+    ("objects", &["compat", "node", "federation", "follow", "repair", "serve", "texts"]),
 ];
 
 /// Returns the relative path and the code of each source file, without comments and tests.

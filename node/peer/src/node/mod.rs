@@ -4,6 +4,8 @@
 //! same code as the daemon.
 
 mod contents;
+mod follows;
+mod friends;
 mod photos;
 mod planted;
 mod restricted;
@@ -38,6 +40,7 @@ use protocol_metadata::metadata::{
 
 use crate::cluster::ClusterContext;
 use crate::federation::{self, Catalogs};
+use crate::follow::Follows;
 use crate::objects::{
     self, Change, Description, Download, EditAt, ObjectContext, Root, UploadOptions, Uploaded, loss,
 };
@@ -59,6 +62,7 @@ pub struct Node<E: Env> {
     scrub: Scrub,
     search: Search,
     catalogs: Catalogs,
+    follows: Arc<Follows<E>>,
     pub(crate) planted: Planted,
     /// The view that [`Self::context`] builds on first use. Its type belongs to a higher layer.
     pub(crate) context: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
@@ -155,13 +159,21 @@ impl<E: Env> Node<E> {
     /// [`Kind::Unavailable`] during shutdown.
     pub async fn queue(&self) -> Result<api::Queue, Fault> {
         let (mut summary, failed_jobs) = self.objects().work.inspect().await?;
-        let extractions = self.texts().add_jobs_to(&mut summary).await;
+        let mut other_kinds = Vec::new();
+        for (kind, work) in [("extract", self.texts().work()), ("import", self.follows.queue())] {
+            // These queues stop when they are no longer needed.
+            if let Some(work) = work
+                && let Ok((jobs, _)) = work.inspect().await
+            {
+                summary.add_queue(&jobs);
+                other_kinds
+                    .push((kind.to_owned(), (jobs.ready + jobs.running + jobs.granted) as u64));
+            }
+        }
         let own = self.objects().peers.view().own();
         let now = self.objects().env.wall();
         let mut queue = api::Queue::of(own, now, &summary, &failed_jobs);
-        if extractions > 0 {
-            queue.by_kind.insert("extract".to_owned(), extractions as u64);
-        }
+        queue.by_kind.extend(other_kinds.into_iter().filter(|(_, jobs)| *jobs > 0));
         Ok(queue)
     }
 
@@ -404,7 +416,8 @@ impl<E: Env> Node<E> {
         options: UploadOptions,
     ) -> Result<(u64, Option<Document>), Fault> {
         let keep = federation::ImportTarget { actor, upload, options };
-        federation::import(&self.subsystems.federation, &self.catalogs, root, keep).await
+        let plain = federation::ImportOptions::default();
+        federation::import(&self.subsystems.federation, &self.catalogs, root, keep, plain).await
     }
 
     /// See [`objects::block`].
@@ -415,6 +428,9 @@ impl<E: Env> Node<E> {
     /// Returns one block of local content or of another cluster's public content. `above` is the
     /// path of blocks from the root to its parent, and is empty for a root.
     pub async fn block_below(&self, above: Vec<Cid>, cid: Cid) -> Result<Bytes, Fault> {
+        if let Some(bytes) = above.first().and_then(|root| self.catalogs.cached_block(*root, cid)) {
+            return Ok(bytes);
+        }
         let found = match objects::block(self.objects(), Root::Bare(cid)).await {
             Err(fault) if fault.kind == Kind::NotFound && self.catalogs.is_on() => {
                 let path: Vec<Cid> = above.iter().copied().chain([cid]).collect();

@@ -24,6 +24,7 @@ use tokio::sync::mpsc;
 use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
 use crate::cluster::{self, LocalMember};
 use crate::federation::{self, Catalogs};
+use crate::follow::Follows;
 use crate::objects::{LockWaits, ObjectContext, ObjectMetrics, TransferState};
 use crate::repair::{self, Heal, Scrub, ScrubInbox, WorkSettings};
 use crate::search::{self, PublicIndex, Search};
@@ -116,15 +117,17 @@ pub async fn start<E: Env>(
         state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
     };
     let mut subsystems = Subsystems::new(objects, &settings, options.witness);
+    let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
+    let follows = Follows::new(subsystems.federation.clone(), catalogs.clone(), cluster);
     handler.joined.get_or_init(|| Joined {
         objects: Arc::clone(&subsystems.objects),
         texts: subsystems.search.texts.clone(),
+        follows: follows.clone(),
     });
     subsystems.repair.conversion_space = handler.conversion_space.clone();
     let subsystems = Arc::new(subsystems);
     let planted = settings.bug_fields();
     let search = Search::over(settings.index).with_contents(contents);
-    let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
     let node = Node {
         cluster,
         subsystems,
@@ -132,6 +135,7 @@ pub async fn start<E: Env>(
         scrub,
         search,
         catalogs,
+        follows: Arc::new(follows),
         planted,
         context: Arc::default(),
     };
@@ -143,6 +147,9 @@ pub async fn start<E: Env>(
     node.start_scrub(settings.scrub, scrub_inbox)?;
     node.watch_disks(settings.heal.away);
     node.start_work(settings.work, work_inbox, tasks);
+    if node.catalogs.is_on() {
+        node.env().spawn("follow", Follows::clone(&node.follows).run(settings.work.steals));
+    }
     if has_contents || node.texts().own_tools().is_some() {
         node.env().spawn("texts", node.texts().clone().run(settings.work.steals));
     }
@@ -199,6 +206,7 @@ impl<E: Env> Node<E> {
             blocked: quota.blocked,
         };
         let catalogs = &self.catalogs;
+        env.spawn("friends", federation::run_friends(context.clone(), catalogs.clone()));
         env.spawn("catalog.provide", federation::provide(context.clone()));
         env.spawn("catalog.tell", federation::announce_catalog(context.clone(), catalogs.clone()));
         let registry = federation::run_registry(context.clone(), catalogs.clone(), limits, gossip);
@@ -240,7 +248,9 @@ impl<E: Env> Node<E> {
         let context = &self.subsystems.repair;
         let copied = self.heal.metrics().clone();
         context.env.spawn("work", repair::run_queue(context.clone(), inbox, settings.steals));
-        context.env.spawn("work.peers", repair::follow_peers(context.clone()));
+        let tracking =
+            repair::follow_peers(context.env.clone(), context.peers.clone(), context.work.clone());
+        context.env.spawn("work.peers", tracking);
         let executor = repair::run_executor(context.clone(), settings.budget, copied, tasks);
         context.env.spawn("work.jobs", executor);
     }

@@ -18,6 +18,7 @@ use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::TEXT_MESSAGE_PREFIX;
 use tracing::warn;
 
+use crate::follow::{Follows, IMPORT_MESSAGE_PREFIX};
 use crate::objects::coded::{distribute_fragments, measure_block};
 use crate::objects::{ObjectContext, offline_storage_peer};
 use crate::repair::{ConversionSpace, Heal, Scrub, repair_status};
@@ -43,6 +44,7 @@ pub struct PeerHandler<E: Env> {
 pub(crate) struct Joined<E: Env> {
     pub(crate) objects: Arc<ObjectContext<E>>,
     pub(crate) texts: Texts<E>,
+    pub(crate) follows: Follows<E>,
 }
 
 impl<E: Env> PeerHandler<E> {
@@ -66,7 +68,11 @@ impl<E: Env> PeerHandler<E> {
 
 impl<E: Env> Handler for PeerHandler<E> {
     fn work(&self, from: PeerId, body: Bytes) {
-        if !body.starts_with(TEXT_MESSAGE_PREFIX) {
+        if body.starts_with(IMPORT_MESSAGE_PREFIX) {
+            if let Some(queue) = self.joined.get().and_then(|joined| joined.follows.queue()) {
+                queue.deliver(from, body.slice(IMPORT_MESSAGE_PREFIX.len()..));
+            }
+        } else if !body.starts_with(TEXT_MESSAGE_PREFIX) {
             self.work.deliver(from, body);
         } else if let Some(joined) = self.joined.get() {
             joined.texts.deliver(from, body.slice(TEXT_MESSAGE_PREFIX.len()..));
@@ -146,6 +152,9 @@ impl<E: Env> Handler for PeerHandler<E> {
                 Err(Fault::new(Kind::Invalid, "this peer has another version of the extractor"))
             }
             PeerRequest::Text { body } => Box::pin(self.joined()?.texts.serve(&body)).await,
+            request @ (PeerRequest::FollowReports | PeerRequest::ImportDetails { .. }) => {
+                Ok(Reply::Inventory { body: self.joined()?.follows.serve(&request)? })
+            }
             PeerRequest::DistributeFragments { key, owner, block } => {
                 Box::pin(distribute_fragments(&self.joined()?.objects, key, owner, block)).await
             }
@@ -176,6 +185,8 @@ mod tests {
             (PeerRequest::ConversionSpace, vec![1, 129]),
             (PeerRequest::OfflinePeer, vec![1, 130]),
             (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
+            (PeerRequest::FollowReports, vec![1, 132]),
+            (PeerRequest::ImportDetails { id: 2 }, vec![1, 133, 0, 0, 0, 0, 0, 0, 0, 2]),
         ] {
             assert!(InventoryRequest::decode(&body).is_err());
             let wire = Request::Inventory { body: body.into() };

@@ -3,14 +3,13 @@
 //! It is a second instance of the work-stealing queue, so its jobs neither take repair's slots nor
 //! count in repair's status. It is not stored, because requests submit its jobs again.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::work::{SuitabilityFn, Work, run_in_memory};
 use protocol_base::{Fault, Instant, Kind, PeerId};
-use protocol_blocks::work::{Affinity, ExtractJob, JobSpec, Policy, Summary, Tally};
+use protocol_blocks::work::{Affinity, ExtractJob, JobSpec, Policy};
 use protocol_federation::text::{TEXT_MESSAGE_PREFIX, TextLane, TextRequest, TextWindow, Tools};
 use tokio::sync::Notify;
 
@@ -126,28 +125,8 @@ impl<E: Env> Texts<E> {
         }
     }
 
-    /// Adds the extraction jobs to the summary of the main queue, except to its counts by kind.
-    /// Returns how many of them are this peer's own.
-    pub(crate) async fn add_jobs_to(&self, total: &mut Summary) -> usize {
-        let Some(queue) = self.queue() else { return 0 };
-        // The queue stops when the last bucket is no longer indexed.
-        let Ok((jobs, _)) = queue.work.inspect().await else { return 0 };
-        total.ready += jobs.ready;
-        total.running += jobs.running;
-        total.granted += jobs.granted;
-        total.taken += jobs.taken;
-        total.bytes = total.bytes.saturating_add(jobs.bytes);
-        total.oldest = total.oldest.into_iter().chain(jobs.oldest).min();
-        add_tallies(&mut total.given, &jobs.given);
-        add_tallies(&mut total.got, &jobs.got);
-        jobs.ready + jobs.running + jobs.granted
-    }
-}
-
-fn add_tallies(totals: &mut BTreeMap<PeerId, Tally>, more: &BTreeMap<PeerId, Tally>) {
-    for (peer, tally) in more {
-        let total = totals.entry(*peer).or_default();
-        total.jobs += tally.jobs;
-        total.bytes = total.bytes.saturating_add(tally.bytes);
+    /// Returns the queue, which exists only while a bucket is indexed.
+    pub(crate) fn work(&self) -> Option<Work> {
+        self.queue().map(|queue| queue.work.clone())
     }
 }

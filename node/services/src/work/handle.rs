@@ -129,12 +129,9 @@ impl Work {
         let ended = (&mut awaited.end).await.map_err(|_| stopping())?;
         // Cancelling a failed job removes its dead letter.
         awaited.job.take_if(|_| ended.is_ok() || keeps_dead_letter);
-        ended.map_err(|reason| {
-            Fault::new(
-                Kind::Unavailable,
-                format!("the job failed permanently; last error: {reason}"),
-            )
-        })
+        let prefix =
+            if keeps_dead_letter { "the job failed permanently; last error: " } else { "" };
+        ended.map_err(|reason| Fault::new(Kind::Unavailable, format!("{prefix}{reason}")))
     }
 
     /// Submits a job and waits until it is durably queued.

@@ -13,6 +13,8 @@ const STATS: u8 = 128;
 const CONVERSION_SPACE: u8 = 129;
 const OFFLINE_PEER: u8 = 130;
 const TEXT: u8 = 131;
+const FOLLOW_REPORTS: u8 = 132;
+const IMPORT_DETAILS: u8 = 133;
 
 /// A decoded request. The facade does not export this enum, so it can grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +29,10 @@ pub enum PeerRequest {
     OfflinePeer,
     /// An encoded `protocol_federation::text::TextCall`, which starts with its format and kind.
     Text { body: Bytes },
+    /// Asks the leader for the state of each followed folder.
+    FollowReports,
+    /// Asks the origin of an import job what to fetch and commit.
+    ImportDetails { id: u64 },
     /// Gives a whole block to the holder of a fragment, which stores the fragments on all holders.
     DistributeFragments { key: Cid, owner: OwnerId, block: Bytes },
     /// Adds an owner's reference to a fragment, and asks for the length of the whole block.
@@ -43,6 +49,10 @@ impl PeerRequest {
                 [INVENTORY_FORMAT, CONVERSION_SPACE] => Self::ConversionSpace,
                 [INVENTORY_FORMAT, OFFLINE_PEER] => Self::OfflinePeer,
                 [INVENTORY_FORMAT, TEXT, ..] => Self::Text { body },
+                [INVENTORY_FORMAT, FOLLOW_REPORTS] => Self::FollowReports,
+                [INVENTORY_FORMAT, IMPORT_DETAILS, a, b, c, d, e, f, g, h] => {
+                    Self::ImportDetails { id: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
+                }
                 _ => Self::Basic(Request::Inventory { body }),
             },
             // No fragment is referenced as a root, so that flag marks the next two requests.
@@ -66,6 +76,11 @@ impl PeerRequest {
             Self::ConversionSpace => inventory(CONVERSION_SPACE),
             Self::OfflinePeer => inventory(OFFLINE_PEER),
             Self::Text { body } => Request::Inventory { body },
+            Self::FollowReports => inventory(FOLLOW_REPORTS),
+            Self::ImportDetails { id } => {
+                let body = [&[INVENTORY_FORMAT, IMPORT_DETAILS][..], &id.to_be_bytes()].concat();
+                Request::Inventory { body: body.into() }
+            }
             Self::DistributeFragments { key, owner, block } => {
                 Request::PutBlock { cid: key, owner, root: true, bytes: block }
             }

@@ -2,7 +2,7 @@
 
 use protocol_base::Cid;
 
-use super::{Collect, ExtractJob, JobSpec};
+use super::{Collect, ExtractJob, ImportJob, JobSpec};
 use crate::repair::Restore;
 use crate::transfer::ForwardJob;
 
@@ -19,6 +19,8 @@ pub enum JobAction {
     Collect(Collect),
     /// Extracts the text of a file.
     Extract(ExtractJob),
+    /// Imports a file of a followed folder.
+    Import(ImportJob),
 }
 
 impl JobAction {
@@ -30,6 +32,7 @@ impl JobAction {
             .or_else(|| Restore::of(spec).map(|(cid, job)| Self::Restore(cid, job)))
             .or_else(|| Collect::of(spec).map(Self::Collect))
             .or_else(|| ExtractJob::of(spec).map(Self::Extract))
+            .or_else(|| ImportJob::of(spec).map(Self::Import))
     }
 }
 

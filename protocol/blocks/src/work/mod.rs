@@ -25,6 +25,7 @@ mod compare;
 mod extract;
 mod grant;
 mod hints;
+mod import;
 mod interface;
 mod job;
 mod load;
@@ -43,6 +44,7 @@ mod waiters;
 pub use action::JobAction;
 pub use collect::Collect;
 pub use extract::ExtractJob;
+pub use import::ImportJob;
 pub use interface::{Affinity, AffinityFn, Change, Input, Output, Policy, StealAmount};
 pub(crate) use job::BlockCopy;
 #[cfg(test)]

@@ -87,6 +87,26 @@ fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[LeasedJob]
     tally.bytes = bytes.fold(tally.bytes, u64::saturating_add);
 }
 
+impl Summary {
+    /// Adds the jobs of another queue of the same peer, except to the counts by kind.
+    #[doc(hidden)]
+    pub fn add_queue(&mut self, other: &Self) {
+        self.ready += other.ready;
+        self.running += other.running;
+        self.granted += other.granted;
+        self.taken += other.taken;
+        self.bytes = self.bytes.saturating_add(other.bytes);
+        self.oldest = self.oldest.into_iter().chain(other.oldest).min();
+        for (totals, more) in [(&mut self.given, &other.given), (&mut self.got, &other.got)] {
+            for (peer, tally) in more {
+                let total = totals.entry(*peer).or_default();
+                total.jobs += tally.jobs;
+                total.bytes = total.bytes.saturating_add(tally.bytes);
+            }
+        }
+    }
+}
+
 impl Queue {
     /// Returns the number of own jobs, excluding dead letters. Cost: O(1).
     #[must_use]

@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use node_runtime::env::{DiskError, Env};
 use node_services::meta::Freshness;
-use node_services::work::{Inbox, SuitabilityFn, run};
+use node_services::peers::Peers;
+use node_services::work::{Inbox, SuitabilityFn, Work, run};
 use protocol_base::PeerId;
 use protocol_blocks::repair::BudgetSettings;
 use protocol_blocks::work::{Affinity, JobAction, JobSpec, Policy, Subject};
@@ -93,7 +94,7 @@ async fn enable_batches<E: Env>(context: RepairContext<E>) {
     }
 }
 
-fn affinity(peers: &node_services::peers::Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
+fn affinity(peers: &Peers, peer: PeerId, spec: &JobSpec) -> Affinity {
     match (JobAction::of(spec), spec.subject) {
         (Some(JobAction::Restore(cid, job)), _) => {
             let view = peers.view();
@@ -113,25 +114,25 @@ fn affinity(peers: &node_services::peers::Peers, peer: PeerId, spec: &JobSpec) -
 
 /// Reports online peers to the queue, and those that lost stolen jobs by restarting or going
 /// offline, until the peer stops.
-pub(crate) async fn follow_peers<E: Env>(context: RepairContext<E>) {
+pub(crate) async fn follow_peers<E: Env>(env: E, peers: Peers, work: Work) {
     // The incarnation of each peer.
     let mut reported: BTreeMap<PeerId, u64> = BTreeMap::new();
     loop {
         let online: BTreeMap<PeerId, u64> = {
-            let view = context.peers.view();
+            let view = peers.view();
             let others = view.peers().iter().filter(|(peer, _)| **peer != view.own());
             let online = others.filter(|(peer, _)| view.is_online(**peer));
             online.map(|(peer, info)| (*peer, info.incarnation)).collect()
         };
         if online != reported {
-            context.work.set_peers(online.keys().copied().collect()).await;
+            work.set_peers(online.keys().copied().collect()).await;
             for (peer, start) in &reported {
                 if online.get(peer) != Some(start) {
-                    context.work.peer_gone(*peer).await;
+                    work.peer_gone(*peer).await;
                 }
             }
             reported = online;
         }
-        context.env.sleep_until(context.env.now().after(PEER_POLL_INTERVAL)).await;
+        env.sleep_until(env.now().after(PEER_POLL_INTERVAL)).await;
     }
 }

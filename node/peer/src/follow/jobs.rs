@@ -1,0 +1,165 @@
+//! Queues and executes imports.
+//!
+//! They use a work-stealing queue of their own, so they never take repair's slots. It is not stored,
+//! because the next comparison finds the same imports.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_runtime::env::Env;
+use node_services::work::{Inbox, SuitabilityFn, Task, Work, run_in_memory};
+use protocol_base::wire::PeerRequest;
+use protocol_base::{Fault, Kind, OwnerId, PeerId};
+use protocol_blocks::work::{Affinity, ImportJob, Job, JobAction, LeaseId, Outcome, Policy};
+use protocol_federation::catalog::Reachability;
+use protocol_federation::follow::Import;
+use protocol_metadata::metadata::Actor;
+use tokio::sync::mpsc;
+
+use super::Follows;
+use crate::federation::{self, FederationContext, ImportOptions, ImportTarget};
+use crate::objects::{UploadOptions, begin_upload, dry_run, end_upload, new_request, refer};
+use crate::repair::follow_peers;
+
+/// Starts every message of the import queue. No message of another queue starts like this.
+pub(crate) const IMPORT_MESSAGE_PREFIX: &[u8] = &[1, 132, 1];
+
+/// Concurrent imports on one peer. Small ones share their requests.
+const SLOTS: usize = 8;
+/// Imports that may wait for their origin without occupying a slot.
+const STALLED_MAX: usize = 32;
+/// How often an idle peer asks for jobs.
+const STEAL_PAUSE_MAX: Duration = Duration::from_millis(1_500);
+/// How often a running import checks that it is still wanted.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Removes a job's details when its submitter stops waiting, which cancels a running import.
+struct QueuedImport<'a, E: Env> {
+    follows: &'a Follows<E>,
+    id: u64,
+}
+
+impl<E: Env> Drop for QueuedImport<'_, E> {
+    fn drop(&mut self) {
+        self.follows.state().imports.remove(&self.id);
+    }
+}
+
+impl<E: Env> Follows<E> {
+    /// Queues an import and waits until some peer has committed it.
+    pub(super) async fn submit(&self, work: &Work, import: Import) -> Result<(), Fault> {
+        let id = self.context.env.prng().next_u64();
+        let job = ImportJob { id }.job(import.copy.content.root, import.copy.content.size);
+        self.state().imports.insert(id, import);
+        let _queued = QueuedImport { follows: self, id };
+        work.attempt(job).await
+    }
+
+    pub(super) async fn run_queue(
+        &self,
+        work: &Work,
+        inbox: Inbox,
+        mut tasks: mpsc::Receiver<Vec<Task>>,
+        steals: bool,
+    ) {
+        let FederationContext { env, peers, .. } = &self.context;
+        let mut policy =
+            Policy { background_slots: SLOTS, pause_max: STEAL_PAUSE_MAX, ..Policy::default() };
+        if !steals {
+            (policy.asked, policy.wait_after, policy.comparisons) = (0, 0, 0);
+        }
+        let suitability: SuitabilityFn = Arc::new(|_, _| Affinity::Enough);
+        let scheduling =
+            run_in_memory(env.clone(), policy, inbox, suitability, IMPORT_MESSAGE_PREFIX);
+        let executing = async {
+            while let Some(batch) = tasks.recv().await {
+                for task in batch {
+                    env.spawn("follow.import", self.clone().execute(work.clone(), task));
+                }
+            }
+        };
+        let tracking = follow_peers(env.clone(), peers.clone(), work.clone());
+        futures::future::join3(scheduling, executing, tracking).await;
+    }
+
+    async fn execute(self, work: Work, Task { job, token }: Task) {
+        let outcome = match Box::pin(self.run_job(&job)).await {
+            Ok(()) => Outcome::Done,
+            // A user or an earlier coordinator wrote first, which the next plan will see.
+            Err(fault) if fault.kind == Kind::Precondition => Outcome::Done,
+            // The coordinator retries with a new plan.
+            Err(fault) => Outcome::Refused { reason: fault.detail },
+        };
+        work.finished(LeaseId { job: job.id, token }, outcome).await;
+    }
+
+    async fn run_job(&self, job: &Job) -> Result<(), Fault> {
+        let Some(JobAction::Import(ImportJob { id })) = JobAction::of(&job.spec) else {
+            return Err(Fault::new(Kind::Invalid, "this peer does not know the job"));
+        };
+        let Some(import) = self.details(job.id.origin, id).await? else { return Ok(()) };
+        let objects = &self.context.objects;
+        let (upload, _) = begin_upload(objects, Actor::System).await?;
+        let result = tokio::select! {
+            biased; // a finished import needs no check
+            result = Box::pin(self.import(&import, upload)) => result,
+            // The coordinator plans again after every job, so it need not learn of this.
+            () = self.cancelled(job.id.origin, id) => Ok(()),
+        };
+        self.set_stalled(id, false);
+        // If this fails, the upload's lease expires instead.
+        end_upload(objects, Actor::System, upload).await.ok();
+        result
+    }
+
+    async fn details(&self, coordinator: PeerId, id: u64) -> Result<Option<Import>, Fault> {
+        self.call(coordinator, PeerRequest::ImportDetails { id }).await
+    }
+
+    /// Returns once the coordinator is offline or no longer wants the import.
+    async fn cancelled(&self, coordinator: PeerId, id: u64) {
+        let FederationContext { env, peers, .. } = &self.context;
+        loop {
+            env.sleep_until(env.now().after(CANCEL_CHECK_INTERVAL)).await;
+            match self.details(coordinator, id).await {
+                Ok(None) => return,
+                Err(_) if !peers.view().is_online(coordinator) => return,
+                Err(_) => {}
+                Ok(Some(Import { origin, .. })) => {
+                    self.set_stalled(
+                        id,
+                        self.catalogs.reach(origin) != Some(Reachability::Reached),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Adds a slot for each stalled import, so that one silent origin does not block the others.
+    fn set_stalled(&self, id: u64, is_stalled: bool) {
+        let mut state = self.state();
+        let has_changed =
+            if is_stalled { state.stalled.insert(id) } else { state.stalled.remove(&id) };
+        if has_changed && let Some(queue) = &state.queue {
+            queue.try_set_background_slots(SLOTS + state.stalled.len().min(STALLED_MAX));
+        }
+    }
+
+    async fn import(&self, import: &Import, upload: OwnerId) -> Result<(), Fault> {
+        let FederationContext { env, meta, objects, .. } = &self.context;
+        let Import { origin, copy, basis } = import;
+        // Otherwise a missing right or a full quota would waste a download on every retry.
+        dry_run(meta, new_request(env), &[import.op(upload)], &Actor::System).await?;
+        let target =
+            ImportTarget { actor: Actor::System, upload, options: UploadOptions::default() };
+        let options = ImportOptions {
+            basis: *basis,
+            size_max: Some(copy.content.size),
+            origin: Some(*origin),
+        };
+        let root = copy.content.root;
+        Box::pin(federation::import(&self.context, &self.catalogs, root, target, options)).await?;
+        // This also checks the listed size and type against the blocks.
+        Box::pin(refer(objects, Actor::System, new_request(env), import.op(upload))).await.map(drop)
+    }
+}

@@ -1,0 +1,166 @@
+//! Keeps local copies of other clusters' folders current.
+//!
+//! One peer, normally the leader, is the *coordinator*. It runs a `task` for each follow, which plans
+//! with `protocol_federation::follow` and queues `jobs` that any idle peer may steal. Only the
+//! metadata is durable: a new coordinator compares the folders again. Every commit is conditional,
+//! so two coordinators at once only waste work.
+
+mod compare;
+mod jobs;
+mod report;
+mod task;
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use node_services::work::Work;
+use protocol_base::format::{FormatError, decode, encode};
+use protocol_base::wire::{Class, PeerRequest, Reply};
+use protocol_base::{ClusterId, Fault, Kind, PeerId};
+use protocol_federation::follow::Import;
+use protocol_metadata::metadata::Effect;
+use protocol_metadata::metadata::follows::query;
+use serde::de::DeserializeOwned;
+
+use crate::federation::{Catalogs, FederationContext};
+use crate::objects::replica::unexpected_reply;
+
+pub(crate) use jobs::IMPORT_MESSAGE_PREFIX;
+pub(crate) use report::Report;
+
+/// How often the coordinator looks for a changed follow, catalog or leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Enough for the reports of all follows, each of which can quote several keys.
+const REPLY_BYTES_MAX: usize = 1 << 20;
+const REPLY_NAME: &str = "a response about followed folders";
+
+/// A handle to this peer's part in following folders. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Follows<E: Env> {
+    context: FederationContext<E>,
+    catalogs: Catalogs,
+    cluster: ClusterId,
+    state: Arc<Mutex<FollowsState>>,
+}
+
+#[derive(Debug, Default)]
+struct FollowsState {
+    /// The import queue, which exists only while a folder is followed.
+    queue: Option<Work>,
+    /// One report for each running task, by follow id.
+    reports: BTreeMap<u64, Report>,
+    /// The details of this peer's import jobs.
+    imports: BTreeMap<u64, Import>,
+    /// The running imports whose origin does not respond.
+    stalled: BTreeSet<u64>,
+}
+
+impl<E: Env> Follows<E> {
+    pub(crate) fn new(
+        context: FederationContext<E>,
+        catalogs: Catalogs,
+        cluster: ClusterId,
+    ) -> Self {
+        Self { context, catalogs, cluster, state: Arc::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, FollowsState> {
+        // A poisoned lock still holds consistent data.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn queue(&self) -> Option<Work> {
+        self.state().queue.clone()
+    }
+
+    /// Runs until the peer stops. While nothing is followed, it waits without polling.
+    pub(crate) async fn run(self, steals: bool) {
+        let meta = &self.context.meta;
+        // A change of the follows has no effect of its own.
+        let mut changes = meta.effects(|it| matches!(it, Effect::MembersChanged));
+        loop {
+            while meta.read(Freshness::Local, query::follows).await.is_ok_and(|it| it.is_empty()) {
+                if changes.next().await.is_none() {
+                    return;
+                }
+            }
+            let (work, inbox, tasks) = Work::new();
+            self.state().queue = Some(work.clone());
+            tokio::select! {
+                biased; // the queue runs until it is dropped
+                () = self.start_tasks(&work) => self.state().queue = None,
+                () = Box::pin(self.run_queue(&work, inbox, tasks, steals)) => return,
+            }
+        }
+    }
+
+    /// Starts the missing tasks whenever this peer coordinates, until nothing is followed.
+    async fn start_tasks(&self, work: &Work) {
+        let FederationContext { env, meta, .. } = &self.context;
+        loop {
+            match meta.read(Freshness::Local, query::follows).await {
+                Ok(follows) if follows.is_empty() => return,
+                Ok(follows) if self.context.is_coordinator() => {
+                    for follow in follows {
+                        if let Entry::Vacant(report) = self.state().reports.entry(follow.id) {
+                            report.insert(Report::checking());
+                            env.spawn("follow.task", task::run(self.clone(), work.clone(), follow));
+                        }
+                    }
+                }
+                Ok(_) | Err(_) => {}
+            }
+            env.sleep_until(env.now().after(POLL_INTERVAL)).await;
+        }
+    }
+
+    /// Returns the coordinator's reports by follow id.
+    pub(crate) async fn reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
+        let no_leader = || Fault::new(Kind::Unavailable, "the cluster has no leader");
+        self.call(self.context.coordinator().ok_or_else(no_leader)?, PeerRequest::FollowReports)
+            .await
+    }
+
+    /// Serves [`PeerRequest::ImportDetails`] and [`PeerRequest::FollowReports`].
+    pub(crate) fn serve(&self, request: &PeerRequest) -> Result<Bytes, Fault> {
+        if !self.catalogs.is_on() {
+            let detail =
+                "the leader's `federate` setting is off; turn it on for every storage peer";
+            return Err(Fault::new(Kind::Conflict, detail));
+        }
+        let state = self.state();
+        let body = if let PeerRequest::ImportDetails { id } = request {
+            encode(REPLY_NAME, &state.imports.get(id), REPLY_BYTES_MAX)
+        } else {
+            encode(REPLY_NAME, &state.reports, REPLY_BYTES_MAX)
+        };
+        body.map_err(format_fault)
+    }
+
+    async fn call<T: DeserializeOwned>(
+        &self,
+        peer: PeerId,
+        request: PeerRequest,
+    ) -> Result<T, Fault> {
+        let body = if peer == self.context.peers.view().own() {
+            self.serve(&request)?
+        } else {
+            let rpc = &self.context.objects.rpc;
+            let reply =
+                rpc.call(peer, Class::Control, request.into_wire(), REQUEST_TIMEOUT).await?;
+            let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
+            body
+        };
+        decode(REPLY_NAME, &body, REPLY_BYTES_MAX).map_err(format_fault)
+    }
+}
+
+fn format_fault(error: FormatError) -> Fault {
+    Fault::new(Kind::Internal, error.to_string())
+}

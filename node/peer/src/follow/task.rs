@@ -1,0 +1,271 @@
+//! The coordinator's task for one follow: it compares the folders when either changes, and runs the
+//! steps. Running steps continue across comparisons, so a large file does not delay later changes.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use futures::future::{FutureExt as _, RemoteHandle};
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use node_runtime::env::Env;
+use node_services::index::CatalogSnapshot;
+use node_services::meta::{EffectEvent, Freshness};
+use node_services::work::Work;
+use protocol_base::{Fault, Instant, Kind};
+use protocol_federation::catalog::Reachability;
+use protocol_federation::follow::{Import, Step};
+use protocol_metadata::metadata::follows::{Follow, FollowOp, query};
+use protocol_metadata::metadata::{Actor, Effect, ObjectKey, Source};
+use tracing::debug;
+
+use super::compare::Inputs;
+use super::report::Progress;
+use super::{Follows, POLL_INTERVAL};
+use crate::objects::{new_request, propose};
+
+/// Steps in flight. Imports beyond one peer's slots are there to be stolen.
+const RUNNING_MAX: usize = 32;
+/// Imports of at least [`LARGE_BYTES`] in flight for each peer. The other slots stay free for small files.
+const LARGE_PER_PEER: usize = 3;
+const LARGE_BYTES: u64 = 4 << 20;
+
+/// After a comparison, the next one waits this many times as long as it took, up to [`RETRY_MAX`].
+const REST_FACTOR: u32 = 3;
+/// The delay before failed steps are retried. It doubles while nothing succeeds.
+const RETRY_MIN: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(30);
+/// The delay between comparisons that no event calls for. Removing old versions causes no event.
+const IDLE_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The key of a step that has ended, and the size that it imported, if any.
+type Ended = (ObjectKey, Result<Option<u64>, Fault>);
+
+struct FollowTask<E: Env> {
+    follows: Follows<E>,
+    work: Work,
+    inputs: Inputs,
+    /// The entries of the catalog version in `inputs`.
+    snapshot: Option<CatalogSnapshot>,
+    /// Whether `inputs` changed since the last comparison.
+    has_new_inputs: bool,
+    progress: Progress,
+    small_steps: VecDeque<Step>,
+    large_steps: VecDeque<Step>,
+    /// Dropping a handle cancels its step.
+    running: FuturesUnordered<RemoteHandle<Ended>>,
+    running_keys: BTreeSet<ObjectKey>,
+    running_large: BTreeSet<ObjectKey>,
+    /// Keys that wait for `retry_at`. A new catalog clears them, so its size bounds theirs.
+    failed: BTreeSet<ObjectKey>,
+    retry_delay: Duration,
+    retry_at: Instant,
+    rest_until: Instant,
+}
+
+/// Runs until the follow is removed or another peer coordinates.
+pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow) {
+    let Follow { id, to, .. } = follow.clone();
+    let env = &follows.context.env;
+    let mut changes = follows.context.meta.effects(|it| matches!(it, Effect::ObjectChanged { .. }));
+    let mut task = FollowTask {
+        follows: follows.clone(),
+        work,
+        inputs: Inputs { follow, publishes: false, catalog: None },
+        snapshot: None,
+        has_new_inputs: true,
+        progress: Progress { is_outdated: true, ..Progress::default() },
+        small_steps: VecDeque::new(),
+        large_steps: VecDeque::new(),
+        running: FuturesUnordered::new(),
+        running_keys: BTreeSet::new(),
+        running_large: BTreeSet::new(),
+        failed: BTreeSet::new(),
+        retry_delay: RETRY_MIN,
+        retry_at: Instant::ZERO,
+        rest_until: Instant::ZERO,
+    };
+    let mut poll_at = env.now();
+    loop {
+        tokio::select! {
+            biased; // a stream of writes must not starve the timer
+            () = env.sleep_until(poll_at) => {
+                match Box::pin(task.poll()).await {
+                    Ok(true) => {}
+                    Ok(false) => break,
+                    Err(fault) => {
+                        task.progress.error = Some(fault.detail);
+                        task.progress.is_outdated = true;
+                    }
+                }
+                poll_at = env.now().after(POLL_INTERVAL);
+            }
+            Some(ended) = task.running.next() => task.finish_step(ended),
+            change = changes.next() => match change {
+                None => break,
+                Some(EffectEvent::Effect(Effect::ObjectChanged { name }))
+                    if name.bucket != to.bucket || !name.key.as_str().starts_with(&to.prefix) => continue,
+                Some(_) => task.progress.is_outdated = true,
+            },
+        }
+        task.start_steps();
+        task.publish_report();
+    }
+    follows.state().reports.remove(&id);
+}
+
+impl<E: Env> FollowTask<E> {
+    /// Compares the folders if that is due. Returns false if the task must end.
+    async fn poll(&mut self) -> Result<bool, Fault> {
+        let id = self.inputs.follow.id;
+        let read = move |state: &dyn Source| {
+            let Some(follow) = query::follow(state, id)? else { return Ok(None) };
+            Ok(Some((query::publishes(state, &follow)?, follow)))
+        };
+        let row = self.follows.context.meta.read(Freshness::Local, read).await?;
+        let Some((publishes, follow)) = row else { return Ok(false) };
+        // An election alone must not cancel long imports.
+        if self.follows.context.coordinator().is_some() && !self.follows.context.is_coordinator() {
+            return Ok(false);
+        }
+        self.update_inputs(follow, publishes);
+        let now = self.follows.context.env.now();
+        let is_retry_due = now >= self.retry_at && !self.progress.is_outdated;
+        let needs_steps =
+            self.small_steps.is_empty() && (self.progress.is_outdated || is_retry_due);
+        if now >= self.rest_until && (self.has_new_inputs || needs_steps) {
+            if self.has_new_inputs || is_retry_due {
+                self.failed.clear();
+            }
+            self.publish_report();
+            self.plan().await?;
+        }
+        Ok(true)
+    }
+
+    fn update_inputs(&mut self, follow: Follow, publishes: bool) {
+        let reach = self.follows.catalogs.reach(follow.origin);
+        let mut catalog = self.inputs.catalog;
+        self.progress.has_latest_catalog = false;
+        // During a pull, the previous snapshot remains the last complete one.
+        if let Some((stored, snapshot)) = self.follows.catalogs.complete(follow.origin) {
+            catalog = Some((stored.version.epoch, stored.version.sequence));
+            self.snapshot = Some(snapshot);
+            self.progress.has_latest_catalog = stored.is_latest;
+        }
+        // Every import raises this counter, which alone needs no new plan.
+        self.inputs.follow.written_bytes = follow.written_bytes;
+        let inputs = Inputs { follow, publishes, catalog };
+        if inputs != self.inputs || reach != self.progress.reach {
+            self.inputs = inputs;
+            self.progress.reach = reach;
+            self.has_new_inputs = true;
+            self.progress.is_outdated = true;
+        }
+    }
+
+    async fn plan(&mut self) -> Result<(), Fault> {
+        let started = self.follows.context.env.now();
+        let postponed = &self.running_keys | &self.failed;
+        let compared =
+            self.follows.compare(self.inputs.clone(), self.snapshot.clone(), postponed).await;
+        let now = self.follows.context.env.now();
+        self.rest_until = now.after(RETRY_MAX.min(now.since(started) * REST_FACTOR));
+        let (plan, used_bytes) = compared?;
+        // Cancel the imports that are no longer needed, which would wait for their blocks in vain.
+        self.follows.state().imports.retain(|_, Import { copy, .. }| {
+            copy.record.follow != self.inputs.follow.id
+                || plan.postponed.get(&copy.name.key) == Some(&copy.content.root)
+        });
+        (self.large_steps, self.small_steps) = plan.steps.into_iter().partition(is_large);
+        if self.failed.is_empty() || plan.counts.pending == 0 {
+            self.failed.clear();
+            self.progress.error = None;
+            self.retry_at =
+                now.after(if plan.counts.over_limit > 0 { RETRY_MAX } else { IDLE_INTERVAL });
+        }
+        self.progress.counts = plan.counts;
+        self.progress.used_bytes = used_bytes;
+        self.progress.compared = Some(self.inputs.clone());
+        self.progress.is_outdated = false;
+        self.has_new_inputs = false;
+        Ok(())
+    }
+
+    fn start_steps(&mut self) {
+        let peers = self.follows.context.peers.view().peers().len();
+        let large_max = (LARGE_PER_PEER * peers).min(RUNNING_MAX / 2);
+        while self.running.len() < RUNNING_MAX {
+            let may_be_large = self.running_large.len() < large_max;
+            let large = self.large_steps.pop_front_if(|_| may_be_large);
+            let Some(step) = large.or_else(|| self.small_steps.pop_front()) else { return };
+            let key = match &step {
+                Step::Import(import) => import.copy.name.key.clone(),
+                Step::Mark { name, .. } => name.key.clone(),
+            };
+            self.running_keys.insert(key.clone());
+            if is_large(&step) {
+                self.running_large.insert(key.clone());
+            }
+            let running = run_step(self.follows.clone(), self.work.clone(), step);
+            let (running, handle) = running.map(move |result| (key, result)).remote_handle();
+            self.follows.context.env.spawn("follow.step", running);
+            self.running.push(handle);
+        }
+    }
+
+    fn finish_step(&mut self, (key, result): Ended) {
+        self.running_keys.remove(&key);
+        self.running_large.remove(&key);
+        self.progress.is_outdated = true;
+        match result {
+            Ok(imported_bytes) => {
+                self.retry_delay = RETRY_MIN;
+                // Estimate the progress only while no comparison would correct it soon.
+                if let Some(bytes) = imported_bytes.filter(|_| !self.small_steps.is_empty()) {
+                    self.progress.counts.pending = self.progress.counts.pending.saturating_sub(1);
+                    self.progress.counts.current += 1;
+                    self.progress.used_bytes = self.progress.used_bytes.saturating_add(bytes);
+                }
+            }
+            Err(fault) if fault.kind == Kind::Precondition => {}
+            Err(fault) => {
+                debug!(follow = self.inputs.follow.id, ?key, err = %fault, "cannot update a copy");
+                if self.failed.is_empty() {
+                    let is_reached = self.progress.reach == Some(Reachability::Reached);
+                    let delay =
+                        self.retry_delay.min(if is_reached { RETRY_MAX } else { IDLE_INTERVAL });
+                    self.retry_at = self.follows.context.env.now().after(delay);
+                    self.retry_delay = delay * 2;
+                }
+                self.progress.error = Some(format!("{key:?}: {}", fault.detail));
+                self.failed.insert(key);
+            }
+        }
+    }
+
+    fn publish_report(&self) {
+        let report = self.progress.report(!self.running.is_empty());
+        self.follows.state().reports.insert(self.inputs.follow.id, report);
+    }
+}
+
+fn is_large(step: &Step) -> bool {
+    matches!(step, Step::Import(import) if import.copy.content.size >= LARGE_BYTES)
+}
+
+async fn run_step<E: Env>(
+    follows: Follows<E>,
+    work: Work,
+    step: Step,
+) -> Result<Option<u64>, Fault> {
+    match step {
+        Step::Import(import) => {
+            let size = import.copy.content.size;
+            follows.submit(&work, *import).await.map(|()| Some(size))
+        }
+        Step::Mark { name, version, record } => {
+            let op = FollowOp::Mark { name, version, record }.into();
+            let request = new_request(&follows.context.env);
+            propose(&follows.context.meta, request, op, Actor::System).await.map(|_| None)
+        }
+    }
+}

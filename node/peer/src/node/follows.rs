@@ -1,0 +1,113 @@
+//! Browsing and following the folders of other clusters.
+
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_api as api;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::follows::{Folder, Follow, FollowOp, query};
+use protocol_metadata::metadata::{
+    Actor, BucketName, ListQuery, Outcome, RequestId, Source, UserName, friends,
+};
+
+use super::Node;
+use crate::federation::{self, RemoteListing};
+use crate::follow::Report;
+use crate::objects::propose;
+
+impl<E: Env> Node<E> {
+    /// Lists a bucket of the cluster with a friend's name or an id. Without a bucket, lists the
+    /// buckets as prefixes.
+    #[doc(hidden)]
+    pub async fn browse(
+        &self,
+        name: &str,
+        bucket: Option<BucketName>,
+        query: ListQuery,
+    ) -> Result<RemoteListing, Fault> {
+        federation::browse(&self.subsystems.federation, &self.catalogs, name, bucket, query).await
+    }
+
+    /// Starts to follow a folder, and returns the follow's id.
+    #[doc(hidden)]
+    pub async fn add_follow(
+        &self,
+        actor: Actor,
+        request: RequestId,
+        follow: api::AddFollow,
+    ) -> Result<u64, Fault> {
+        let api::AddFollow { cluster, from, to, max_bytes, publish } = follow;
+        let from = parse_folder(&from)?;
+        let to = parse_folder(&to)?;
+        let context = &self.subsystems.federation;
+        let (origin, _) = federation::resolve(context, &self.catalogs, &cluster).await?;
+        let op = FollowOp::Add { origin, from, to, max_bytes, publish };
+        let Outcome::TokenCreated { id } = propose(self.meta(), request, op.into(), actor).await?
+        else {
+            return Err(Fault::new(Kind::Internal, "unexpected result of adding a follow"));
+        };
+        Ok(id)
+    }
+
+    /// Consents to the rewrites that a follow currently reports.
+    #[doc(hidden)]
+    pub async fn confirm_follow(
+        &self,
+        actor: Actor,
+        request: RequestId,
+        id: u64,
+    ) -> Result<(), Fault> {
+        let report = self.follows.reports().await?.remove(&id);
+        let catalog = report.and_then(|it| it.catalog).unwrap_or_default();
+        propose(self.meta(), request, FollowOp::Confirm { id, catalog }.into(), actor)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the follows of one user or of all, with their state.
+    #[doc(hidden)]
+    pub async fn follows(&self, user: Option<&UserName>) -> Result<Vec<api::FollowInfo>, Fault> {
+        let read =
+            |state: &dyn Source| Ok((query::follows(state)?, friends::query::friends(state)?));
+        let (mut follows, friends) = self.meta().read(Freshness::Latest, read).await?;
+        follows.retain(|follow| user.is_none_or(|user| follow.user == *user));
+        if follows.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reports = self.follows.reports().await;
+        let describe = |follow: Follow| {
+            let report = match &reports {
+                Ok(reports) => reports.get(&follow.id).cloned().unwrap_or_else(Report::checking),
+                Err(fault) => Report::unavailable(fault),
+            };
+            let report = report.for_settings(&follow);
+            let cluster_id = follow.origin.to_string();
+            let friend = friends.iter().find(|friend| friend.cluster == follow.origin);
+            api::FollowInfo {
+                id: follow.id.to_string(),
+                cluster: friend.map_or(cluster_id.as_str(), |it| it.name.as_str()).to_owned(),
+                cluster_id,
+                from: follow.from.to_string(),
+                to: follow.to.to_string(),
+                user: follow.user.into(),
+                publish: follow.publish,
+                max_bytes: follow.max_bytes,
+                used_bytes: report.used_bytes,
+                state: report.state,
+                message: report.message,
+                files: report.files,
+                pending: report.pending,
+                local_edits: report.local_edits,
+            }
+        };
+        Ok(follows.into_iter().map(describe).collect())
+    }
+}
+
+/// Parses `BUCKET` or `BUCKET/PREFIX`. The final slash is optional.
+fn parse_folder(text: &str) -> Result<Folder, Fault> {
+    let (bucket, prefix) = text.split_once('/').unwrap_or((text, ""));
+    let bucket =
+        BucketName::new(bucket).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
+    Ok(Folder { bucket, prefix: format!("{prefix}{slash}") })
+}

@@ -1,0 +1,89 @@
+//! HTTP API types for followed folders.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Body of `POST follows`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddFollow {
+    /// The origin: a friend's local name or a cluster id.
+    pub cluster: String,
+    /// The origin's folder, as `BUCKET` or `BUCKET/PREFIX`.
+    pub from: String,
+    /// The local folder, in the same form. It must be empty.
+    pub to: String,
+    /// Limit on the size of the copy and its history in bytes.
+    pub max_bytes: u64,
+    /// Whether to publish the copy.
+    #[serde(default)]
+    pub publish: bool,
+}
+
+/// Body of `PATCH follows/{id}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetFollow {
+    /// Limit on the size of the copy and its history in bytes.
+    pub max_bytes: u64,
+}
+
+/// The state of a followed folder.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FollowState {
+    /// The copy was compared with the origin's current catalog.
+    UpToDate,
+    /// Files are being copied.
+    Behind,
+    /// The origin rewrote many files, which wait for `POST follows/{id}/confirm`.
+    NeedsConsent,
+    /// More files would exceed `max_bytes`.
+    OverLimit,
+    /// The origin does not respond. The copy is kept.
+    OriginSilent,
+    /// Something else stops the copy; see `message`.
+    Failed,
+    /// The copy has not been compared yet.
+    #[default]
+    #[serde(other)]
+    Checking,
+}
+
+/// A followed folder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FollowInfo {
+    pub id: String,
+    /// The origin's local name if it is a friend, and otherwise its id.
+    pub cluster: String,
+    /// The origin's cluster id.
+    pub cluster_id: String,
+    /// The origin's folder, as `BUCKET/` or `BUCKET/PREFIX/`.
+    pub from: String,
+    /// The local folder, in the same form.
+    pub to: String,
+    /// The user with whose rights the copy is written.
+    pub user: String,
+    /// Whether the copy is published.
+    pub publish: bool,
+    /// Limit on `used_bytes`.
+    pub max_bytes: u64,
+    /// Size of the copy and its history in bytes.
+    pub used_bytes: u64,
+    pub state: FollowState,
+    /// The state in a sentence, with what to do.
+    pub message: String,
+    /// Number of files that match the origin.
+    pub files: u64,
+    /// Number of files that are still to be copied.
+    pub pending: u64,
+    /// Number of files that were changed here, and so are not updated.
+    pub local_edits: u64,
+}
+
+/// Response to `GET follows`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FollowList {
+    /// The caller's follows, or all of them for an administrator.
+    pub follows: Vec<FollowInfo>,
+}
