@@ -2,7 +2,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use protocol_base::ClusterId;
+use protocol_base::{ClusterId, PeerId};
 use protocol_checks::formats;
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use protocol_federation::search::{ContentRequest, ContentResponse, ContentTerms, Query};
@@ -11,6 +11,10 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     formats::check_catalog_head(input);
     formats::check_catalog_request(input);
     formats::check_catalog_answer(input);
+    if let Ok(OverlayRequest::Greet(greeting)) = OverlayRequest::decode(input) {
+        let roster = greeting.roster_from(PeerId::from_public_key([0; 32]));
+        assert!(roster.is_none_or(|roster| roster.is_valid()));
+    }
     check_content_request(Bytes::copy_from_slice(input));
     check_content_response(Bytes::copy_from_slice(input));
 });

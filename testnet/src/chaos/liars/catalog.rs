@@ -202,7 +202,10 @@ impl Catalog {
                 | OverlayRequest::CompareHeads { .. }
                 | OverlayRequest::Summary { .. }
                 | OverlayRequest::Search { .. }
-                | OverlayRequest::Block { .. },
+                | OverlayRequest::Block { .. }
+                | OverlayRequest::Parts(_)
+                | OverlayRequest::Greet(_)
+                | OverlayRequest::Befriend { .. },
             ) => Ok(RawResponse::Nothing),
         }
     }
@@ -235,9 +238,16 @@ impl Served {
             }
             OverlayRequest::CompareHeads { .. }
             | OverlayRequest::Summary { .. }
-            | OverlayRequest::Search { .. } => None,
+            | OverlayRequest::Search { .. }
+            | OverlayRequest::Greet(_)
+            | OverlayRequest::Befriend { .. } => None,
+            OverlayRequest::Parts(request) => request.blocks.first().map(|first| {
+                self.block(first.cid(), |block| {
+                    OverlayResponse::Parts(vec![request.slice(&[], &block)])
+                })
+            }),
             OverlayRequest::Block { root, path } => {
-                Some(self.block(path.last().copied().unwrap_or(root)))
+                Some(self.block(path.last().copied().unwrap_or(root), OverlayResponse::Block))
             }
             OverlayRequest::Reconcile { cluster, .. }
             | OverlayRequest::Entries { cluster, .. }
@@ -249,7 +259,7 @@ impl Served {
         given.unwrap_or(RawResponse::Nothing)
     }
 
-    fn block(&mut self, cid: Cid) -> RawResponse {
+    fn block(&mut self, cid: Cid, wrap: impl FnOnce(Bytes) -> OverlayResponse) -> RawResponse {
         let bytes = self.blocks.get(&cid).cloned().unwrap_or_else(|| {
             self.wrong_blocks += 1;
             Bytes::from_static(&[0x5A; 1_000])
@@ -258,6 +268,6 @@ impl Served {
         if self.wrong_blocks % 4 == 3 && !self.blocks.contains_key(&cid) {
             return RawResponse::Endless;
         }
-        OverlayResponse::Block(bytes).encode().map_or(RawResponse::Nothing, RawResponse::Bytes)
+        wrap(bytes).encode().map_or(RawResponse::Nothing, RawResponse::Bytes)
     }
 }

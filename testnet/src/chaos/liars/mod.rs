@@ -5,6 +5,7 @@
 
 mod catalog;
 mod forge;
+mod friends;
 mod gossip;
 mod terminal;
 
@@ -83,6 +84,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         .await
         .context("a provider that serves only the first block")?;
     costly(ctx, &cluster).await.context("expensive queries")?;
+    Box::pin(friends::run(&cluster)).await.context("forged friends")?;
 
     let quiet = search_times(ctx, &cluster, async { Ok(()) }).await?.0;
     let (busy, flooded) = search_times(ctx, &cluster, gossip::flood(&cluster)).await?;

@@ -4,6 +4,7 @@
 //! swarm and exchanges raw bytes. It does not validate what it receives.
 
 mod codec;
+mod friend;
 mod record;
 mod task;
 

@@ -3,6 +3,7 @@
 //! Every byte that it receives is captured and searched for private names and CIDs. Neither the
 //! content nor the timing of a response may reveal whether a private block exists.
 
+mod audience;
 mod crawler;
 mod operations;
 mod timing;
@@ -100,7 +101,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         all.median_absent.as_secs_f64() * 1e3,
         all.longer * 100.0,
     ));
-    Ok(())
+    Box::pin(audience::run(ctx, &cluster, changes)).await.context("an audience of friends")
 }
 
 /// Checks that every counter the non-member saw depends only on public changes.
@@ -155,9 +156,7 @@ async fn requests(
     let address = addresses.first().context("no peers")?;
     let mut requesters = Vec::new();
     for _ in 0..REQUESTERS {
-        let requester = Outsider::start(silent(), None).await?;
-        requester.connect(address).await?;
-        requesters.push(requester);
+        requesters.push(Outsider::connected_to(address).await?);
     }
     let (mut prng, mut compared, mut asked) = (Prng::new(5), Vec::new(), 0);
     for _ in 0..ROUNDS {
