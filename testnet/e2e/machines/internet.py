@@ -92,6 +92,8 @@ class Host(Namespace):
         self.ip("address flush dev eth0")
         self.ip(f"address add {self.address}/{self.network.prefix_length} dev eth0")
         self.ip(f"route replace default via {self.network.gateway_address} dev eth0 onlink")
+        # Otherwise connections to a forwarded port would continue at the old address.
+        self.network.gateway.ip("neighbour flush dev switch")
 
     def unplug(self):
         self.network.gateway.ip(f"link set {self.name} nomaster")

@@ -13,6 +13,8 @@ from machines.internet import Internet, Router
 from machines.test_home import LEASE
 
 PEER_PORT = 4779
+# miniupnpd forwards nothing from a reserved address. These addresses exist only in namespaces without a route out.
+UNRESERVED = "11.0.0"
 
 
 def three_friends(internet, size=1):
@@ -85,8 +87,7 @@ def full_test_browsers_relayed(suite):
 
 def full_test_browsers_upnp(suite):
     """Both routers offer UPnP, but only Ann has agreed to use it."""
-    # miniupnpd forwards nothing from a reserved address. These exist only in namespaces without a route out.
-    internet = Internet(suite, subnet="11.0.0")
+    internet = Internet(suite, subnet=UNRESERVED)
     routers = [Router(internet, is_symmetric=True) for _ in range(2)]
     for router in routers:
         router.start_upnp()
@@ -123,6 +124,29 @@ def full_test_lost_origin(suite):
     befriend(hub, eve)
     eve.find("album bucket:copies", count)
     eve.assert_download(f"{bob.id}:copies/album", folder)
+
+
+def full_test_lookup_by_id(suite):
+    """Bob's only relay changes its address. It cannot dial Bob, so he must find it through a stranger's DHT."""
+    internet = Internet(suite, subnet=UNRESERVED)
+    bootstrap = f"--bootstrap=/ip4/{Home(internet, 'hub').peers[0].host.address}/tcp/{PEER_PORT}"
+    router = Router(internet, is_symmetric=True)
+    router.start_upnp()
+    ann = Home(router, "ann", bootstrap, "--upnp")
+    bob = Home(Router(internet, is_symmetric=True), "bob", bootstrap)
+    ann.wait_until_reachable("direct")
+    befriend(ann, bob)
+    # Otherwise Ann's catalog head would spread her new address.
+    ann.shoal("cluster", "config", "--audience", "friends")
+    bob.wait_until_reachable("relayed")
+
+    router.gateway.change_address()
+    start = time.monotonic()
+    folder = make_folder("album", 3, 1000)
+    ann.publish(folder)
+    bob.find("album", 3)
+    print(f"the friend was found again after {time.monotonic() - start:.1f} s")
+    bob.assert_download("ann:shared/album", folder)
 
 
 def full_test_delays(suite):
