@@ -164,7 +164,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         holds &= measured.holds();
         output.add("spread", &measured, &measured.tables())?;
     }
-    if args.name.or(args.only) == Some(Bench::Links) {
+    let wants_links = args.name.or(args.only) == Some(Bench::Links);
+    if wants_links && !args.links.links_between.is_empty() {
+        let (rows, table) = Box::pin(links::between::run(scratch.path(), &args.links)).await?;
+        output.add("links_between", &rows, &[table])?;
+    } else if wants_links {
         let size = args.size.unwrap_or(links::SIZE_DEFAULT);
         let measured =
             Box::pin(links::run(&scratch, &args.links, size, &args.compare.flags)).await?;

@@ -61,13 +61,17 @@ impl Cluster {
 
     /// Takes ownership of running daemons, and creates their S3 key.
     pub(in crate::bench) async fn adopt_shoal(&mut self, net: Testnet) -> anyhow::Result<()> {
-        let net = self.shoal.insert(net);
-        (self.credentials, self.endpoints) = s3::enable(net).await?;
+        (self.credentials, self.endpoints) = s3::enable(self.adopt(net)).await?;
+        Ok(())
+    }
+
+    /// Takes ownership of running daemons.
+    pub(in crate::bench) fn adopt(&mut self, net: Testnet) -> &mut Testnet {
         for node in net.state().clusters.iter().flat_map(|cluster| &cluster.nodes) {
             let name = node.name.clone();
             self.servers.push(Server { name, pid: node.pid, log: node.log.clone() });
         }
-        Ok(())
+        self.shoal.insert(net)
     }
 
     /// Returns a command that runs in the cluster's directory, without the user's environment or home directory.
@@ -76,7 +80,7 @@ impl Cluster {
     }
 
     /// Like [`Self::command`], in the network namespace of `cable` if there is one.
-    pub(super) fn command_on(&self, cable: Option<Cable>, program: &Path) -> Command {
+    pub(in crate::bench) fn command_on(&self, cable: Option<Cable>, program: &Path) -> Command {
         let mut command =
             cable.map_or_else(|| Command::new(program), |cable| cable.command(program));
         command.current_dir(self.dir()).stdin(Stdio::null()).env_clear();
@@ -85,7 +89,11 @@ impl Cluster {
     }
 
     /// Starts a server process without waiting until it is ready.
-    pub(super) fn spawn(&mut self, name: &str, command: &mut Command) -> anyhow::Result<()> {
+    pub(in crate::bench) fn spawn(
+        &mut self,
+        name: &str,
+        command: &mut Command,
+    ) -> anyhow::Result<()> {
         let log = self.dir().join(format!("{name}.log"));
         let file = File::create(&log)?;
         let child = command.stdout(file.try_clone()?).stderr(file).spawn();

@@ -3,10 +3,12 @@
 //! Every peer and the client has its own network namespace and one link, shaped in both directions. The client uses a
 //! single gateway. Speeds are shares of what plain TCP carries over such links in the same run.
 
+pub(super) mod between;
 mod clients;
 mod deployment;
 mod plan;
 mod results;
+mod sharing;
 mod tcp;
 
 use std::time::Duration;

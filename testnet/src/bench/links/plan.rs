@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
+use super::between::Case;
+use super::sharing::System;
+
 pub(super) const MIB: usize = 1 << 20;
 
 /// The host to which the client sends every request.
@@ -112,6 +115,24 @@ pub(in crate::bench) struct LinksArgs {
     /// The CLI to measure (default: the `shoal` next to this program).
     #[arg(long, value_name = "FILE")]
     pub(super) links_shoal: Option<PathBuf>,
+    /// Measures transfers between clusters instead of within one (default list: all).
+    #[arg(long, value_name = "LIST", value_enum, value_delimiter = ',', num_args = 0..=1, default_missing_value = "uplink,sources,append,tree")]
+    pub(in crate::bench) links_between: Vec<Case>,
+    /// The systems for --links-between.
+    #[arg(
+        long,
+        value_name = "LIST",
+        value_enum,
+        value_delimiter = ',',
+        default_value = "shoal,kubo,libtorrent"
+    )]
+    pub(super) links_systems: Vec<System>,
+    /// The source's uplinks for --links-between, in Mbit/s.
+    #[arg(long, value_name = "LIST", value_delimiter = ',', default_value = "1,3,100", value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    pub(super) links_uplinks: Vec<u64>,
+    /// The files of --links-between fill the uplinks for this many seconds.
+    #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=300))]
+    pub(super) links_seconds: u64,
 }
 
 /// One cluster and its network.
