@@ -66,6 +66,20 @@ const NAMED_BUGS: &[NamedBug] = &[
         scenario: ScenarioName::Storage,
         property: Property::Synced,
     },
+    NamedBug {
+        name: "keep-removed-friend",
+        help: "A removed friend keeps its access (catalogs)",
+        bug: Bug::KeepRemovedFriend,
+        scenario: ScenarioName::Catalogs,
+        property: Property::Permitted,
+    },
+    NamedBug {
+        name: "trim-on-follow",
+        help: "A follow trims the versions that it replaces (catalogs)",
+        bug: Bug::TrimOnFollow,
+        scenario: ScenarioName::Catalogs,
+        property: Property::Kept,
+    },
 ];
 
 /// The arguments of `testnet sim`: [`SimArgs`], with every name for `--plant`.

@@ -30,7 +30,7 @@ fn folder(top: char, number: usize) -> Folder {
 }
 
 fn file_in(Folder { bucket, prefix }: Folder) -> ObjectName {
-    ObjectName { bucket, key: format!("{prefix}x").parse().expect("the key is valid") }
+    ObjectName { bucket, key: format!("{prefix}f").parse().expect("the key is valid") }
 }
 
 pub(super) fn rosters(world: &mut World) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_runtime::env::{
     Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError,
-    NetEvent,
+    NetEvent, Route,
 };
 use protocol_base::PeerId;
 use protocol_base::limits::{
@@ -219,5 +219,11 @@ impl Net for SimNet {
 
     fn strangers(&self) -> Vec<String> {
         self.network().non_members_of(self.local_peer())
+    }
+
+    /// Relays are not simulated, so a peer is reached directly or not at all.
+    fn route_to(&self, peer: PeerId) -> Option<Route> {
+        let reachable = self.network().gossip_queues(self.local_peer());
+        reachable.iter().any(|(to, _)| *to == peer).then(Route::default)
     }
 }

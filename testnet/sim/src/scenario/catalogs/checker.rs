@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_services::meta::Freshness;
 use protocol_base::ClusterId;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_metadata::metadata::{Source, query};
+use protocol_metadata::metadata::query;
 
 use super::super::cluster::{Cluster, Host};
+use super::clients::read;
 use crate::World;
 use crate::lock::lock;
 use crate::properties::Property;
@@ -22,8 +22,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time allowed for convergence after the faults: the longest retry backoff plus two head
 /// announcements.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(200);
-/// Timeout for listing a cluster's public objects.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The current and removed entries in one peer's copy of one catalog.
 #[derive(Debug, Default)]
@@ -141,10 +139,6 @@ impl CatalogChecker {
 /// Returns the sequence numbers of a cluster's published entries, or `None` if the read fails.
 async fn published_by(cluster: &Cluster) -> Option<BTreeSet<u64>> {
     let host = cluster.hosts().into_iter().find(|host| host.node().is_some())?;
-    let published = host.call(TIMEOUT, async move |node| {
-        let read = |state: &dyn Source| query::published(state, None, LIST_ROWS_MAX);
-        node.meta().read(Freshness::Latest, read).await
-    });
-    let published = published.await?.ok()?;
+    let published = read(&host, |state| query::published(state, None, LIST_ROWS_MAX)).await?;
     Some(published.into_iter().map(|(_, published)| published.sequence).collect())
 }

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use futures::stream;
 use node_peer::objects::{Change, Description};
 use node_peer::{Node, UploadOptions};
-use protocol_base::Prng;
-use protocol_metadata::metadata::{ObjectName, Precondition};
+use node_services::meta::Freshness;
+use protocol_base::{Fault, Prng};
+use protocol_metadata::metadata::{ObjectName, Op, Outcome, Precondition, Source, SourceError};
 use testnet_data::ops;
 
 use super::super::cluster::{Cluster, Host};
@@ -19,11 +20,11 @@ use crate::SimEnv;
 /// Objects per cluster.
 pub const OBJECTS: u64 = 12;
 /// Timeout of a request.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Mean pause between two changes, in milliseconds.
 const MEAN_INTERVAL_MS: u64 = 1_000;
 
-fn key(number: u64) -> String {
+pub(super) fn key(number: u64) -> String {
     format!("buoy {number}")
 }
 
@@ -31,18 +32,23 @@ fn key(number: u64) -> String {
 pub(super) async fn publish(cluster: &Arc<Cluster>) {
     for number in 0..OBJECTS {
         let Some(host) = cluster.hosts().first().cloned() else { return };
-        let stored = host.call(TIMEOUT, async move |node| {
-            let (name, request) = (object_name(&key(number)), new_request(node.env()));
-            let precondition = Precondition::default();
-            let change = Change { actor: actor(), request, name, precondition };
-            let description = Description { public: true, ..Description::default() };
-            let bytes = stream::iter([Ok(Bytes::from(key(number)))]);
-            node.put_object(change, description, bytes, UploadOptions::default()).await
-        });
-        if !matches!(stored.await, Some(Ok(_))) {
+        if !put(&host, object_name(&key(number)), key(number).into(), true).await {
             cluster.world.record(format_args!("{} was not stored", key(number)), &[]);
         }
     }
+}
+
+/// Uploads an object. Returns whether the request was acknowledged.
+pub(super) async fn put(host: &Host, name: ObjectName, bytes: Bytes, public: bool) -> bool {
+    let stored = host.call(TIMEOUT, async move |node| {
+        let request = new_request(node.env());
+        let precondition = Precondition::default();
+        let change = Change { actor: actor(), request, name, precondition };
+        let description = Description { public, ..Description::default() };
+        let bytes = stream::iter([Ok(bytes)]);
+        node.put_object(change, description, bytes, UploadOptions::default()).await
+    });
+    matches!(stored.await, Some(Ok(_)))
 }
 
 /// Publishes and withdraws random objects until `until`. Counts acknowledged requests in `changes`.
@@ -67,7 +73,29 @@ pub(super) async fn run_client(
 /// Publishes or withdraws an object. Returns whether the request was acknowledged.
 pub async fn set_public(host: &Host, number: u64, is_public: bool) -> bool {
     let ObjectName { bucket, key } = object_name(&key(number));
-    let op = ops::set_public(bucket, key, is_public);
-    let request = async move |node: Node<SimEnv>| node.meta().propose(op, actor(), TIMEOUT).await;
-    matches!(host.call(TIMEOUT, request).await, Some(Ok(_)))
+    propose(host, ops::set_public(bucket, key, is_public)).await.is_some()
+}
+
+/// Returns the outcome of a command, if it was accepted and acknowledged.
+pub(super) async fn propose(host: &Host, op: Op) -> Option<Outcome> {
+    call(host, async move |node| node.meta().propose(op, actor(), TIMEOUT).await).await
+}
+
+/// Returns the result of a linearizable read, unless it fails.
+pub(super) async fn read<T: Send + 'static>(
+    host: &Host,
+    query: impl Fn(&dyn Source) -> Result<T, SourceError> + Send + 'static,
+) -> Option<T> {
+    call(host, |node| async move { node.meta().read(Freshness::Latest, query).await }).await
+}
+
+/// Runs a request on a peer. An error goes to the trace.
+pub(super) async fn call<T, F>(host: &Host, request: impl FnOnce(Node<SimEnv>) -> F) -> Option<T>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, Fault>> + Send + 'static,
+{
+    let world = host.node()?.env().world().clone();
+    let result = host.call(TIMEOUT, request).await?;
+    result.inspect_err(|fault| world.record(format_args!("request failed: {fault}"), &[])).ok()
 }

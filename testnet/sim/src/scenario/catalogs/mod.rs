@@ -4,21 +4,29 @@
 //! Each machine runs the whole daemon. Its index of remote catalogs is in memory and survives
 //! crashes. A removed entry must never reappear at a peer, and every peer must have the current
 //! catalogs once faults stop.
+//!
+//! With an even seed the clusters are strangers. With an odd one they also add and remove friends,
+//! change their audiences, and each follows a folder of the next.
 
 mod checker;
 #[doc(hidden)]
 pub mod clients;
+mod follows;
+mod friends;
 mod nemesis;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::{join, join_all};
 use node_services::peers::Placements;
 use protocol_base::Prng;
 use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::topology::{ReplicaCount, Zone};
 
+use self::follows::FollowedFolder;
+use self::friends::Home;
 use super::cluster::Cluster;
 use super::operator;
 use super::plan::Plan;
@@ -82,6 +90,10 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let peers: Vec<usize> =
         (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect();
     let clusters = form_clusters(&world, &mut prng, &peers).await;
+    let mut folders = match seed.is_multiple_of(2) {
+        true => Vec::new(),
+        false => Box::pin(start_follows(&clusters, &mut prng)).await,
+    };
     let checker = checker::CatalogChecker::new(&clusters);
     world.spawn(checker.clone().poll());
     let until = world.clock().nanos() + u64::try_from(FAULT_PHASE.as_nanos()).unwrap_or(u64::MAX);
@@ -90,8 +102,10 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         let (cluster, changes) = (Arc::clone(cluster), Arc::clone(&changes));
         world.spawn(clients::run_client(cluster, prng.fork(), until, changes));
     }
-    let faults = nemesis::run(&clusters, prng.fork(), until).await;
+    let workload = join_all(folders.iter_mut().map(|folder| folder.run(until)));
+    let (faults, _) = join(nemesis::run(&clusters, prng.fork(), until), workload).await;
     nemesis::clear_faults(&clusters);
+    join_all(folders.iter_mut().map(FollowedFolder::finish)).await;
     checker.check_convergence().await;
 
     let oracle = &clusters[0].oracle;
@@ -108,6 +122,19 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         duration: Duration::from_nanos(world.clock().nanos()),
         lines: world.lines(),
     }
+}
+
+/// Makes each cluster follow the next. There are at most three, so every pair becomes friends.
+async fn start_follows(clusters: &[Arc<Cluster>], prng: &mut Prng) -> Vec<FollowedFolder> {
+    let homes: Vec<Home> = clusters.iter().filter_map(Home::of).collect();
+    let mut folders = Vec::new();
+    for (follower, origin) in homes.iter().zip(homes.iter().cycle().skip(1)) {
+        folders.extend(FollowedFolder::start(origin.clone(), follower.clone(), prng.fork()).await);
+    }
+    if folders.len() < clusters.len() {
+        clusters[0].oracle.record_violation(Property::Heals, "a follow did not start".to_owned());
+    }
+    folders
 }
 
 /// Starts one cluster for each size in `peers`, without faults, and publishes its initial objects.

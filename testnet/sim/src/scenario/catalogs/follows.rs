@@ -1,0 +1,241 @@
+//! One cluster follows a folder that its friend keeps changing, publishing and withdrawing.
+//!
+//! The follow must keep every version that it wrote, stay within its limit and spare a local edit.
+//! Once faults stop, the copy and its visibility must match the origin's.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol_api::{AddFollow, FollowState};
+use protocol_base::dag::ByteRange;
+use protocol_base::{Cid, Prng};
+use protocol_metadata::metadata::follows::FollowOp;
+use protocol_metadata::metadata::friends::{Audience, query::audience};
+use protocol_metadata::metadata::{
+    ObjectName, ObjectVersion, Op, Precondition, SettingOp, Source, SourceError, query,
+};
+use testnet_data::ops;
+
+use super::super::requests::{actor, fetch, new_request, object_name};
+use super::clients::{TIMEOUT, call, propose, put, read};
+use super::friends::{self, Home};
+use crate::properties::Property;
+
+/// Files in the folder: enough for a rewrite of all to need consent.
+const FILES: usize = 12;
+/// The file that the follower's user overwrites.
+const EDITED: usize = 0;
+/// Mean pause between two changes, in milliseconds.
+const MEAN_INTERVAL_MS: u64 = 500;
+/// Checks, one second apart, within which a copy must converge. This outlasts the longest backoff.
+const CONVERGENCE_CHECKS: u32 = 300;
+
+fn file(folder: &str, number: usize) -> ObjectName {
+    object_name(&format!("{folder}/{number}"))
+}
+
+fn root_of(version: &ObjectVersion) -> Option<Cid> {
+    version.content.as_ref().map(|content| content.root)
+}
+
+/// Returns the root of each file in a folder, if it exists, and whether it is public.
+fn files_in(state: &dyn Source, folder: &str) -> Result<Vec<(Option<Cid>, bool)>, SourceError> {
+    let describe = |ObjectName { bucket, key }| match query::object(state, &bucket, &key)? {
+        Some(it) => Ok((root_of(&it), query::is_object_public(state, &bucket, &it)?)),
+        None => Ok((None, false)),
+    };
+    (0..FILES).map(|number| describe(file(folder, number))).collect()
+}
+
+/// The workload and the oracle of one follow.
+pub(super) struct FollowedFolder {
+    origin: Home,
+    follower: Home,
+    prng: Prng,
+    id: u64,
+    max_bytes: u64,
+    /// Every content that the copy was seen to have, except in the edited file.
+    copied: BTreeSet<Cid>,
+    /// Whether a local edit was acknowledged.
+    is_edited: bool,
+}
+
+impl FollowedFolder {
+    /// Links the clusters and starts the follow, before faults start.
+    pub(super) async fn start(origin: Home, follower: Home, mut prng: Prng) -> Option<Self> {
+        let host = follower.any_host(&mut prng);
+        friends::link(&origin.any_host(&mut prng), &host).await?;
+        let bucket = file("in", 0).bucket;
+        let max_bytes = 20_000 + prng.below(200_000);
+        let follow = AddFollow {
+            cluster: origin.id.to_string(),
+            from: format!("{bucket}/out"),
+            to: format!("{bucket}/in"),
+            max_bytes,
+            publish: true,
+        };
+        propose(&host, ops::keep_versions(bucket, Some(1))).await?;
+        let added = call(&host, async move |node| {
+            node.add_follow(actor(), new_request(node.env()), follow).await
+        });
+        let id = added.await?;
+        let copied = BTreeSet::new();
+        let mut folder = Self { origin, follower, prng, id, max_bytes, copied, is_edited: false };
+        folder.set_published(true).await;
+        for number in 0..FILES {
+            folder.write(number).await;
+        }
+        Some(folder)
+    }
+
+    /// Runs the workload until `until`, and returns when its last request has ended.
+    pub(super) async fn run(&mut self, until: u64) {
+        let origin = self.origin.clone();
+        let administrator =
+            friends::run_administrator(origin, self.follower.clone(), self.prng.fork(), until);
+        let clock = self.origin.cluster.world.clock();
+        let user = async {
+            while clock.nanos() < until {
+                self.check_history().await;
+                self.change().await;
+                clock.sleep(Duration::from_millis(self.prng.below(2 * MEAN_INTERVAL_MS))).await;
+            }
+        };
+        futures::future::join(Box::pin(administrator), Box::pin(user)).await;
+    }
+
+    async fn change(&mut self) {
+        let number = self.prng.index(FILES).unwrap_or(0);
+        match self.prng.below(20) {
+            0 => self.set_published(false).await,
+            1..=3 => self.set_published(true).await,
+            4 | 5 => {
+                let ObjectName { bucket, key } = file("out", number);
+                let delete = Op::Delete { bucket, key, precondition: Precondition::default() };
+                propose(&self.origin.any_host(&mut self.prng), delete).await;
+            }
+            6 => {
+                let host = self.follower.any_host(&mut self.prng);
+                self.is_edited |= put(&host, file("in", EDITED), "edit".into(), false).await;
+            }
+            _ => self.write(number).await,
+        }
+    }
+
+    async fn write(&mut self, number: usize) {
+        let line = format!("{number} {}\n", self.prng.next_u64());
+        let bytes = Bytes::from(line.repeat(1 + self.prng.index(300).unwrap_or(0)));
+        let root = self.origin.cluster.oracle.record_content(&bytes);
+        self.origin.cluster.world.record(format_args!("write file {number} as {root}"), &[]);
+        put(&self.origin.any_host(&mut self.prng), file("out", number), bytes, false).await;
+    }
+
+    async fn set_published(&mut self, public: bool) {
+        let ObjectName { bucket, key: prefix } = object_name("out/");
+        let op = Op::Setting(SettingOp::PublishFolder { bucket, prefix, public });
+        propose(&self.origin.any_host(&mut self.prng), op).await;
+    }
+
+    fn report(&self, property: Property, detail: String) {
+        self.follower.cluster.oracle.record_violation(property, detail);
+    }
+
+    async fn check_history(&mut self) {
+        let versions = |state: &dyn Source| {
+            let names = (0..FILES).map(|number| file("in", number));
+            let all = names.map(|it| query::versions(state, &it.bucket, &it.key, None, usize::MAX));
+            all.collect::<Result<Vec<_>, _>>()
+        };
+        let host = self.follower.any_host(&mut self.prng);
+        let Some(mut files) = read(&host, versions).await else { return };
+        let edited = files.remove(EDITED).first().and_then(root_of);
+        let origin = &self.origin.cluster.oracle;
+        if self.is_edited && edited.is_none_or(|root| origin.content(&root).is_some()) {
+            self.report(Property::Named, "a follow replaced a local edit".to_owned());
+        }
+        let bytes: u64 = files.iter().flatten().map(ObjectVersion::size).sum();
+        if bytes > self.max_bytes {
+            self.report(
+                Property::Quota,
+                format!("a follow has {bytes} of {} bytes", self.max_bytes),
+            );
+        }
+        let stored: BTreeSet<Cid> = files.iter().flatten().filter_map(root_of).collect();
+        for lost in self.copied.difference(&stored) {
+            self.report(Property::Kept, format!("the copy {lost} is no longer restorable"));
+        }
+        self.copied = stored;
+    }
+
+    /// Links the clusters again, lifts the limit and consents, and waits for the copy to converge.
+    /// Then reads every version of it.
+    pub(super) async fn finish(&mut self) {
+        self.check_history().await;
+        self.max_bytes = u64::MAX;
+        for check in 1..=CONVERGENCE_CHECKS {
+            match Box::pin(self.converge()).await {
+                Ok(()) => break,
+                Err(detail) if check == CONVERGENCE_CHECKS => self.report(Property::Heals, detail),
+                Err(_) => self.origin.cluster.world.clock().sleep(Duration::from_secs(1)).await,
+            }
+        }
+        self.check_history().await;
+        for &root in &self.copied {
+            let bytes = self.origin.cluster.oracle.content(&root).unwrap_or_default();
+            let oracle = self.follower.cluster.oracle.clone();
+            let mut prng = self.prng.fork();
+            let host = self.follower.any_host(&mut prng);
+            let fetched = host.call(TIMEOUT, async move |node| {
+                fetch(&node, &oracle, root, &bytes, ByteRange::default(), &mut prng).await
+            });
+            let fetched = fetched.await;
+            if fetched != Some(Ok(())) {
+                self.report(
+                    Property::Readable,
+                    format!("cannot read the copy {root}: {fetched:?}"),
+                );
+            }
+        }
+    }
+
+    /// Does what the status asks of the users. The error says what has not converged yet.
+    async fn converge(&mut self) -> Result<(), String> {
+        let origin = self.origin.any_host(&mut self.prng);
+        let follower = self.follower.any_host(&mut self.prng);
+        if !friends::is_linked(&self.origin, self.follower.id).await
+            || !friends::is_linked(&self.follower, self.origin.id).await
+        {
+            friends::link(&origin, &follower).await;
+            return Err("the clusters are not linked".to_owned());
+        }
+        let status = call(&follower, async |node| node.follows(None).await).await;
+        let status = status.and_then(|mut all| all.pop()).ok_or("the follow has no status")?;
+        let Self { id, max_bytes, .. } = *self;
+        if status.state == FollowState::OverLimit {
+            propose(&follower, FollowOp::SetLimit { id, max_bytes }.into()).await;
+        } else if status.state == FollowState::NeedsConsent {
+            let confirmed = call(&follower, async move |node| {
+                node.confirm_follow(actor(), new_request(node.env()), id).await
+            });
+            confirmed.await;
+        }
+        if status.state != FollowState::UpToDate {
+            return Err(format!("the follow reports: {}", status.message));
+        }
+        let theirs = read(&origin, |state| Ok((audience(state)?, files_in(state, "out")?))).await;
+        let ours = read(&follower, |state| Ok((audience(state)?, files_in(state, "in")?))).await;
+        let (their_audience, originals) = theirs.ok_or("cannot list the original")?;
+        let (our_audience, copies) = ours.ok_or("cannot list the copy")?;
+        let may_publish = their_audience == Audience::Everyone || our_audience == Audience::Friends;
+        for number in (0..FILES).filter(|number| *number != EDITED) {
+            let (root, is_listed) = originals[number];
+            let copy = copies[number];
+            let expected = if is_listed { (root, may_publish) } else { (copy.0, false) };
+            if copy != expected {
+                return Err(format!("the copy of file {number} is {copy:?}, not {expected:?}"));
+            }
+        }
+        Ok(())
+    }
+}
