@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_runtime::env::Env;
 use node_services::index::{Page, guarded};
+use node_services::meta::Freshness;
 use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol_base::{Cid, Fault};
 use protocol_federation::text::Snippet;
 use tokio::sync::SemaphorePermit;
 
+use super::names::without_removed;
 use super::run::SearchRun;
 use super::{ContentResults, FoundHit, admit};
 
@@ -31,11 +33,11 @@ impl<E: Env> SearchRun<'_, E> {
         let mut limit = SEARCH_DEPTH_MAX.min(2 * end + SEARCH_HITS_MAX);
         self.request.page = Page { after: 0, limit };
         let mut results = self.find(open).await?;
-        let groups = loop {
+        let (groups, is_last) = loop {
             let is_last = results.searched.total <= limit as u64 || limit == SEARCH_DEPTH_MAX;
             let groups = take_groups(&mut results);
             if is_last || groups.len() > end {
-                break groups;
+                break (groups, is_last);
             }
             limit = SEARCH_DEPTH_MAX.min(4 * limit);
             self.request.page.limit = limit;
@@ -44,6 +46,11 @@ impl<E: Env> SearchRun<'_, E> {
         };
         for mut group in groups.into_iter().skip(page.after).take(page.limit) {
             let score = group[0].0.score;
+            let is_remote = |(hit, _): &(FoundHit, _)| hit.document.listed.is_some();
+            if !is_last && group.iter().all(is_remote) {
+                let local = self.local_copy(&group[0].0).await?;
+                group.extend(local.map(|hit| (hit, None)));
+            }
             // A stranger can list any CID under any name, so it must not hide a trusted holder.
             group.sort_by_key(|(hit, _)| self.distance(hit));
             let (hit, snippet) = group.remove(0);
@@ -53,6 +60,24 @@ impl<E: Env> SearchRun<'_, E> {
         }
         self.add_holders(&mut results).await?;
         Ok(results)
+    }
+
+    /// Returns a local match with the content of `hit`, however low it ranks.
+    async fn local_copy(&self, hit: &FoundHit) -> Result<Option<FoundHit>, Fault> {
+        if !self.wanted.own || hit.document.size == 0 {
+            return Ok(None);
+        }
+        let _permit = self.search.running.acquire().await;
+        let own = self.own.clone();
+        let visible = self.visible.clone();
+        let query = self.request.query.clone();
+        let cid = hit.document.cid.clone();
+        let search = move || guarded(|| own.search_root(visible.as_ref(), &query, &cid));
+        let found = self.context.env.compute(search).await?;
+        let current =
+            self.context.meta.read(Freshness::Local, move |state| without_removed(state, &found));
+        let document = current.await?.hits.pop().map(|hit| hit.document);
+        Ok(document.map(|document| FoundHit { document, score: 0.0, part: 0, marks: Vec::new() }))
     }
 
     /// Returns a key that sorts this cluster first, then friends, then strangers.

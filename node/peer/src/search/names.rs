@@ -102,7 +102,7 @@ impl<E: Env> SearchRun<'_, E> {
 
 /// Drops local hits whose version no longer exists. A lagging index may still hold objects of a
 /// removed bucket whose name now belongs to another user.
-fn without_removed(
+pub(super) fn without_removed(
     state: &dyn Source,
     found: &SearchResults,
 ) -> Result<SearchResults, SourceError> {

@@ -46,7 +46,7 @@ pub(super) struct SearchRun<'a, E: Env> {
     pub(super) wall: WallTime,
     /// Whether other clusters have been asked for an earlier page, whose responses are reused.
     pub(super) is_continued: bool,
-    own: Index,
+    pub(super) own: Index,
     /// `None` if only names are searched.
     buckets: Option<CoveredBuckets>,
     here: Part,

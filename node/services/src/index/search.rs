@@ -146,6 +146,24 @@ impl Index {
         beside.search_in(&compiled, &all, page, now.as_unix_millis())
     }
 
+    /// Returns the best match among the `visible` local objects that have the root `cid`.
+    #[doc(hidden)]
+    pub fn search_root(
+        &self,
+        visible: Option<&Visible>,
+        query: &Query,
+        cid: &str,
+    ) -> Result<SearchResults, Fault> {
+        let fields = &self.0.fields;
+        let matches = match visible {
+            Some(visible) => query::within(query, visible, fields),
+            None => query::of(query, fields),
+        };
+        let root = TermQuery::new(Term::from_field_text(fields.cid, cid), IndexRecordOption::Basic);
+        let both = BooleanQuery::intersection(vec![Box::new(root), matches]);
+        self.search_in(&both, &UniformStatistics, Page { after: 0, limit: 1 }, 0)
+    }
+
     /// Returns one entry from each cluster that lists `root`, stopping once at least `clusters` are
     /// found. A cluster with many such entries does not crowd out the others.
     ///
