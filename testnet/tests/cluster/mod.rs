@@ -9,6 +9,7 @@ mod encryption;
 mod erasure;
 mod faults;
 mod founding;
+mod friends;
 mod full_disk;
 mod growth;
 mod helpers;

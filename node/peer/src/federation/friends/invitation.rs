@@ -12,6 +12,7 @@ use protocol_metadata::metadata::Source;
 use protocol_metadata::metadata::friends::{FriendOp, FriendRefusal, Roster, query};
 
 use super::greeting::{ask_any, commit, own_greeting, own_roster, respond, signing_key};
+use super::links::Contact;
 use crate::federation::{Catalogs, FederationContext};
 
 /// Timeout for redeeming a ticket, within which a client still waits.
@@ -32,8 +33,9 @@ pub(crate) async fn new_ticket<E: Env>(
     expires: WallTime,
 ) -> Result<Ticket, Fault> {
     check_enabled(catalogs)?;
+    // This read comes first, because a lagging peer may not have the key yet.
+    let mut addresses = own_roster(context, Freshness::Latest).await?.contacts;
     let cluster = signing_key(context).await?.public().cluster();
-    let mut addresses = own_roster(context, Freshness::Local).await?.contacts;
     addresses.truncate(TICKET_ADDRESSES_MAX);
     if addresses.is_empty() {
         let detail = "cannot create a ticket: no peer address is known yet; try again shortly";
@@ -59,6 +61,8 @@ pub(crate) async fn redeem<E: Env>(
     let (kind, detail) = match context.env.within(REDEEM_TIMEOUT, response).await.flatten() {
         Some((peer, OverlayResponse::Greeted(greeting))) => match greeting.roster_from(peer) {
             Some(roster) if greeting.key.cluster() == ticket.cluster => {
+                // A friend that is linked again no longer counts as refusing.
+                catalogs.links.record(ticket.cluster, Contact::Reached(peer, context.env.wall()));
                 return Ok((greeting.key, roster));
             }
             Some(_) | None => (Kind::Invalid, forged),

@@ -80,6 +80,7 @@ async fn push_changes<E: Env>(
 ) -> Result<(), Fault> {
     let friends = catalogs.links.responsive_friends();
     if friends.is_empty() || !context.is_coordinator() {
+        *pushed = None;
         return Ok(());
     }
     let roster = own_roster(context, Freshness::Local).await?;
