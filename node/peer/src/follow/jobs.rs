@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::work::{Inbox, SuitabilityFn, Task, Work, run_in_memory};
+use protocol_base::limits::WORK_REASON_BYTES_MAX;
 use protocol_base::wire::PeerRequest;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::work::{Affinity, ImportJob, Job, JobAction, LeaseId, Outcome, Policy};
@@ -88,7 +89,7 @@ impl<E: Env> Follows<E> {
             // A user or an earlier coordinator wrote first, which the next plan will see.
             Err(fault) if fault.kind == Kind::Precondition => Outcome::Done,
             // The coordinator retries with a new plan.
-            Err(fault) => Outcome::Refused { reason: fault.detail },
+            Err(fault) => Outcome::Refused { reason: whole_clauses(fault.detail) },
         };
         work.finished(LeaseId { job: job.id, token }, outcome).await;
     }
@@ -162,4 +163,14 @@ impl<E: Env> Follows<E> {
         // This also checks the listed size and type against the blocks.
         Box::pin(refer(objects, Actor::System, new_request(env), import.op(upload))).await.map(drop)
     }
+}
+
+/// Shortens an error to whole clauses. The user reads it, and the queue would cut it mid-word.
+fn whole_clauses(mut reason: String) -> String {
+    while reason.len() > WORK_REASON_BYTES_MAX
+        && let Some(end) = reason.rfind([',', ';'])
+    {
+        reason.truncate(end);
+    }
+    reason
 }
