@@ -151,6 +151,16 @@ impl PublishCommand<'_> {
         });
         for folder in folders.collect::<Result<Vec<_>, _>>()? {
             let BucketPrefix { bucket, prefix } = folder.location();
+            if !self.is_public {
+                let before = read_bucket(self.endpoints, bucket).await?;
+                let overlaps = |it: &String| it.starts_with(prefix) || prefix.starts_with(it);
+                if !before.public && !before.public_folders.iter().any(overlaps) {
+                    let detail = format!(
+                        "{folder} is not a published folder; for files that were published individually, use --recursive"
+                    );
+                    return Err(Fault::new(Kind::NotFound, detail));
+                }
+            }
             let method = if self.is_public { Method::PUT } else { Method::DELETE };
             let path = format!("buckets/{}/public", segment(bucket));
             let request =
@@ -163,7 +173,9 @@ impl PublishCommand<'_> {
                 self.note(&format!(
                     "objects that are public individually stay public; list them with `shoal ls --public {folder}`"
                 ));
-            } else if is_website {
+                continue;
+            }
+            if is_website {
                 self.report.warn(&format!(
                     "bucket {bucket} is a website, whose visitors can read these files"
                 ));
