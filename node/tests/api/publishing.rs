@@ -112,3 +112,34 @@ async fn a_directory_object_needs_its_type_and_is_never_read_as_a_file() {
     let report = daemon.admin("GET /api/v1/fsck").expect(200).await.json();
     assert_eq!((&report["checked"], &report["problems"]), (&json!(1), &json!([])));
 }
+
+#[tokio::test]
+async fn a_published_folder_is_served_without_a_token_only_while_the_audience_is_everyone() {
+    let daemon = Daemon::start(&[]).await;
+    daemon.put("box/trip-notes", "private").await;
+    daemon.admin("PUT /api/v1/buckets/box/public?prefix=").expect(400).await;
+    let bucket = daemon.admin("PUT /api/v1/buckets/box/public?prefix=trip").expect(200).await;
+    assert_eq!(bucket.json()["public_folders"], json!(["trip/"]));
+    daemon.guest("GET /public/box/trip-notes").expect(404).await;
+    let root = daemon.put("box/trip/later", &"x".repeat((1 << 20) + 1)).await;
+    let leaf = Cid::of(Codec::Raw, b"x");
+    let routes = [
+        "GET /public/box/trip/later".to_owned(),
+        format!("HEAD /ipfs/{root}"),
+        format!("GET /ipfs/{root}?format=car"),
+        format!("GET /ipfs/{leaf}?format=raw"),
+    ];
+    // The first round also fills the gateway's record of inner blocks.
+    for (audience, status) in [("everyone", 200), ("friends", 404), ("everyone", 200)] {
+        let change = daemon.admin("PATCH /api/v1/cluster/options");
+        change.json(&json!({ "audience": audience })).expect(200).await;
+        for route in &routes {
+            daemon.guest(route).expect(status).await;
+        }
+        daemon.admin(&routes[3]).expect(200).await;
+    }
+    daemon.admin("DELETE /api/v1/buckets/box/public?prefix=trip/").expect(200).await;
+    for route in &routes {
+        daemon.guest(route).expect(404).await;
+    }
+}

@@ -13,6 +13,7 @@ mod encryption_keys;
 mod export;
 mod extraction;
 mod file_limit;
+mod friends;
 mod https_settings;
 mod login;
 mod memory;

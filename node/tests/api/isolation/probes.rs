@@ -45,7 +45,8 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "delimiter" => vec!["/"],
         "at" => vec!["2025-01-01T00:00:00Z"],
         "month" => vec!["2024-07"],
-        "large" | "contents" => vec!["true"],
+        "cluster" if route.contains("/remote") => vec!["$user"],
+        "large" | "contents" | "fold" => vec!["true"],
         "download" => vec![""],
         // These cannot select another user's data.
         "after"
@@ -123,7 +124,14 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST login" => vec![json!({ "user": "$user", "password": "none" })],
         "POST webhooks" => vec![json!({ "name": "$user", "url": "https://receiver.invalid" })],
         "PATCH webhooks/{name}" => vec![json!({ "rotate_secret": true })],
-        "POST groups" => vec![json!({ "name": "$user" })],
+        "POST friends" => vec![json!({ "name": "$user", "ticket": "none" })],
+        "POST follows" => {
+            vec![json!({ "cluster": "$user", "from": "far", "to": "$bucket/$key", "max_bytes": 1 })]
+        }
+        "PATCH follows/{id}" => vec![json!({ "max_bytes": 1 })],
+        "POST groups" | "POST friend-invites" | "PATCH friends/{name}" => {
+            vec![json!({ "name": "$user" })]
+        }
         "POST shares" => vec![
             json!({ "bucket": "$bucket", "key": "$key" }),
             json!({ "bucket": "$bucket", "key": "$key/" }),

@@ -19,6 +19,10 @@ pub(super) fn versioning(status: &str) -> String {
     format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>")
 }
 
+pub(super) fn follow_document(cluster: &str, to: &str) -> Value {
+    json!({ "cluster": cluster, "from": "far", "to": to, "max_bytes": 1 << 20 })
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Template {
     pub(super) is_s3: bool,
@@ -263,6 +267,7 @@ fn native(row: &Row) -> Template {
         "content" | "blocks" | "block-lookup" | "uploads" | "ipfs" => request.content(),
         "dav" => Some(super::dav::request(row)),
         "trash" | "restore-plan" | "restore-check" => request.trash(),
+        "friends" | "friend-invites" | "follows" | "remote" => request.friends(),
         _ => request.administration(),
     };
     let template = template.unwrap_or_else(|| {
@@ -284,6 +289,33 @@ struct Native<'a> {
 impl Native<'_> {
     fn query(&self, query: &str) -> Template {
         send(format!("{}?{query}", self.row.operation))
+    }
+
+    fn friends(&self) -> Option<Template> {
+        let (with, plain) = (self.with, send(self.row.operation));
+        Some(match (self.route, self.row.variant) {
+            ("GET friends", _) => plain.shows("{friend}"),
+            ("POST friends", _) => {
+                plain.json(&json!({ "name": "{new}", "ticket": "{friend.ticket}" }))
+            }
+            ("PATCH friends/{name}", _) => with("{friend}", "").json(&json!({ "name": "{new}" })),
+            ("DELETE friends/{name}", _) => with("{friend}", ""),
+            ("DELETE friend-invites/{id}", _) => with("{friend_invite}", ""),
+            ("GET remote/{cluster}", _) => with("{friend}", "").shows("far/"),
+            ("GET remote/{cluster}/{bucket}", _) => {
+                send("GET /api/v1/remote/{friend}/far").shows("away")
+            }
+            ("GET follows", _) => plain.shows("{follow.bucket}"),
+            ("POST follows", "") => plain.json(&follow_document("{friend}", "{new}")),
+            ("POST follows", _) => {
+                plain.json(&follow_document("{friend}", "{follow.bucket}/other"))
+            }
+            ("PATCH follows/{id}", _) => {
+                with("{follow}", "").json(&json!({ "max_bytes": 1 << 30 }))
+            }
+            ("DELETE follows/{id}" | "POST follows/{id}/confirm", _) => with("{follow}", ""),
+            _ => return None,
+        })
     }
 
     fn buckets(&self) -> Option<Template> {
@@ -315,6 +347,7 @@ impl Native<'_> {
                 set(json!({ "class": "6+2", "keep_versions": 1 }))
             }
             ("PATCH buckets/{name}", _) => set(json!({ "owner": "{user}" })),
+            (_, "folder") => with("{empty}", "?prefix={new}/"),
             ("DELETE buckets/{name}" | "PUT buckets/{name}/public", _) => with("{empty}", ""),
             ("DELETE buckets/{name}/public", _) => with("{published_bucket}", ""),
             ("GET grants", "on the bucket") => self.query("bucket={bucket}").shows("writer"),

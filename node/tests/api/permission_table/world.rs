@@ -12,7 +12,7 @@ use protocol_base::{Cid, Codec};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 
-use super::requests::{CORS, LIFECYCLE, TAGS, Template, versioning};
+use super::requests::{CORS, LIFECYCLE, TAGS, Template, follow_document, versioning};
 use super::settings::s3_documents;
 use super::shares::link_document;
 use super::table::{ACTORS, GUESTS};
@@ -27,7 +27,7 @@ pub(super) const CONTENT_MARKER: &str = "plankton";
 
 /// The fixtures that `forget_fixtures` keeps. They can be reused because no request destroys them,
 /// except in the last rows of the table.
-const LASTING: [&str; 6] = ["bucket", "own", "indexed", "remote", "peer", "draining"];
+const LASTING: [&str; 7] = ["bucket", "own", "indexed", "remote", "friend", "peer", "draining"];
 
 /// A fixture's values, keyed by the `field` in `{fixture.field}`. The empty key holds the value of
 /// `{fixture}`.
@@ -265,9 +265,41 @@ impl World {
                 succeed(self.api("admin", "POST webhooks").json(&body)).await;
                 [("", name), ("url", url)].into()
             }
+            "friend" => self.friend(&name).await,
+            "follow" => {
+                let body = follow_document(
+                    &self.fixture("friend", user).await[""],
+                    &format!("{name}/copy"),
+                );
+                let id = succeed(self.api(user, "POST follows").json(&body)).await.text("id");
+                self.wait_for("GET follows", "up_to_date").await;
+                [("", id), ("bucket", name)].into()
+            }
+            "friend_invite" => {
+                single(succeed(self.api("admin", "POST friend-invites")).await.text("id"))
+            }
             "invite" => single(succeed(self.api("admin", "POST cluster/invites")).await.text("id")),
             _ => panic!("no fixture is named {fixture}; add a request for the route that uses it"),
         }
+    }
+
+    async fn friend(&mut self, name: &str) -> Fixture {
+        let other = Daemon::start(&[]).await;
+        other.put("far/away?public", name).await;
+        let ticket = succeed(other.admin("POST /api/v1/friend-invites")).await.text("ticket");
+        let body = json!({ "name": name, "ticket": ticket });
+        let id = succeed(self.api("admin", "POST friends").json(&body)).await.text("id");
+        self.wait_for(&format!("GET remote/{id}/far"), "away").await;
+        self.others.push(other);
+        [("", id), ("ticket", ticket)].into()
+    }
+
+    async fn wait_for(&self, line: &str, text: &str) {
+        eventually(line, async || {
+            let response = self.api("admin", line).send().await.ok()?;
+            response.text().await.ok()?.contains(text).then_some(())
+        })
+        .await;
     }
 
     pub(super) fn api(&self, user: &str, line: &str) -> RequestBuilder {
