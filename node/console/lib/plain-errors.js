@@ -31,6 +31,15 @@ const MESSAGES = [
     "Links and public access are turned off for this folder.",
   ],
   [/^too many (links|grants|shares) .*\bbucket\b/, "There are too many shares. Remove some first."],
+  [/^the destination overlaps /, "That folder already holds a followed copy. Choose another name."],
+  [
+    /^a follow's destination cannot overlap/,
+    "A followed copy must stay apart from published folders. To publish one, choose Publish my copy when you follow it.",
+  ],
+  [
+    /^the origin publishes only to friends/,
+    "Your friend shows these files only to friends, so you cannot publish them here.",
+  ],
 ];
 
 const STORAGE_TERMS = /\b(buckets?|CIDs?|replicas?|class|blocks?|quorum)\b/;

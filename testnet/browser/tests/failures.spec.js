@@ -16,6 +16,8 @@ const PAGES = [
   ["grants", { bucket }],
   ["users"],
   ["shared"],
+  ["friends"],
+  ["remote", { origin: "a", bucket }],
   ["photos"],
   ["links"],
   ["groups"],

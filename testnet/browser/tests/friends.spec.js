@@ -109,6 +109,13 @@ testWithHomes(
       await ui.click("Follow");
       await expect(ui.dialog).toContainText("2 files");
       await ui.dialog.getByLabel("Unit").selectOption("B");
+      expectedErrors.push(/status of 409 .*\/follows\)/);
+      await ui.dialog.getByLabel("Publish my copy to everyone").check();
+      await ui.submit("Follow");
+      await expect(ui.dialog.getByRole("alert")).toContainText(
+        "Your friend shows these files only",
+      );
+      await ui.dialog.getByLabel("Publish my copy to everyone").uncheck();
       await ui.complete("Follow");
       await ui.click("Raise the limit");
       await ui.dialog.getByLabel("Unit").selectOption("MiB");

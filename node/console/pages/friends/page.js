@@ -84,7 +84,7 @@ export function friendsPage(_params, signal) {
     ),
     invitations(),
     card("Followed folders", loaded(follows, "followed folders", followed)),
-    friends.value && !friends.error ? publishing(friends.value) : nothing,
+    friends.value?.own && !friends.error ? publishing(friends.value) : nothing,
   ];
 }
 

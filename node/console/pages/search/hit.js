@@ -15,6 +15,9 @@ import { originName } from "../remote/location.js";
 
 /** @import { Hit, Holder, Mark, Snippet } from "../../api/types.js" */
 
+/** A follow tags its copies with the clusters that they came through. */
+const ORIGIN_TAG = "shoal-origin";
+
 /**
  * Mark offsets count code points, whereas string indexes count UTF-16 units.
  * @param {string} text
@@ -93,7 +96,9 @@ export function hitView(hit) {
     ? localPath(hit)
     : [marked("bucket", hit.bucket), "/", marked("key", hit.key)];
   const tags = Object.entries(hit.tags).map(([name, value]) =>
-    badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
+    name === ORIGIN_TAG
+      ? badge("Followed copy")
+      : badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
   );
   const age = hit.age_ms === null ? "catalog age unknown" : `catalog ${duration(hit.age_ms)} old`;
   const name = holder?.friend ? `Friend ${holder.friend}` : `Cluster ${hit.cluster}`;
