@@ -171,7 +171,7 @@ fn describe(
         ("object quota", or_none(bucket.quota_objects.map(|count| count.to_string()))),
         ("versioning", mode.to_owned()),
         ("versions kept", versions_kept(bucket)),
-        ("published", yes_no(bucket.public, "anyone can download every object")),
+        ("published", yes_no(bucket.public, "the cluster's audience can download every object")),
         ("public-read", yes_no(bucket.public_read, "anyone can list the bucket over S3")),
         (
             "public access",
