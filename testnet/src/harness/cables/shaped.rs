@@ -3,11 +3,14 @@
 //! A host's peer and client traffic share its link, as on a real machine. This process is the client. The switch has
 //! its own namespace, because a bridge in the client's would deliver packets without using the client's link.
 
+use std::time::Duration;
+
 use anyhow::{Context, ensure};
 
 use super::{
     Cable, Cables, Emulator, PEER_END, PEERS, WAN_ROUTER, WanLink, has_entered, inside, ip,
 };
+use crate::harness::wan::{Line, Links};
 
 /// The host parts of the addresses of the client and of `WAN_ROUTER`.
 const CLIENT_NUMBER: u8 = 253;
@@ -37,6 +40,23 @@ pub(crate) struct ShapedNetwork {
 
 impl ShapedNetwork {
     pub(crate) fn new(hosts: u8, bits_per_second: u64) -> anyhow::Result<Self> {
+        Self::with_limit(hosts, Some(bits_per_second))
+    }
+
+    /// Creates one host for each line. Peer traffic crosses the lines, and client traffic is not limited.
+    pub(crate) fn with_lines(round_trip: Duration, lines: &[Line]) -> anyhow::Result<Self> {
+        let mut network = Self::with_limit(u8::try_from(lines.len())?, None)?;
+        let router = network.add_router()?;
+        let mut links = Links::new(round_trip, Line::symmetric(u64::MAX));
+        for (host, line) in network.hosts.iter().zip(lines) {
+            links.lines.insert(host.peer_address().parse()?, *line);
+            host.route_through(Some(WAN_ROUTER))?;
+        }
+        network.namespaces.wan = Some(Emulator::with_links(router.holder, links)?);
+        Ok(network)
+    }
+
+    fn with_limit(hosts: u8, bits_per_second: Option<u64>) -> anyhow::Result<Self> {
         ensure!(has_entered(), "virtual links require a private network namespace");
         let mut namespaces = Cables::default();
         let switch = namespaces.namespace()?;
@@ -49,8 +69,10 @@ impl ShapedNetwork {
         let client = Cable { number: CLIENT_NUMBER, holder: std::process::id() };
         for machine in network.hosts.iter().copied().chain([client]) {
             let port = network.attach(machine)?;
-            shape(switch, &port, bits_per_second)?;
-            shape(machine.holder, PEER_END, bits_per_second)?;
+            if let Some(rate) = bits_per_second {
+                shape(switch, &port, rate)?;
+                shape(machine.holder, PEER_END, rate)?;
+            }
         }
         Ok(network)
     }
@@ -58,10 +80,7 @@ impl ShapedNetwork {
     /// Routes the peer traffic between one host and the others over `link`.
     pub(crate) fn make_distant(&mut self, index: usize, link: WanLink) -> anyhow::Result<()> {
         let distant = *self.hosts.get(index).context("the distant host does not exist")?;
-        let router = Cable { number: ROUTER_NUMBER, holder: self.namespaces.namespace()? };
-        let port = self.attach(router)?;
-        // The emulator needs packets that fit the MTU.
-        inside(self.switch, "ip", &["link", "set", &port, "gso_max_segs", "1"])?;
+        let router = self.add_router()?;
         self.namespaces.wan = Some(Emulator::start(router.holder, link)?);
         for host in self.hosts.iter().copied().filter(|host| *host != distant) {
             for (from, to) in [(host, distant), (distant, host)] {
@@ -73,6 +92,15 @@ impl ShapedNetwork {
             }
         }
         Ok(())
+    }
+
+    /// Creates the namespace for the link emulator.
+    fn add_router(&mut self) -> anyhow::Result<Cable> {
+        let router = Cable { number: ROUTER_NUMBER, holder: self.namespaces.namespace()? };
+        let port = self.attach(router)?;
+        // The emulator needs packets that fit the MTU.
+        inside(self.switch, "ip", &["link", "set", &port, "gso_max_segs", "1"])?;
+        Ok(router)
     }
 
     /// Returns each host's interface counters.

@@ -54,6 +54,7 @@ pub(in crate::net) struct GuestCodec {
     response_bytes_max: usize,
     /// The length and progress of the request that this stream has sent.
     sent: (usize, Progress),
+    turn: Option<Arc<OwnedSemaphorePermit>>,
 }
 
 impl GuestCodec {
@@ -64,6 +65,7 @@ impl GuestCodec {
             request_bytes_max,
             response_bytes_max,
             sent: (0, Progress::default()),
+            turn: None,
         }
     }
 }
@@ -89,6 +91,7 @@ impl Codec for GuestCodec {
     where
         T: AsyncRead + Unpin + Send,
     {
+        let _turn = self.turn.take();
         let (request_bytes, progress) = &self.sent;
         let length = read_length(io, self.response_bytes_max);
         let length = progress.unless_stalled(*request_bytes, length).await;
@@ -106,6 +109,7 @@ impl Codec for GuestCodec {
     where
         T: AsyncWrite + Unpin + Send,
     {
+        self.turn = request.progress.turn().await.map(Arc::new);
         self.sent = (request.bytes.len(), request.progress);
         write(io, &request.bytes).await
     }
