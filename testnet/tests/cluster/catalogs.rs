@@ -31,7 +31,7 @@ fn detects_stale_catalog_from_lagging_peer() {
         outcome.violations.iter().any(|violation| violation.property == Property::Withdrawn)
     };
     // About one seed in 35 detects the bug.
-    assert!(seeds_from(28, 200).any(is_detected));
+    assert!(seeds_from(38, 200).any(is_detected));
 }
 
 /// Returns the status of the only remote cluster, as this peer sees it.
