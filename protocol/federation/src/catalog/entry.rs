@@ -6,7 +6,7 @@ use bytes::Bytes;
 use protocol_base::cluster_key::{ClusterKey, PublicKey, Signed};
 use protocol_base::format::{blob, encode};
 use protocol_base::limits::{
-    CATALOG_ENTRY_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, CATALOG_TYPE_BYTES_MAX,
+    CATALOG_ENTRY_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, CATALOG_TYPE_BYTES_MAX, KEY_BYTES_MAX,
 };
 use protocol_base::{Cid, Codec, WallTime};
 use protocol_metadata::metadata::{
@@ -82,7 +82,9 @@ impl Entry {
             room = left.unwrap_or(room);
             left.is_some()
         });
-        let is_short = self.content_type.as_str().len() <= CATALOG_TYPE_BYTES_MAX;
+        // The longest keys leave no room for the content type either.
+        let type_room = KEY_BYTES_MAX.saturating_sub(self.key.as_str().len()) / 4;
+        let is_short = self.content_type.as_str().len() <= CATALOG_TYPE_BYTES_MAX.min(type_room);
         let content_type = if is_short { self.content_type } else { ContentType::default() };
         Self { tags, content_type, modified: self.modified.min(now), ..self }
     }
