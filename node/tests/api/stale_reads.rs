@@ -43,6 +43,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
         let values = [
             ("{bucket}", "box"),
             ("{name}", "box"),
+            ("{cluster}", "ann"),
             ("{key}", "a"),
             ("{cid}", file),
             ("{path}", ""),
@@ -87,6 +88,15 @@ async fn every_read_works_on_a_lone_survivor() {
     a0.admin("POST /api/v1/locks/box").json(&lock).expect(200).await;
     let reader = a0.restricted("box").await;
     a0.admin("POST /api/v1/groups").json(&json!({ "name": "box" })).expect(201).await;
+    let ann = Daemon::start(&[]).await;
+    ann.admin("PUT /api/v1/objects/box/b.txt?public=true").body("narwhal").expect(201).await;
+    let invited = ann.admin("POST /api/v1/friend-invites").json(&json!({})).expect(201).await;
+    let friend = json!({ "ticket": invited.text("ticket"), "name": "ann" });
+    a0.admin("POST /api/v1/friends").json(&friend).expect(201).await;
+    let follow = json!({ "cluster": "ann", "from": "box/", "to": "copy/", "max_bytes": 99 });
+    a0.admin("POST /api/v1/follows").json(&follow).expect(201).await;
+    set_indexed(&a0, "copy", true).await;
+    wait_for_hits(&a0, "narwhal", &["b.txt"]).await;
     let lines = native_reads(&a0, &file, &photo.text("modified")).await;
     assert!(lines.len() > 30, "{lines:?}");
     let list_parts = format!("GET /box/parts?uploadId={id}");

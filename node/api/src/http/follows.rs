@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
+use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::follows::FollowOp;
@@ -96,6 +97,8 @@ async fn visible(api: &Api, caller: &Caller) -> Result<Vec<api::FollowInfo>, Fau
 }
 
 async fn describe(api: &Api, caller: &Caller, id: u64) -> Described {
+    // This peer may not have applied the change yet.
+    api.node.meta().read(Freshness::Latest, |_| Ok(())).await?;
     let id = id.to_string();
     let found = visible(api, caller).await?.into_iter().find(|follow| follow.id == id);
     let removed =

@@ -61,7 +61,7 @@ pub(crate) async fn resolve<E: Env>(
     catalogs.index().ok_or_else(federation_off)?;
     let wanted = name.to_owned();
     let read = move |state: &dyn Source| friends::query::named(state, &wanted);
-    let (cluster, name) = match (context.meta.read(Freshness::Latest, read).await?, name.parse()) {
+    let (cluster, name) = match (context.meta.read(Freshness::Local, read).await?, name.parse()) {
         (Some(friend), _) => (friend.cluster, friend.name.as_str().to_owned()),
         (None, Ok(cluster)) if catalogs.reach(cluster).is_some() => (cluster, name.to_owned()),
         (None, _) => {

@@ -39,6 +39,8 @@ impl<E: Env> Node<E> {
         let from = parse_folder(&from)?;
         let to = parse_folder(&to)?;
         let context = &self.subsystems.federation;
+        // Another peer may have just added the friend.
+        self.meta().read(Freshness::Latest, |_| Ok(())).await?;
         let (origin, _) = federation::resolve(context, &self.catalogs, &cluster).await?;
         let op = FollowOp::Add { origin, from, to, max_bytes, publish };
         let Outcome::TokenCreated { id } = propose(self.meta(), request, op.into(), actor).await?
@@ -68,7 +70,7 @@ impl<E: Env> Node<E> {
     pub async fn follows(&self, user: Option<&UserName>) -> Result<Vec<api::FollowInfo>, Fault> {
         let read =
             |state: &dyn Source| Ok((query::follows(state)?, friends::query::friends(state)?));
-        let (mut follows, friends) = self.meta().read(Freshness::Latest, read).await?;
+        let (mut follows, friends) = self.meta().read(Freshness::Local, read).await?;
         follows.retain(|follow| user.is_none_or(|user| follow.user == *user));
         if follows.is_empty() {
             return Ok(Vec::new());
