@@ -55,6 +55,9 @@ fn assess_follows(FollowList { follows }: FollowList) -> Vec<Finding> {
     for follow in &follows {
         let id = &follow.id;
         let remedy = match follow.state {
+            FollowState::UpToDate if follow.files + follow.local_edits == 0 => {
+                format!("Check the folder's name with `shoal ls {}:`.", follow.cluster)
+            }
             FollowState::UpToDate | FollowState::Behind | FollowState::Checking => continue,
             FollowState::NeedsConsent => {
                 format!("If the changes are intended, run `shoal follow confirm {id}`.")
