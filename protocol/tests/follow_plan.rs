@@ -225,9 +225,9 @@ fn the_limit_includes_history_and_holds_across_plans() {
     let mut origin = Catalog::default();
     origin.set("a", Some("first"));
     follower.settle(&origin);
-    origin.set("b", Some("late"));
+    origin.set("a", Some("late"));
     let late = follower.plan(Some(&origin)).steps.remove(0);
-    origin.set("a", Some("second"));
+    origin.set("b", Some("second"));
     assert_eq!(follower.settle(&origin).over_limit, 1);
     assert!(follower.apply(late).is_err());
 }
@@ -252,4 +252,30 @@ fn only_copies_are_reused_and_unsafe_entries_are_skipped() {
     let steps = follower.plan(Some(&origin)).steps;
     let [Step::Import(guessed), Step::Import(renamed)] = &steps[..] else { panic!("{steps:?}") };
     assert_eq!((guessed.basis, renamed.basis), (None, Some(root("text"))));
+}
+
+#[test]
+fn a_rewrite_that_waits_for_consent_takes_no_room() {
+    let mut follower = Follower::new(23);
+    let mut origin = Catalog::default();
+    (0..20).for_each(|path| origin.set(path, Some("original")));
+    follower.settle(&origin);
+    (0..20).for_each(|path| origin.set(path, Some("encrypted")));
+    origin.set("new", Some("original"));
+    let expected = Counts { current: 1, awaiting_consent: 20, ..Counts::default() };
+    assert_eq!(follower.settle(&origin), expected);
+}
+
+#[test]
+fn a_copy_that_its_user_unpublished_stays_private() {
+    let mut follower = Follower::new(9);
+    let mut origin = Catalog::default();
+    origin.set("a", Some("first"));
+    follower.settle(&origin);
+    follower.cluster.admin(testnet_data::ops::set_public(name("docs"), name("copy/a"), false));
+    for content in ["second", "third"] {
+        origin.set("a", Some(content));
+        assert_eq!(follower.settle(&origin).current, 1);
+        assert!(!follower.file("a").unwrap().public);
+    }
 }

@@ -3,6 +3,7 @@
 use protocol_metadata::metadata::follows::{
     self as follow_state, CopyRecord, Folder, FollowCopy, FollowOp, FollowRefusal,
 };
+use protocol_metadata::metadata::policy;
 use protocol_metadata::metadata::s3::{BucketChange, S3Op, Website};
 use protocol_metadata::metadata::{Access, BucketSetting, Content, ContentType, Tags, upload_in};
 use testnet_data::ops;
@@ -83,6 +84,9 @@ fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
     let mut edited = cluster.clone();
     edited.put("bob", "docs/f/x").unwrap();
     assert_eq!(as_peer(&mut edited, third.clone()), Err(Kind::Precondition));
+    edited.admin(FollowOp::Remove { id }.into());
+    edited.put("bob", "docs/f/x").unwrap();
+    assert_eq!(follow_state::query::stored(&edited.state, &folder("f/"), None).unwrap().1, 4);
     let mut suspended = cluster.clone();
     let change = BucketChange::Versioning { enabled: false };
     suspended.admin(Op::S3(S3Op::ConfigureBucket { name: name("docs"), change }));
@@ -133,4 +137,11 @@ fn files_for_friends_never_reach_a_wider_audience() {
     let setting = BucketSetting::Website(Some(Box::new(website)));
     let serve = Op::Setting(SettingOp::Bucket { name: name("docs"), setting });
     assert_refused(&mut cluster, serve, FollowRefusal::AudienceInUse(id));
+    let text = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*",
+        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::docs/*"}]}"#;
+    let policy = policy::parse(text, &name("docs")).unwrap();
+    let setting = BucketSetting::Policy(Some((policy, text.to_owned())));
+    cluster.admin(Op::Setting(SettingOp::Bucket { name: name("docs"), setting }));
+    let refusal = FollowRefusal::PublicPolicy(name("docs"));
+    assert_refused(&mut cluster, copy(id, "docs/f/y", None), refusal);
 }

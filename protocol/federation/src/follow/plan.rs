@@ -221,9 +221,9 @@ impl Planner {
         if local.as_ref().is_some_and(|local| local.root != remote.root) {
             counts.local_edits += 1;
             counts.first_local_edit.get_or_insert(name.key);
-        } else if let Some(import) = self.reserve(name, remote, local.map(|it| it.version)) {
+        } else {
             // An equal local file is fetched too, which proves that the origin has its content.
-            self.queue(import);
+            self.queue(self.import(name, remote, local.map(|it| it.version)));
         }
     }
 
@@ -269,12 +269,16 @@ impl Planner {
             Some(remote) => {
                 let is_approved =
                     consent.is_some_and(|it| (catalog.0, remote.sequence) <= it.catalog);
-                let Some(mut import) = self.reserve(name, remote, Some(local.version)) else {
-                    return;
-                };
+                let mut import = self.import(name, remote, Some(local.version));
                 import.basis = Some(record.root);
-                import.copy.record.replaced_at = (!is_approved).then_some(self.terms.now);
-                self.queue(import);
+                if is_approved {
+                    return self.queue(import);
+                }
+                import.copy.record.replaced_at = Some(self.terms.now);
+                self.plan.counts.awaiting_consent += 1;
+                if self.plan.counts.awaiting_consent <= REWRITES_MAX {
+                    self.rewrites.push(import);
+                }
             }
         }
     }
@@ -285,25 +289,11 @@ impl Planner {
         (epoch, sequence.max(remote.map_or(0, |it| it.sequence)))
     }
 
-    /// Returns the import of a file if it fits within the limit.
-    fn reserve(
-        &mut self,
-        name: ObjectName,
-        remote: RemoteFile,
-        replaces: Option<u64>,
-    ) -> Option<Import> {
+    fn import(&self, name: ObjectName, remote: RemoteFile, replaces: Option<u64>) -> Import {
         let catalog = self.catalog_of(Some(&remote));
         let RemoteFile { root, size, content_type, tags, .. } = remote;
-        let Terms { follow, publishes, used_bytes, used_versions, .. } = &mut self.terms;
-        if size > follow.max_bytes.saturating_sub(*used_bytes)
-            || *used_versions >= FREE_VERSIONS + follow.max_bytes / 1024
-        {
-            self.plan.counts.over_limit += 1;
-            return None;
-        }
-        *used_bytes += size;
-        *used_versions += 1;
-        let is_published = *publishes;
+        let follow = &self.terms.follow;
+        let is_published = self.terms.publishes;
         let copy = FollowCopy {
             content: Content { root, size, content_type, upload: OwnerId::from_bytes([0; 16]) },
             tags: trail::extend(tags, follow.origin, &name.key),
@@ -318,19 +308,26 @@ impl Planner {
             name,
             replaces,
         };
-        Some(Import { origin: follow.origin, copy, basis: None })
+        Import { origin: follow.origin, copy, basis: None }
     }
 
+    /// Adds an import to the plan if it fits within the limit.
     fn queue(&mut self, import: Import) {
-        let (count, list) = match import.copy.record.replaced_at {
-            Some(_) => (&mut self.plan.counts.awaiting_consent, &mut self.rewrites),
-            None => (&mut self.plan.counts.pending, &mut self.imports),
-        };
-        *count += 1;
+        let Terms { follow, used_bytes, used_versions, .. } = &mut self.terms;
+        let size = import.copy.content.size;
+        if size > follow.max_bytes.saturating_sub(*used_bytes)
+            || *used_versions >= FREE_VERSIONS + follow.max_bytes / 1024
+        {
+            self.plan.counts.over_limit += 1;
+            return;
+        }
+        *used_bytes += size;
+        *used_versions += 1;
+        self.plan.counts.pending += 1;
         if self.terms.postponed.contains(&import.copy.name.key) {
             self.plan.postponed.insert(import.copy.name.key, import.copy.content.root);
-        } else if list.len() < STEPS_MAX {
-            list.push(import);
+        } else if self.imports.len() < STEPS_MAX {
+            self.imports.push(import);
         }
     }
 
@@ -345,8 +342,10 @@ impl Planner {
     #[must_use]
     pub fn finish(mut self) -> Plan {
         if !self.is_mass_rewrite() {
-            self.plan.counts.pending += core::mem::take(&mut self.plan.counts.awaiting_consent);
-            self.imports.append(&mut self.rewrites);
+            self.plan.counts.awaiting_consent = 0;
+            for import in core::mem::take(&mut self.rewrites) {
+                self.queue(import);
+            }
         }
         for mut import in self.imports {
             import.basis = self.roots.get(&import.copy.content.root).copied().or(import.basis);

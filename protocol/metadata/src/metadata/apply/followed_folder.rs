@@ -11,9 +11,9 @@ use crate::metadata::follows::{
     query,
 };
 use crate::metadata::friends::{self, Audience};
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
-use crate::metadata::policy::{Acl, Action, Operation};
+use crate::metadata::policy::{Acl, Action, Operation, access_settings};
 use crate::metadata::query::{self as native, ListQuery};
 use crate::metadata::s3::{self, Attributes, Versioning};
 use crate::metadata::value::ObjectVersion;
@@ -101,6 +101,7 @@ impl Step<'_> {
             rights.check(&Operation::listing(Action::ListBucket, prefix, None))
         })?;
         self.check_follow_destination(&follow.to)?;
+        self.check_follow_policy(follow)?;
         if follow.publish && !query::publishes(&self.draft, follow)? {
             return Err(FollowRefusal::FriendsOnly.into());
         }
@@ -128,6 +129,25 @@ impl Step<'_> {
             return Err(FollowRefusal::PublishedDestination.into());
         }
         self.require_kept_versions(bucket)
+    }
+
+    fn check_follow_policy(&self, follow: &Follow) -> Result<(), Stop> {
+        let bucket = &follow.to.bucket;
+        if follow.friends_only && access_settings(&self.draft, bucket)?.has_public_policy() {
+            return Err(FollowRefusal::PublicPolicy(bucket.clone()).into());
+        }
+        Ok(())
+    }
+
+    /// No write may trim the history of such an object, even after the follow has ended. Another
+    /// cluster chose how many versions it has, and only the oldest may be good.
+    pub(super) fn was_written_by_follow(
+        &self,
+        bucket: &BucketName,
+        key: &ObjectKey,
+    ) -> Result<bool, Stop> {
+        let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
+        Ok(!Bugs::injected().has(Bug::TrimOnFollow) && self.draft_has(&keys::record(&name))?)
     }
 
     fn require_kept_versions(&self, bucket: &BucketName) -> Result<(), Stop> {
@@ -161,7 +181,11 @@ impl Step<'_> {
 
     fn write_followed_copy(&mut self, copy: FollowCopy) -> Result<Outcome, Stop> {
         let FollowCopy { name, content, tags, replaces, record, written_max } = copy;
+        // A copy that its user unpublished stays private when the origin changes it.
+        let is_withdrawn = query::record(&self.draft, &name)?.is_some_and(|it| it.is_published)
+            && self.current(&name.bucket, &name.key)?.is_some_and(|it| !it.public);
         let mut follow = self.store_copy_record(&name, &record)?;
+        self.check_follow_policy(&follow)?;
         if record.root != content.root {
             return Err(invalid("the record of a copy must name its content"));
         }
@@ -173,10 +197,9 @@ impl Step<'_> {
         follow.written_bytes = follow.written_bytes.saturating_add(content.size);
         self.set(keys::follow(follow.id), &follow)?;
         self.authenticate(&Actor::User(follow.user))?;
-        self.spares_history = !Bugs::injected().has(Bug::TrimOnFollow);
         let precondition =
             replaces.map(Tag::Version).map_or_else(Precondition::absent, Precondition::is);
-        let public = record.is_published;
+        let public = record.is_published && !is_withdrawn;
         let put =
             Op::Put { bucket, key, content, tags, public, precondition, create_bucket: false };
         let written = self.put_object(&put, Attributes::default())?;

@@ -49,6 +49,8 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let mut record = self.bucket(bucket)?;
         let before = self.current(bucket, key)?;
+        let spares_history = self.spares_history
+            || (record.keep_versions.is_some() && self.was_written_by_follow(bucket, key)?);
         self.insert_version(&mut record, key, version)?;
         // The catalog must see that the version has a customer key.
         if attributes.sealed_key().is_some() {
@@ -63,7 +65,7 @@ impl Step<'_> {
         self.set_current(&mut record, key, before.as_ref(), after)?;
         self.register_version(&mut record, key, version, attributes)?;
         if let Some(keep) = record.keep_versions
-            && !self.spares_history
+            && !spares_history
             && (after.is_some() || self.purges_deleted(bucket)?)
         {
             self.trim(&mut record, key, keep as usize + self.save.uncounted_versions)?;

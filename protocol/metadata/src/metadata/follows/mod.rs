@@ -191,6 +191,10 @@ pub enum FollowRefusal {
     AudienceInUse(u64),
     #[error("follow {0} would exceed its size limit; raise it with `shoal follow set`")]
     OverLimit(u64),
+    #[error(
+        "the origin publishes only to friends, but bucket {0} has a public policy; remove the policy or choose another bucket"
+    )]
+    PublicPolicy(BucketName),
 }
 
 impl FollowRefusal {
@@ -203,6 +207,7 @@ impl FollowRefusal {
             | Self::Unversioned(_)
             | Self::PublishedDestination
             | Self::FriendsOnly
+            | Self::PublicPolicy(_)
             | Self::AudienceInUse(_) => Kind::Conflict,
         }
     }
