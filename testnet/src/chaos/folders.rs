@@ -110,6 +110,7 @@ async fn resume(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     // The file changes between the runs, in a part that was already sent.
     write(&path, content)?;
     let line = "upload large/disk --to backup/large/disk";
+    let client = ProxiedClient::new(cluster).await?;
     let (resumed, sent) = client.run(&files, line, 0, |_| Ok(())).await?;
     ctx.http.check(&cluster.url("a1")?, resumed.expect(0)?.cid()?, content).await?;
     ctx.note(format!("the resumed upload sent {sent} of {size} bytes"));
@@ -121,7 +122,6 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     let files = cluster.files()?;
     json(cluster, "upload tree/-rf --to backup/good").await?;
     let before = json(cluster, "versions backup/good").await?;
-    let client = ProxiedClient::new(cluster).await?;
     for line in [
         "upload large/disk --to backup/good",
         "upload large/disk --to backup/good --replicas 3",
@@ -130,6 +130,7 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
         "append backup/good large/disk",
     ] {
         let rewrite = |_: &mut Child| overwrite(&files.join("large/disk"), 0);
+        let client = ProxiedClient::new(cluster).await?;
         let (ended, _) = client.run(&files, line, 1 << 20, rewrite).await?;
         ended.expect(4).context(line)?.expect_one_line(&["changed while it was read"])?;
     }
@@ -144,7 +145,8 @@ async fn failed_writes(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the client through a proxy to `a0`.
+/// Runs the client once through a proxy to `a0`. A second run would also count the bytes that the
+/// first one left in its sockets.
 struct ProxiedClient {
     proxy: Proxy,
     token: String,
@@ -159,7 +161,7 @@ impl ProxiedClient {
 
     /// Injects `fault` once the client has sent `after` bytes. Returns its output and the bytes that it sent.
     async fn run(
-        &self,
+        self,
         directory: &Path,
         line: &str,
         after: u64,
@@ -168,9 +170,8 @@ impl ProxiedClient {
         let Self { proxy, token } = self;
         let url = format!("http://{}", proxy.address);
         let mut arguments: Vec<_> = line.split(' ').collect();
-        arguments.splice(1..1, ["--endpoint", &url, "--token", token]);
-        let before = proxy.sent();
-        proxy.set_limit(before + after);
+        arguments.splice(1..1, ["--endpoint", &url, "--token", &token]);
+        proxy.set_limit(after);
         let mut child = start("shoal", directory, &arguments)?;
         while !proxy.is_at_limit() {
             ensure!(child.try_wait()?.is_none(), "`{line}` ended early: {}", end(child).await?.err);
@@ -180,6 +181,6 @@ impl ProxiedClient {
         proxy.set_limit(u64::MAX);
         let ended = end(child).await?;
         (0..proxy.connections()).for_each(|number| proxy.cut(number));
-        Ok((ended, proxy.sent() - before))
+        Ok((ended, proxy.sent()))
     }
 }
