@@ -23,6 +23,10 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// The longest error detail to show from a peer.
 const DETAIL_CHARS_MAX: usize = 500;
 
+/// The remedy for a request that a peer does not understand.
+pub const OLDER_PEER: &str =
+    "this peer runs an older version, so upgrade it or use another endpoint";
+
 static ONE_SITE_WRITES: AtomicU64 = AtomicU64::new(0);
 
 /// Returns how many of this process's writes a cluster has stored at only one of its sites.
@@ -142,7 +146,13 @@ fn fault_of(status: StatusCode, document: &[u8]) -> Fault {
         _ => Kind::Internal,
     });
     let message = problem.detail.or(problem.title).unwrap_or_else(|| status.to_string());
-    let detail: String = message.chars().take(DETAIL_CHARS_MAX).collect();
+    let mut detail: String = message.chars().take(DETAIL_CHARS_MAX).collect();
+    if detail.starts_with("no route matches") || detail.starts_with("unknown query parameter") {
+        detail += &format!("; {OLDER_PEER}");
+    } else if detail.contains("unknown field `") {
+        // Some commands send a document that the user wrote.
+        detail += &format!("; unless that field is misspelt, {OLDER_PEER}");
+    }
     Fault { kind, detail, retry_after: problem.retry_after_ms.map(Duration::from_millis) }
 }
 

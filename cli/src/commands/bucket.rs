@@ -66,9 +66,7 @@ async fn apply(
         Some(class) => Some(class::preview(endpoints, class).await?),
         None => None,
     };
-    let sent = request.json(&body_of(settings)).send::<Bucket>(endpoints).await;
-    let bucket =
-        sent.map_err(|fault| contents::explain_old_peer(fault, "unknown field `index_contents`"))?;
+    let bucket = request.json(&body_of(settings)).send::<Bucket>(endpoints).await?;
     show(&bucket, settings, json)?;
     let Some(preview) = preview else { return Ok(()) };
     if json {

@@ -17,8 +17,6 @@ use serde_json::json;
 /// How long a command waits for the state of indexing before it prints its output without it.
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) const PEER_TOO_OLD: &str = "the peer is too old to search inside documents";
-
 /// Prints the text of a document.
 pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> Result<(), Failure> {
     let Target::Name(name) = target else {
@@ -31,8 +29,7 @@ pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> R
             let is_truncated = response.headers().contains_key(TRUNCATED_HEADER);
             Ok((body(peer, response, TEXT_BYTES_MAX).await?, is_truncated))
         })
-        .await
-        .map_err(|fault| explain_old_peer(fault, "no route matches"))?;
+        .await?;
     let mut text = String::from_utf8_lossy(&bytes).into_owned();
     if json {
         return output::json(&json!({ "text": text, "truncated": is_truncated }));
@@ -45,14 +42,6 @@ pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> R
         output::warning(&format!("{name} is too long, so this is only the start of its text"));
     }
     Ok(())
-}
-
-/// Adds the remedy to an error that contains `symptom`, which only older peers report.
-pub(super) fn explain_old_peer(mut fault: Fault, symptom: &str) -> Fault {
-    if fault.detail.contains(symptom) {
-        fault.detail += &format!("; {PEER_TOO_OLD}, so upgrade it");
-    }
-    fault
 }
 
 /// Fetches whether the text of an object is indexed.

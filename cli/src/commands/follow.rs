@@ -11,7 +11,6 @@ use protocol_api::{AddFollow, FollowInfo, FollowList, FollowState, SetFollow};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
-use super::settings::explain_missing_route;
 use crate::args::friend::FollowCommand;
 
 pub(super) async fn run(
@@ -74,7 +73,7 @@ pub(super) async fn run(
 
 pub(super) async fn fetch(endpoints: &Endpoints) -> Result<FollowList, Fault> {
     let request = ApiRequest::get("follows", "list followed folders");
-    request.send(endpoints).await.map_err(explain_missing_route)
+    request.send(endpoints).await
 }
 
 /// Finds a follow by its id, or else by its destination.

@@ -15,7 +15,6 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::cluster::{list_tickets, revoke_ticket};
-use super::settings::explain_missing_route;
 use crate::args::friend::FriendCommand;
 
 /// Longer than a peer tries to reach the inviter, so that its explanation arrives.
@@ -32,7 +31,7 @@ pub(super) async fn run(
         FriendCommand::Invite { name, valid_for } => {
             let body = InviteFriend { name: name.clone(), valid_ms: valid_for.map(millis) };
             let request = ApiRequest::write(Method::POST, TICKETS, "invite a friend").json(&body);
-            let invited: Invited = request.send(endpoints).await.map_err(explain_missing_route)?;
+            let invited: Invited = request.send(endpoints).await?;
             if json {
                 return output::json(&invited);
             }
@@ -74,7 +73,7 @@ pub(super) async fn run(
 }
 
 pub(super) async fn fetch(endpoints: &Endpoints) -> Result<FriendList, Fault> {
-    ApiRequest::get("friends", "list friends").send(endpoints).await.map_err(explain_missing_route)
+    ApiRequest::get("friends", "list friends").send(endpoints).await
 }
 
 fn change(method: Method, verb: &str, name: &str) -> ApiRequest {

@@ -12,7 +12,6 @@ use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
 
 use crate::args::Search;
-use crate::commands::contents::PEER_TOO_OLD;
 use crate::render::highlight::Highlighter;
 
 /// A cached catalog is reported as old once it has missed this many refresh periods.
@@ -52,7 +51,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             }
             Err(fault) if contents.is_some() && rejects(&fault, "contents") => {
                 if args.contents {
-                    output::warning(&format!("{PEER_TOO_OLD}; searching only names and tags"));
+                    output::warning(
+                        "the peer is too old to search inside documents; searching only names and tags",
+                    );
                 }
                 contents = None;
                 continue;

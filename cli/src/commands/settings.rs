@@ -8,6 +8,7 @@ use cli_base::output;
 use cli_client::discovery;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
+use cli_client::response::OLDER_PEER;
 use protocol_api::{
     Audience, Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, Exposure,
     SetClusterOptions, SetClusterSettings, SetEncryption, SetGc,
@@ -157,8 +158,8 @@ pub(crate) async fn with_versions(endpoints: &Endpoints, cluster: &Cluster) -> V
 
 /// Explains the 404 of a peer that predates a route.
 pub(crate) fn explain_missing_route(mut fault: Fault) -> Fault {
-    if fault.kind == Kind::NotFound {
-        fault.detail += "; this peer runs an older version, so upgrade it or use another endpoint";
+    if fault.kind == Kind::NotFound && !fault.detail.contains(OLDER_PEER) {
+        fault.detail += &format!("; {OLDER_PEER}");
     }
     fault
 }

@@ -168,7 +168,7 @@ fn an_older_peer_searches_names_and_is_reported_as_too_old() {
     assert_eq!(f.run("search rent --names-only"), f.run("search rent"));
     assert_exit(&f.run("search rent --contents"), 0, "too old");
     refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
-    assert_exit(&f.run("cat --text b/k"), 3, "too old");
+    assert_exit(&f.run("cat --text b/k"), 3, "older version");
     refuse(&f, "PATCH buckets/b", refused(422, "invalid", "unknown field `index_contents`"));
-    assert_exit(&f.run("bucket set b --index-contents true"), 2, "too old");
+    assert_exit(&f.run("bucket set b --index-contents true"), 2, "older version");
 }

@@ -14,7 +14,6 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::commands::lock::exclusively;
-use crate::commands::settings::explain_missing_route;
 
 /// The most that a peer accepts.
 const DOCUMENT_BYTES_MAX: u64 = 1 << 20;
@@ -52,7 +51,7 @@ pub(super) struct Setting<'a> {
 impl Setting<'_> {
     pub(super) async fn read(self) -> Result<Value, Fault> {
         let request = ApiRequest::get(self.path(), self.operation("read"));
-        request.send(self.endpoints).await.map_err(explain_older_peer)
+        request.send(self.endpoints).await
     }
 
     /// Prints the document, with or without `--json`.
@@ -111,7 +110,7 @@ impl Setting<'_> {
             return self.put(document.to_string().into_bytes()).await;
         }
         let request = ApiRequest::write(Method::DELETE, self.path(), self.operation("remove"));
-        request.execute(self.endpoints).await.map_err(explain_older_peer)
+        request.execute(self.endpoints).await
     }
 
     async fn put(self, document: Vec<u8>) -> Result<(), Fault> {
@@ -119,10 +118,9 @@ impl Setting<'_> {
             .header("content-type", "application/json")
             .bytes(document.into());
         if self.name != POLICY {
-            return request.execute(self.endpoints).await.map_err(explain_older_peer);
+            return request.execute(self.endpoints).await;
         }
-        let summary: PolicySummary =
-            request.send(self.endpoints).await.map_err(explain_older_peer)?;
+        let summary: PolicySummary = request.send(self.endpoints).await?;
         if summary.public {
             let effect = match summary.public_write {
                 true => "it lets anonymous clients overwrite or delete objects",
@@ -164,11 +162,6 @@ fn without_envelope(bytes: Vec<u8>) -> Vec<u8> {
         }
         _ => bytes,
     }
-}
-
-/// A missing bucket gets the same status as a missing route.
-fn explain_older_peer(fault: Fault) -> Fault {
-    if fault.detail.contains("no route matches") { explain_missing_route(fault) } else { fault }
 }
 
 #[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
