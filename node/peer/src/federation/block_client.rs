@@ -93,11 +93,21 @@ pub(super) struct RemoteDag<E: Env> {
 impl<E: Env> RemoteDag<E> {
     /// Returns the verified block at the end of `path`.
     pub(super) async fn get(&self, path: Vec<Cid>) -> Result<Bytes, Fault> {
+        self.get_sized(path, None).await
+    }
+
+    /// Like [`Self::get`], with a [`BlockPath::length_hint`].
+    pub(super) async fn get_sized(
+        &self,
+        path: Vec<Cid>,
+        length_hint: Option<u32>,
+    ) -> Result<Bytes, Fault> {
         if path.len() > BLOCK_PATH_LENGTH_MAX {
             let detail = format!("{} is more than {BLOCK_PATH_LENGTH_MAX} blocks deep", self.root);
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let block = BlockPath::new(self.root, path);
+        let mut block = BlockPath::new(self.root, path);
+        block.length_hint = length_hint;
         // A root is never cached, so that a withdrawal stops the next download.
         if block.cid() == self.root {
             return Box::pin(self.transfer(block)).await;

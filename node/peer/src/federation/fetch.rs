@@ -112,8 +112,10 @@ async fn prefetch<E: Env>(dag: RemoteDag<E>, path: Vec<Cid>, node: Bytes) {
     let mut links = Node::decode(&node, READ_LINKS_MAX).unwrap_or_default().links;
     links.retain(|link| !link.name.is_empty() && link.dag_bytes <= SMALL_ENTRY_BYTES);
     // The CLI starts with the last entry.
-    let entries: Vec<Cid> = links.iter().rev().map(|link| link.cid).collect();
-    let requests = stream::iter(entries).map(|cid| dag.get([path.as_slice(), &[cid]].concat()));
+    let entries: Vec<_> =
+        links.iter().rev().map(|link| (link.cid, u32::try_from(link.dag_bytes).ok())).collect();
+    let requests = stream::iter(entries)
+        .map(|(cid, length)| dag.get_sized([path.as_slice(), &[cid]].concat(), length));
     let mut blocks = requests.buffer_unordered(PREFETCH_ENTRIES);
     let mut bytes = 0;
     while bytes < PREFETCH_BYTES

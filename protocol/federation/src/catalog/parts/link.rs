@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use protocol_base::limits::CHUNK_BYTES;
-use protocol_base::{Cid, Codec, Instant};
+use protocol_base::{Codec, Instant};
+
+use super::BlockPath;
 
 /// Concurrent requests. Several keep the link busy while one opens its stream.
 const REQUESTS_MAX: u32 = 4;
@@ -68,8 +70,9 @@ impl Link {
         (requests < requests_max && bytes < self.budget).then_some(limit)
     }
 
-    pub(super) fn expected_length(&self, cid: Cid) -> u32 {
-        if cid.codec() == Codec::Raw { self.leaf_bytes } else { NODE_BYTES }
+    pub(super) fn expected_length(&self, block: &BlockPath) -> u32 {
+        let usual = if block.cid().codec() == Codec::Raw { self.leaf_bytes } else { NODE_BYTES };
+        block.length_hint.map_or(usual, |hint| hint.min(CHUNK_BYTES))
     }
 
     /// Returns the time that `bytes` take. An unmeasured link counts as fast, so that it is tried.

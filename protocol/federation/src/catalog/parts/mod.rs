@@ -27,12 +27,15 @@ pub struct BlockPath {
     pub root: Cid,
     /// The chain of links from the root, which is excluded, to the block.
     pub path: Vec<Cid>,
+    /// The length that the block's parent states. It only guides batching, and is not sent.
+    #[serde(skip)]
+    pub length_hint: Option<u32>,
 }
 
 impl BlockPath {
     #[must_use]
     pub const fn new(root: Cid, path: Vec<Cid>) -> Self {
-        Self { root, path }
+        Self { root, path, length_hint: None }
     }
 
     #[must_use]

@@ -200,7 +200,7 @@ impl<T> Scheduler<T> {
         };
         for position in &wants {
             let want = self.wants.get_mut(position)?;
-            let length = link.expected_length(want.block.cid());
+            let length = link.expected_length(&want.block);
             let new = Claim { length, next: None, slices: BTreeMap::new() };
             want.claims.entry(peer).or_insert(new).next =
                 (wants.len() == 1 && !is_whole).then_some(request.offset + request.limit);
@@ -260,7 +260,7 @@ impl<T> Scheduler<T> {
             if !batch.is_empty() && (bytes >= limit || path_links > PATH_LINKS_MAX) {
                 break;
             }
-            bytes += link.expected_length(want.block.cid());
+            bytes += link.expected_length(&want.block);
             batch.push(*position);
         }
         (!batch.is_empty()).then_some(batch)
