@@ -100,7 +100,7 @@ pub(crate) enum BucketCommand {
     },
     /// List buckets
     #[command(after_help = "Example: shoal bucket ls\n\n\
-                      PUBLIC is `yes` if anyone can download every object, `listing` if anyone can list the \
+                      PUBLIC is `yes` if the cluster's audience can download every object, `listing` if anyone can list the \
                       bucket over S3, and `access` if its policy or ACL gives everyone or all users other access. It appears if any bucket is public or has an S3 VERSIONING mode. \
                       CLASS and TO-CONVERT appear if any bucket is erasure-coded or being converted. \
                       CONTENTS appears if any bucket has --index-contents.")]

@@ -73,7 +73,7 @@ pub(crate) enum FollowCommand {
         /// Folder to follow; NAME is a friend's name or a cluster ID
         #[arg(value_name = "NAME:BUCKET[/PREFIX]")]
         from: BucketPrefix,
-        /// Empty folder for the copy
+        /// Empty folder for the copy, or the folder of a removed follow to resume it
         #[arg(long, value_name = "BUCKET[/PREFIX]")]
         to: BucketPrefix,
         /// Limit on the copy, including replaced files, such as 50GB

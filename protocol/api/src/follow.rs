@@ -11,7 +11,7 @@ pub struct AddFollow {
     pub cluster: String,
     /// The origin's folder, as `BUCKET` or `BUCKET/PREFIX`.
     pub from: String,
-    /// The local folder, in the same form. It must be empty.
+    /// The local folder, in the same form. It must be empty, or an earlier copy from that origin.
     pub to: String,
     /// Limit on the size of the copy and its history in bytes.
     pub max_bytes: u64,

@@ -82,6 +82,36 @@ fn a_file_is_public_only_while_it_is_in_the_folder() {
 }
 
 #[test]
+fn a_later_folder_with_the_name_of_a_moved_or_deleted_one_is_private() {
+    let delete = |key: &str| Op::Delete {
+        bucket: name("docs"),
+        key: name(key),
+        precondition: Default::default(),
+    };
+    let rename =
+        |key: &str| ops::rename(object(&format!("docs/{key}")), object(&format!("docs/z{key}")));
+    for remove in [delete, rename] {
+        let mut cluster = upgraded();
+        for folder in ["a/b/", "a/"] {
+            cluster.admin(publish(folder, true));
+        }
+        let keys = [("a/x", 2), ("a/b/x", 1), ("a/", 0)];
+        for (key, _) in keys {
+            cluster.put("bob", &format!("docs/{key}")).unwrap();
+        }
+        for (key, folders_left) in keys {
+            cluster.admin(remove(key));
+            assert_eq!(
+                query::public_folders(&cluster.state, &name("docs")).unwrap().len(),
+                folders_left
+            );
+        }
+        cluster.put("bob", "docs/a/b/x").unwrap();
+        check_catalog(&cluster, &["a/b/x".to_owned()], &[]);
+    }
+}
+
+#[test]
 fn the_owner_publishes_unless_public_access_is_blocked() {
     let mut cluster = upgraded();
     cluster.admin(grant("docs", "ann", Access::Write));

@@ -132,11 +132,15 @@ fn files_for_friends_never_reach_a_wider_audience() {
     assert_eq!(set_published(&mut cluster, true), Err(Kind::Conflict));
     cluster.admin(audience(Audience::Friends));
     assert_eq!(set_published(&mut cluster, true), Ok(true));
-    assert_refused(&mut cluster, audience(Audience::Everyone), FollowRefusal::AudienceInUse(id));
+    assert_refused(
+        &mut cluster,
+        audience(Audience::Everyone),
+        FollowRefusal::AudienceInUse(folder("f/")),
+    );
     let website = Website::Elsewhere { host: "example.com".to_owned(), scheme: None };
     let setting = BucketSetting::Website(Some(Box::new(website)));
     let serve = Op::Setting(SettingOp::Bucket { name: name("docs"), setting });
-    assert_refused(&mut cluster, serve, FollowRefusal::AudienceInUse(id));
+    assert_refused(&mut cluster, serve, FollowRefusal::AudienceInUse(folder("f/")));
     let text = r#"{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*",
         "Action": "s3:GetObject", "Resource": "arn:aws:s3:::docs/*"}]}"#;
     let policy = policy::parse(text, &name("docs")).unwrap();
@@ -144,4 +148,39 @@ fn files_for_friends_never_reach_a_wider_audience() {
     cluster.admin(Op::Setting(SettingOp::Bucket { name: name("docs"), setting }));
     let refusal = FollowRefusal::PublicPolicy(name("docs"));
     assert_refused(&mut cluster, copy(id, "docs/f/y", None), refusal);
+}
+
+#[test]
+fn copies_keep_their_audience_after_the_follow_ends_and_it_can_resume() {
+    let mut cluster = upgraded();
+    cluster.admin(add(2, "sea"));
+    let mut limited = roster(2, 2);
+    limited.audience = Audience::Friends;
+    cluster.admin(set_roster(2, 2, limited));
+    cluster.admin(audience(Audience::Friends));
+    cluster.admin(grant("docs", "ann", Access::Write));
+    cluster.run("ann", follow("f/", true)).unwrap();
+    let id = cluster.index;
+    as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
+    assert_eq!(set_published(&mut cluster, true), Ok(true));
+    cluster.admin(remove(2));
+    for end in [FollowOp::Remove { id }.into(), Op::RemoveUser { name: name("ann") }] {
+        let mut cluster = cluster.clone();
+        cluster.admin(end);
+        for number in 0..=follow_state::FOLLOWS_MAX {
+            let id = cluster.admin(follow(&format!("{number}/"), false));
+            cluster.admin(FollowOp::Remove { id }.into());
+        }
+        let in_use = FollowRefusal::AudienceInUse(folder("f/"));
+        assert_refused(&mut cluster, audience(Audience::Everyone), in_use.clone());
+        assert_refused(&mut cluster, publish("", true), FollowRefusal::FriendsOnly);
+        assert_eq!(cluster.run("bob", follow("f/", false)), Err(FollowRefusal::NotEmpty.into()));
+        cluster.admin(follow("f/", false));
+        assert_refused(&mut cluster, audience(Audience::Everyone), in_use);
+        assert_eq!(set_published(&mut cluster, false), Ok(false));
+        cluster.admin(FollowOp::Remove { id }.into());
+        cluster.admin(audience(Audience::Everyone));
+        let by_hand = ops::set_public(name("docs"), name("f/x"), true);
+        assert_eq!(cluster.run("bob", by_hand), Err(FollowRefusal::FriendsOnly.into()));
+    }
 }

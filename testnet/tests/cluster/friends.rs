@@ -1,16 +1,19 @@
 //! The life of a friendship: linking, changes without gossip, an outage and a one-sided removal.
+//! Also a follow whose origin is not a friend.
 
 use std::time::Duration;
 
 use node_peer::federation::FriendLink;
 use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
+use protocol_api::{AddFollow, FollowState};
 use protocol_base::invite::secret_hash;
 use protocol_metadata::metadata::friends::{Audience, FriendOp, query};
 use protocol_metadata::metadata::{Actor, Op, SettingOp};
 use shoal_testnet::sim::scenario::catalogs::clients::{OBJECTS, set_public};
 use shoal_testnet::sim::scenario::catalogs::form_clusters;
 use shoal_testnet::sim::scenario::host::Host;
+use shoal_testnet::sim::scenario::requests::{actor, new_request, object_name};
 use shoal_testnet::sim::{self, CrashKind, World};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -82,4 +85,46 @@ async fn life_of_a_friendship(world: World) {
 #[test]
 fn friends_get_changes_promptly_and_report_outages_and_removal() {
     sim::run(1, false, life_of_a_friendship).unwrap();
+}
+
+async fn follow_through_outages(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 2]).await;
+    let [origin, follower] = [0, 1].map(|at: usize| clusters[at].hosts().pop().unwrap());
+    let wait = async |seconds: u64| world.clock().sleep(Duration::from_secs(seconds)).await;
+    let status = async || {
+        let follows = follower.call(TIMEOUT, async move |node| node.follows(None).await).await;
+        follows.unwrap().unwrap().pop().map(|it| (it.state, it.files)).unwrap()
+    };
+    let follow = AddFollow {
+        cluster: origin.node().unwrap().cluster().to_string(),
+        from: object_name("any").bucket.to_string(),
+        to: "copies".to_owned(),
+        max_bytes: 1 << 20,
+        publish: false,
+    };
+    wait(40).await;
+    // Without their origin, the imports fill the leader's slots.
+    origin.crash(CrashKind::Power);
+    let added = follower.call(TIMEOUT, async move |node| {
+        node.add_follow(actor(), new_request(node.env()), follow).await
+    });
+    added.await.unwrap().unwrap();
+    wait(5).await;
+    let mut stolen = 0;
+    for host in clusters[1].hosts() {
+        stolen +=
+            host.call(TIMEOUT, async move |node| node.queue().await).await.unwrap().unwrap().taken;
+    }
+    assert!(stolen > 0);
+    origin.boot();
+    wait(90).await;
+    assert_eq!(status().await, (FollowState::UpToDate, OBJECTS));
+    origin.crash(CrashKind::Power);
+    wait(40).await;
+    assert_eq!(status().await, (FollowState::OriginSilent, OBJECTS));
+}
+
+#[test]
+fn idle_peers_steal_imports_and_a_dead_origin_is_reported() {
+    sim::run(1, false, follow_through_outages).unwrap();
 }

@@ -56,13 +56,15 @@ pub(super) fn of_friend(
             let since = status.last_contact.map(|at| format!(" since {}", time_text(at)));
             let next = match own {
                 Reach::Direct | Reach::Relayed => {
-                    "link the clusters again with a new ticket from here.".to_owned()
+                    "link the clusters again with `shoal friend invite`.".to_owned()
                 }
                 Reach::Unreachable | Reach::Unknown => {
                     format!("one of you must become reachable. {OPEN_A_PORT}")
                 }
             };
-            let advice = format!("Ask whether their machines are on. If they are, {next}");
+            let advice = format!(
+                "Shoal keeps trying. Check that both of you are online. If that does not help, {next}"
+            );
             (
                 Reach::Unreachable,
                 format!("not reachable{}", since.unwrap_or_default()),

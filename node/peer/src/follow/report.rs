@@ -31,8 +31,8 @@ pub(crate) struct Report {
     pub(crate) state: FollowState,
     pub(crate) message: String,
     pub(crate) catalog: Option<(u64, u64)>,
-    /// The size limit and the consent that `state` takes into account.
-    settings: Option<(u64, Option<Consent>)>,
+    /// The size limit, the consent and the choice to publish that `state` takes into account.
+    settings: Option<(u64, Option<Consent>, bool)>,
     pub(crate) used_bytes: u64,
     pub(crate) files: u64,
     pub(crate) pending: u64,
@@ -51,7 +51,7 @@ impl Report {
 
     /// Withdraws a state that predates the user's last change to `follow`.
     pub(crate) fn for_settings(self, follow: &Follow) -> Self {
-        if self.settings.is_none_or(|it| it == (follow.max_bytes, follow.consent)) {
+        if self.settings.is_none_or(|it| it == (follow.max_bytes, follow.consent, follow.publish)) {
             return self;
         }
         Self { state: FollowState::Checking, message: CHECKING.to_owned(), ..self }
@@ -89,7 +89,7 @@ impl Progress {
             state,
             message,
             catalog: inputs.and_then(|it| it.catalog),
-            settings: inputs.map(|it| (it.follow.max_bytes, it.follow.consent)),
+            settings: inputs.map(|it| (it.follow.max_bytes, it.follow.consent, it.follow.publish)),
             used_bytes: self.used_bytes,
             files: counts.current,
             pending: counts.pending + counts.awaiting_consent + counts.over_limit,
@@ -113,7 +113,8 @@ impl Progress {
         } else if self.reach.is_none() {
             (FollowState::OriginSilent, "No catalog has arrived from the origin.".to_owned())
         } else if self.reach != Some(Reachability::Reached) {
-            (FollowState::OriginSilent, "The origin does not respond. The copy is kept.".to_owned())
+            let message = "The origin does not respond, or refuses this cluster. The copy is kept.";
+            (FollowState::OriginSilent, message.to_owned())
         } else if self.error.is_some() && !is_copying {
             (FollowState::Failed, "The copy is incomplete.".to_owned())
         } else if pending > 0 {

@@ -153,7 +153,7 @@ impl ClusterState {
     pub(super) fn contacts(&self) -> Vec<String> {
         match &self.preference {
             Some(Preference::Friend { contacts, .. }) => contacts.clone(),
-            Some(Preference::Followed) | None => self.head.contacts.clone(),
+            Some(Preference::Followed { .. }) | None => self.head.contacts.clone(),
         }
     }
 
@@ -253,7 +253,13 @@ impl ClusterState {
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
     pub(super) fn known(&self, now: Instant, silent: Duration) -> ClusterStatus {
         let is_silent = now.since(self.heard) > silent
-            || matches!(self.preference, Some(Preference::Friend { is_down: true, .. }));
+            || matches!(
+                self.preference,
+                Some(
+                    Preference::Friend { is_down: true, .. }
+                        | Preference::Followed { is_down: true }
+                )
+            );
         let reach = match self {
             _ if self.is_cut_off(now) => Reachability::CutOff,
             Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,

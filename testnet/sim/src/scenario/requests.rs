@@ -42,7 +42,8 @@ pub(super) fn key(number: u64) -> String {
 }
 
 /// Returns the full name of a key in the scenario's bucket.
-pub(super) fn object_name(key: &str) -> ObjectName {
+#[must_use]
+pub fn object_name(key: &str) -> ObjectName {
     let bucket = BucketName::new("simulated").expect("the name is valid");
     ObjectName { bucket, key: ObjectKey::new(key).expect("the name is valid") }
 }

@@ -81,7 +81,9 @@ impl Link {
     }
 
     fn preference(&self) -> Preference {
-        let Some(friend) = &self.friend else { return Preference::Followed };
+        let Some(friend) = &self.friend else {
+            return Preference::Followed { is_down: self.is_down() };
+        };
         let mut contacts = friend.roster.contacts.clone();
         contacts.sort_by_cached_key(|it| peer_of(it) != self.reached.map(|(peer, _)| peer));
         Preference::Friend {

@@ -112,13 +112,25 @@ async fn check<E: Env>(
             debug!(%cluster, %err, "cannot exchange rosters with a friend");
         }
     } else if let Some(known) = catalogs.known().iter().find(|known| known.cluster == cluster) {
-        let request = OverlayRequest::HeadsOf { clusters: Vec::new() };
-        let response = ask_any(&context.env, &known.contacts, &request).await;
-        if let Some((_, OverlayResponse::Heads(heads))) = response {
-            catalogs.links.offer_head(cluster, heads.into_iter().next());
-        }
+        Box::pin(probe(&context.env, &catalogs.links, cluster, &known.contacts)).await;
     }
     catalogs.links.schedule(cluster, context.env.now(), context.peers.view().peers().len());
+}
+
+/// Asks a followed cluster for its head, and records whether it sent one.
+async fn probe<E: Env>(env: &E, links: &Links, cluster: ClusterId, contacts: &[String]) {
+    // Older peers know only the second request, whose response is larger.
+    for request in [OverlayRequest::HeadsOf { clusters: Vec::new() }, OverlayRequest::Heads] {
+        match ask_any(env, contacts, &request).await {
+            Some((peer, OverlayResponse::Heads(heads))) => {
+                links.record(cluster, Contact::Reached(peer, env.wall()));
+                return links.offer_head(cluster, heads.into_iter().next());
+            }
+            Some((_, OverlayResponse::NotFound)) => {}
+            Some(_) | None => return links.record(cluster, Contact::Silent),
+        }
+    }
+    links.record(cluster, Contact::Refused);
 }
 
 /// Greets a friend at its stored contacts, and failing that at the addresses that it announces.

@@ -21,7 +21,10 @@ pub(super) const STRANGER_BURST: Duration = Duration::from_secs((512 << 20) / ST
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Preference {
-    Followed,
+    Followed {
+        /// Whether the cluster is silent or refuses this peer.
+        is_down: bool,
+    },
     Friend {
         /// Replaces the contacts of the head, which a removed member could have signed.
         contacts: Vec<String>,

@@ -77,7 +77,7 @@ impl Step<'_> {
             self.delete_token(table::number_in(&key)?)?;
         }
         self.delete_shares(Index::User(name))?;
-        self.delete_follows(|follow| follow.user == *name)?;
+        self.end_follows_of(name)?;
         self.delete(keys::user(name));
         self.delete(keys::user_created(name));
         self.delete(keys::account(name));

@@ -48,6 +48,7 @@ impl Step<'_> {
                 self.settle_folders(&name, new_name.filter(|to| to.bucket == name.bucket))?;
             }
             self.settle_removed_grants(&name, new_name)?;
+            self.withdraw_vacated_folders(&name)?;
         }
         Ok(())
     }

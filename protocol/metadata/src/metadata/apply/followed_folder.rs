@@ -6,12 +6,13 @@ use super::object::check;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{Actor, ObjectName, Op, Precondition, Tag};
 use crate::metadata::effect::Effect;
+use crate::metadata::follows::keys::CopyRow;
 use crate::metadata::follows::{
     Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp, FollowRefusal, keys,
     query,
 };
 use crate::metadata::friends::{self, Audience};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Action, Operation, access_settings};
 use crate::metadata::query::{self as native, ListQuery};
@@ -37,17 +38,27 @@ impl Step<'_> {
             }
             FollowOp::Add { origin, from, to, max_bytes, publish } => {
                 let friend = friends::query::friend(&self.draft, origin)?;
+                let resumed = query::with_ended(&self.draft)?.into_iter().find(|it| {
+                    it.has_ended
+                        && (it.origin, &it.to) == (origin, &to)
+                        && self.require_self(&it.user).is_ok()
+                });
+                let friends_only = match friend {
+                    Some(friend) => friend.roster.audience == Audience::Friends,
+                    None => resumed.as_ref().is_some_and(|it| it.friends_only),
+                };
                 let follow = Follow {
-                    id: self.index,
+                    id: resumed.as_ref().map_or(self.index, |it| it.id),
                     user: self.require_user()?,
                     origin,
                     from,
                     to,
                     max_bytes,
                     publish,
-                    friends_only: friend.is_some_and(|it| it.roster.audience == Audience::Friends),
-                    written_bytes: 0,
+                    friends_only,
+                    written_bytes: resumed.map_or(0, |it| it.written_bytes),
                     consent: None,
+                    has_ended: false,
                 };
                 self.add_follow(&follow)?;
                 outcome = Outcome::TokenCreated { id: follow.id };
@@ -62,8 +73,8 @@ impl Step<'_> {
                 self.set(keys::follow(id), &Follow { consent, ..follow })?;
             }
             FollowOp::Remove { id } => {
-                self.managed_follow(id)?;
-                self.delete(keys::follow(id));
+                let follow = self.managed_follow(id)?;
+                self.set(keys::follow(id), &Follow { has_ended: true, ..follow })?;
             }
         }
         self.effect(Effect::MembersChanged);
@@ -101,6 +112,9 @@ impl Step<'_> {
             rights.check(&Operation::listing(Action::ListBucket, prefix, None))
         })?;
         self.check_follow_destination(&follow.to)?;
+        if !self.draft_has(&keys::follow(follow.id))? {
+            self.make_room_for_follow(&follow.to)?;
+        }
         self.check_follow_policy(follow)?;
         if follow.publish && !query::publishes(&self.draft, follow)? {
             return Err(FollowRefusal::FriendsOnly.into());
@@ -114,21 +128,36 @@ impl Step<'_> {
         if let Some(other) = others.iter().find(|other| other.to.overlaps(bucket, prefix)) {
             return Err(FollowRefusal::Overlaps(other.id).into());
         }
-        if others.len() >= FOLLOWS_MAX {
-            return Err(FollowRefusal::TooMany.into());
-        }
-        let first = ListQuery { prefix: prefix.clone(), limit: 2, ..ListQuery::default() };
-        let objects = native::list(&self.draft, bucket, &first)?.objects;
-        // An empty folder may have a marker object.
-        if objects.iter().any(|object| object.name.key.as_str() != prefix) {
-            return Err(FollowRefusal::NotEmpty.into());
-        }
         if native::is_bucket_public(&self.draft, bucket)?
             || native::public_folders(&self.draft, bucket)?.iter().any(|it| to.overlaps(bucket, it))
         {
             return Err(FollowRefusal::PublishedDestination.into());
         }
         self.require_kept_versions(bucket)
+    }
+
+    /// Requires an empty destination and a free row, for which it may forget an ended follow.
+    fn make_room_for_follow(&mut self, to: &Folder) -> Result<(), Stop> {
+        let first = ListQuery { prefix: to.prefix.clone(), limit: 2, ..ListQuery::default() };
+        let objects = native::list(&self.draft, &to.bucket, &first)?.objects;
+        // An empty folder may have a marker object.
+        if objects.iter().any(|object| object.name.key.as_str() != to.prefix) {
+            return Err(FollowRefusal::NotEmpty.into());
+        }
+        self.delete_follows(|it| {
+            it.to.bucket == to.bucket && it.to.prefix.starts_with(&to.prefix)
+        })?;
+        let others = query::with_ended(&self.draft)?;
+        if others.len() < FOLLOWS_MAX {
+            return Ok(());
+        }
+        for other in others {
+            if !query::is_in_force(&self.draft, &other)? {
+                self.delete(keys::follow(other.id));
+                return Ok(());
+            }
+        }
+        Err(FollowRefusal::TooMany.into())
     }
 
     fn check_follow_policy(&self, follow: &Follow) -> Result<(), Stop> {
@@ -147,7 +176,8 @@ impl Step<'_> {
         key: &ObjectKey,
     ) -> Result<bool, Stop> {
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-        Ok(!Bugs::injected().has(Bug::TrimOnFollow) && self.draft_has(&keys::record(&name))?)
+        Ok(!Bugs::injected().has(Bug::TrimOnFollow)
+            && self.draft_has(&CopyRow::Record.of(&name))?)
     }
 
     fn require_kept_versions(&self, bucket: &BucketName) -> Result<(), Stop> {
@@ -175,7 +205,7 @@ impl Step<'_> {
         if record.is_published && !query::publishes(&self.draft, &follow)? {
             return Err(FollowRefusal::FriendsOnly.into());
         }
-        self.set(keys::record(name), record)?;
+        self.set(CopyRow::Record.of(name), record)?;
         Ok(follow)
     }
 
@@ -248,40 +278,56 @@ impl Step<'_> {
         &self,
         selects: impl Fn(&Follow) -> bool,
     ) -> Result<(), Stop> {
-        for follow in query::follows(&self.draft)?.into_iter().filter(selects) {
-            if follow.friends_only && query::publishes(&self.draft, &follow)? {
-                return Err(FollowRefusal::AudienceInUse(follow.id).into());
+        for follow in query::with_ended(&self.draft)?.into_iter().filter(selects) {
+            if (follow.friends_only && !follow.has_ended && query::publishes(&self.draft, &follow)?)
+                || query::has_restricted(&self.draft, &follow, CopyRow::Public)?
+            {
+                return Err(FollowRefusal::AudienceInUse(follow.to).into());
             }
         }
         Ok(())
     }
 
-    /// Removes the record of a deleted copy, and refuses to publish a copy that must stay private.
+    /// Updates the rows of a copy whose current version changes, and refuses to publish one that must
+    /// stay private.
     pub(super) fn settle_copy_record(
         &mut self,
         name: &ObjectName,
-        current: Option<&ObjectVersion>,
+        before: Option<&ObjectVersion>,
+        after: Option<&ObjectVersion>,
     ) -> Result<(), Stop> {
-        if current.is_some_and(|version| !version.public) {
+        if after.is_some_and(|it| !it.public) && before.is_none_or(|it| !it.public) {
             return Ok(());
         }
         let Some(record) = query::record(&self.draft, name)? else { return Ok(()) };
-        let Some(content) = current.and_then(|version| version.content.as_ref()) else {
-            self.delete(keys::record(name));
+        if after.is_none() {
+            self.delete(CopyRow::Record.of(name));
+        }
+        let published = after.filter(|it| it.public).and_then(|it| it.content.as_ref());
+        if published.is_none_or(|content| content.root != record.root) {
+            self.delete(CopyRow::Public.of(name));
             return Ok(());
-        };
-        if content.root == record.root
-            && let Some(follow) = query::follow(&self.draft, record.follow)?
+        }
+        if let Some(follow) = self.get::<Follow>(&keys::follow(record.follow))?
             && self.must_stay_private(&follow)?
         {
             return Err(FollowRefusal::FriendsOnly.into());
         }
+        self.set_flag(CopyRow::Public.of(name));
         Ok(())
     }
 
-    /// Removes the follows of a user or a bucket that is being removed.
-    pub(super) fn delete_follows(&mut self, ends: impl Fn(&Follow) -> bool) -> Result<(), Stop> {
-        for follow in query::follows(&self.draft)?.into_iter().filter(ends) {
+    pub(super) fn end_follows_of(&mut self, user: &UserName) -> Result<(), Stop> {
+        for follow in query::follows(&self.draft)?.into_iter().filter(|it| it.user == *user) {
+            self.set(keys::follow(follow.id), &Follow { has_ended: true, ..follow })?;
+            self.effect(Effect::MembersChanged);
+        }
+        Ok(())
+    }
+
+    /// Forgets the selected follows, which must have no copies.
+    pub(super) fn delete_follows(&mut self, selects: impl Fn(&Follow) -> bool) -> Result<(), Stop> {
+        for follow in query::with_ended(&self.draft)?.into_iter().filter(selects) {
             self.delete(keys::follow(follow.id));
             self.effect(Effect::MembersChanged);
         }

@@ -162,7 +162,7 @@ impl Step<'_> {
             self.set_flag(keys::peer(*peer, friend.cluster));
         }
         let friends_only = friend.roster.audience == Audience::Friends;
-        for follow in follows::query::follows(&self.draft)? {
+        for follow in follows::query::with_ended(&self.draft)? {
             if follow.origin == friend.cluster && follow.friends_only != friends_only {
                 self.set(follows::keys::follow(follow.id), &Follow { friends_only, ..follow })?;
             }

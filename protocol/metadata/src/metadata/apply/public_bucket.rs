@@ -3,6 +3,7 @@
 use protocol_base::limits::CATALOG_ENTRIES_MAX;
 
 use super::step::{Step, Stop, invalid};
+use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::follows::{self, FollowRefusal};
 use crate::metadata::name::BucketName;
@@ -73,6 +74,26 @@ impl Step<'_> {
         self.start_scan(name, prefix)
     }
 
+    /// Ends the publication of the folders that lost their last object when `name` was removed.
+    /// Otherwise a later folder of the same name would be public.
+    pub(super) fn withdraw_vacated_folders(&mut self, name: &ObjectName) -> Result<(), Stop> {
+        let ObjectName { bucket, key } = name;
+        if !query::has_public_folders(&self.draft, bucket)? || !self.existed_before(name)? {
+            return Ok(());
+        }
+        for (slash, _) in key.as_str().match_indices('/').take(PUBLIC_FOLDER_DEPTH_MAX) {
+            let folder = &key.as_str()[..=slash];
+            let row = keys::public_folder(bucket, folder);
+            if self.get::<PublicBucket>(&row)?.is_some_and(|record| record.entries == 0)
+                && self.folder_absence(folder, name)?.is_some()
+            {
+                self.delete(row);
+                self.decrement(keys::public_folder_count(bucket))?;
+            }
+        }
+        Ok(())
+    }
+
     fn authorize_visibility(
         &self,
         name: &BucketName,
@@ -84,8 +105,15 @@ impl Step<'_> {
             let publish =
                 Operation::on_bucket(Action::PutBucketAcl).with_acl(Acl::PublicRead.name());
             self.checked(name, |rights| rights.check(&publish).and(rights.check_publishing()))?;
-            if follows::query::follows(&self.draft)?.iter().any(|it| it.to.overlaps(name, prefix)) {
-                return Err(FollowRefusal::PublishedDestination.into());
+            for follow in follows::query::with_ended(&self.draft)? {
+                if follow.to.overlaps(name, prefix)
+                    && follows::query::is_in_force(&self.draft, &follow)?
+                {
+                    return Err(match follow.has_ended {
+                        true => FollowRefusal::FriendsOnly.into(),
+                        false => FollowRefusal::PublishedDestination.into(),
+                    });
+                }
             }
         }
         Ok(bucket)

@@ -184,7 +184,7 @@ impl Step<'_> {
             }
         }
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-        self.settle_copy_record(&name, after)?;
+        self.settle_copy_record(&name, before, after)?;
         self.update_catalog(&name, before, after)?;
         self.effect(Effect::ObjectChanged { name });
         match after {

@@ -3,6 +3,7 @@
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys::Key;
 use crate::metadata::keys::table::FOLLOW;
+use crate::metadata::name::BucketName;
 
 pub(in crate::metadata) const FOLLOWS: &[u8] = &[FOLLOW, 0];
 
@@ -10,6 +11,20 @@ pub(in crate::metadata) fn follow(id: u64) -> Vec<u8> {
     [FOLLOWS, &id.to_be_bytes()].concat()
 }
 
-pub(in crate::metadata) fn record(name: &ObjectName) -> Vec<u8> {
-    Key::of(FOLLOW).bytes(&[1]).terminated(name.bucket.as_str()).text(name.key.as_str()).end()
+/// The kinds of rows that are keyed by the name of a copy.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::metadata) enum CopyRow {
+    Record = 1,
+    /// A flag that exists while the current version is public and has the record's content.
+    Public = 2,
+}
+
+impl CopyRow {
+    pub(in crate::metadata) fn of(self, name: &ObjectName) -> Vec<u8> {
+        self.below(&name.bucket, name.key.as_str())
+    }
+
+    pub(super) fn below(self, bucket: &BucketName, prefix: &str) -> Vec<u8> {
+        Key::of(FOLLOW).bytes(&[self as u8]).terminated(bucket.as_str()).text(prefix).end()
+    }
 }

@@ -5,7 +5,7 @@
 //! 1. A follow writes only below its destination, with its user's current rights.
 //! 2. It replaces only the version that was planned, and keeps that version.
 //! 3. Its destination never overlaps a published folder, so a copy is public only by its own flag.
-//! 4. It does not publish to everyone what the origin publishes to friends.
+//! 4. It does not publish to everyone what the origin publishes to friends, even after it has ended.
 
 pub(super) mod keys;
 pub mod query;
@@ -22,7 +22,8 @@ use super::refusal::Refusal;
 use super::setting::{SettingOp, SettingRefusal};
 use super::value::Content;
 
-/// Follows of one cluster. Each keeps a catalog from being evicted.
+/// Follows of one cluster. Each keeps a catalog from being evicted. A new follow can take the
+/// place of an ended one.
 pub const FOLLOWS_MAX: usize = 64;
 
 /// A folder in this cluster or another.
@@ -76,6 +77,8 @@ pub struct Follow {
     /// The total size of all copies that were ever written.
     pub written_bytes: u64,
     pub consent: Option<Consent>,
+    /// An ended follow is kept, so that it can resume and its copies keep their audience.
+    pub has_ended: bool,
 }
 
 /// A user's consent to a mass rewrite.
@@ -119,8 +122,8 @@ pub struct FollowCopy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FollowOp {
-    /// Starts a follow for the actor, and creates a missing bucket. Gives
-    /// [`super::Outcome::TokenCreated`] with its id.
+    /// Starts a follow for the actor, and creates a missing bucket. It resumes an ended follow with
+    /// the same origin and destination. Gives [`super::Outcome::TokenCreated`] with its id.
     Add { origin: ClusterId, from: Folder, to: Folder, max_bytes: u64, publish: bool },
     /// Changes the size limit. For the follow's user and administrators.
     SetLimit { id: u64, max_bytes: u64 },
@@ -136,12 +139,12 @@ pub enum FollowOp {
 }
 
 impl FollowOp {
-    /// Returns the action and its description for the audit log entry `index`.
-    pub(super) fn describe(&self, index: u64) -> (&'static str, String) {
+    /// Returns the action and its description for the audit log.
+    pub(super) fn describe(&self) -> (&'static str, String) {
         match self {
             Self::Add { origin, from, to, publish, .. } => {
                 let kind = if *publish { "published" } else { "private" };
-                ("follow.add", format!("add {kind} follow {index} from {origin}:{from} to {to}"))
+                ("follow.add", format!("add a {kind} follow from {origin}:{from} to {to}"))
             }
             Self::SetLimit { id, max_bytes } => {
                 ("follow.set", format!("limit follow {id} to {max_bytes} bytes"))
@@ -167,7 +170,9 @@ impl From<FollowOp> for Op {
 pub enum FollowRefusal {
     #[error("follow {0} does not exist; list follows with `shoal follow ls`")]
     NoFollow(u64),
-    #[error("too many follows; remove one first (the limit is {FOLLOWS_MAX})")]
+    #[error(
+        "too many follows; remove one, and delete its copies if they are only for friends (the limit is {FOLLOWS_MAX})"
+    )]
     TooMany,
     #[error("the destination already has files; choose a new or empty folder")]
     NotEmpty,
@@ -186,9 +191,9 @@ pub enum FollowRefusal {
     )]
     FriendsOnly,
     #[error(
-        "follow {0} publishes files that their origin shows only to friends; remove it with `shoal follow rm {0}` and unpublish its copies first"
+        "{0} publishes files that their origin shows only to friends; first run `shoal follow rm {0}` if it is still followed, and then `shoal unpublish -r {0}`"
     )]
-    AudienceInUse(u64),
+    AudienceInUse(Folder),
     #[error("follow {0} would exceed its size limit; raise it with `shoal follow set`")]
     OverLimit(u64),
     #[error(

@@ -2,6 +2,7 @@
 
 use protocol_base::limits::LIST_ROWS_MAX;
 
+use super::keys::CopyRow;
 use super::{CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
 use crate::metadata::command::ObjectName;
 use crate::metadata::friends::{self, Audience};
@@ -12,19 +13,41 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::ObjectVersion;
 
-/// Returns all follows, oldest first.
+/// Returns the follows that have not ended, oldest first.
 pub fn follows(source: &dyn Source) -> Result<Vec<Follow>, SourceError> {
+    Ok(with_ended(source)?.into_iter().filter(|follow| !follow.has_ended).collect())
+}
+
+pub(in crate::metadata) fn with_ended(source: &dyn Source) -> Result<Vec<Follow>, SourceError> {
     Ok(table::values(source, keys::FOLLOWS, None, FOLLOWS_MAX)?)
 }
 
-/// Returns a follow. Cost: one read.
+/// Returns a follow unless it has ended. Cost: one read.
 pub fn follow(source: &dyn Source, id: u64) -> Result<Option<Follow>, SourceError> {
-    Ok(table::get(source, &keys::follow(id))?)
+    Ok(table::get::<Follow>(source, &keys::follow(id))?.filter(|follow| !follow.has_ended))
+}
+
+/// Returns whether a follow's origin publishes only to friends, and one of its copies has `row`.
+pub(in crate::metadata) fn has_restricted(
+    source: &dyn Source,
+    follow: &Follow,
+    row: CopyRow,
+) -> Result<bool, SourceError> {
+    let prefix = row.below(&follow.to.bucket, &follow.to.prefix);
+    Ok(follow.friends_only && !table::rows(source, &prefix, None, 1)?.is_empty())
+}
+
+/// Returns whether a follow still writes copies, or protects those that it wrote.
+pub(in crate::metadata) fn is_in_force(
+    source: &dyn Source,
+    follow: &Follow,
+) -> Result<bool, SourceError> {
+    Ok(!follow.has_ended || has_restricted(source, follow, CopyRow::Record)?)
 }
 
 /// Returns what a follow last wrote under a name. Cost: one read.
 pub fn record(source: &dyn Source, name: &ObjectName) -> Result<Option<CopyRecord>, SourceError> {
-    Ok(table::get(source, &keys::record(name))?)
+    Ok(table::get(source, &CopyRow::Record.of(name))?)
 }
 
 /// Returns whether a follow should publish its copies now.

@@ -7,7 +7,7 @@ use super::{BUCKETS, Generator};
 use crate::metadata::follows::{self, CopyRecord, Folder, FollowCopy, FollowOp};
 use crate::metadata::friends::{self, Audience, FriendName, FriendOp, Roster};
 use crate::metadata::testing::{World, bucket, content, member, object};
-use crate::metadata::{Op, SettingOp, Tags, query};
+use crate::metadata::{Op, SettingOp, Source, Tags, query};
 
 impl Generator {
     pub(super) fn federation_op(&mut self, world: &World) -> Op {
@@ -43,6 +43,9 @@ impl Generator {
     /// Returns a command on a copy, if there is a follow.
     fn copy_op(&mut self, world: &World) -> Option<FollowOp> {
         let follow = follows::query::follows(&world.map).unwrap().pop()?;
+        if self.one_in(8) {
+            return Some(FollowOp::Remove { id: follow.id });
+        }
         let name = object(follow.to.bucket.as_str(), "a/b");
         let replaces = world.version(&name);
         let is_published = self.one_in(2);
@@ -78,8 +81,14 @@ pub(super) fn check(world: &World) {
         assert!(query::bucket(state, &follow.to.bucket).unwrap().is_some(), "{follow:?}");
         assert_eq!(query::publishes_later_files(state, &follow.to.bucket), Ok(false));
     }
-    for name in names().filter(|name| world.version(name).is_none()) {
-        assert_eq!(follows::query::record(state, &name), Ok(None));
+    for name in names() {
+        let current = query::object(state, &name.bucket, &name.key).unwrap();
+        let record = follows::query::record(state, &name).unwrap();
+        assert!(current.is_some() || record.is_none(), "{name:?}");
+        let published = current.filter(|it| it.public).and_then(|it| it.content);
+        let is_public = published.zip(record).is_some_and(|(it, record)| it.root == record.root);
+        let flag = Source::get(state, &follows::keys::CopyRow::Public.of(&name)).unwrap();
+        assert_eq!(flag.is_some(), is_public, "{name:?}");
     }
     for name in BUCKETS.map(bucket) {
         let has_folders = !query::public_folders(state, &name).unwrap().is_empty();

@@ -17,6 +17,7 @@ use protocol_metadata::metadata::{
 };
 use testnet_data::ops;
 
+use super::super::host::Host;
 use super::super::requests::{actor, fetch, new_request, object_name};
 use super::clients::{TIMEOUT, call, propose, put, read};
 use super::friends::{self, Home};
@@ -48,12 +49,18 @@ fn files_in(state: &dyn Source, folder: &str) -> Result<Vec<(Option<Cid>, bool)>
     (0..FILES).map(|number| describe(file(folder, number))).collect()
 }
 
+async fn add(host: &Host, follow: AddFollow) -> Option<u64> {
+    call(host, async move |node| node.add_follow(actor(), new_request(node.env()), follow).await)
+        .await
+}
+
 /// The workload and the oracle of one follow.
 pub(super) struct FollowedFolder {
     origin: Home,
     follower: Home,
     prng: Prng,
     id: u64,
+    request: AddFollow,
     max_bytes: u64,
     /// Every content that the copy was seen to have, except in the edited file.
     copied: BTreeSet<Cid>,
@@ -76,12 +83,18 @@ impl FollowedFolder {
             publish: true,
         };
         propose(&host, ops::keep_versions(bucket, Some(1))).await?;
-        let added = call(&host, async move |node| {
-            node.add_follow(actor(), new_request(node.env()), follow).await
-        });
-        let id = added.await?;
+        let id = add(&host, follow.clone()).await?;
         let copied = BTreeSet::new();
-        let mut folder = Self { origin, follower, prng, id, max_bytes, copied, is_edited: false };
+        let mut folder = Self {
+            origin,
+            follower,
+            prng,
+            id,
+            request: follow,
+            max_bytes,
+            copied,
+            is_edited: false,
+        };
         folder.set_published(true).await;
         for number in 0..FILES {
             folder.write(number).await;
@@ -119,7 +132,23 @@ impl FollowedFolder {
                 let host = self.follower.any_host(&mut self.prng);
                 self.is_edited |= put(&host, file("in", EDITED), "edit".into(), false).await;
             }
+            7 => {
+                let host = self.follower.any_host(&mut self.prng);
+                propose(&host, FollowOp::Remove { id: self.id }.into()).await;
+                self.resume(&host).await;
+            }
             _ => self.write(number).await,
+        }
+    }
+
+    async fn resume(&mut self, host: &Host) {
+        // The audiences may forbid publishing by now.
+        for publish in [true, false] {
+            if let Some(id) = add(host, AddFollow { publish, ..self.request.clone() }).await
+                && id != self.id
+            {
+                self.report(Property::Named, format!("follow {} resumed as {id}", self.id));
+            }
         }
     }
 
@@ -210,7 +239,10 @@ impl FollowedFolder {
             return Err("the clusters are not linked".to_owned());
         }
         let status = call(&follower, async |node| node.follows(None).await).await;
-        let status = status.and_then(|mut all| all.pop()).ok_or("the follow has no status")?;
+        let Some(status) = status.and_then(|mut all| all.pop()) else {
+            self.resume(&follower).await;
+            return Err("the follow has no status".to_owned());
+        };
         let Self { id, max_bytes, .. } = *self;
         if status.state == FollowState::OverLimit {
             propose(&follower, FollowOp::SetLimit { id, max_bytes }.into()).await;
@@ -231,7 +263,8 @@ impl FollowedFolder {
         for number in (0..FILES).filter(|number| *number != EDITED) {
             let (root, is_listed) = originals[number];
             let copy = copies[number];
-            let expected = if is_listed { (root, may_publish) } else { (copy.0, false) };
+            let expected =
+                if is_listed { (root, may_publish && status.publish) } else { (copy.0, false) };
             if copy != expected {
                 return Err(format!("the copy of file {number} is {copy:?}, not {expected:?}"));
             }

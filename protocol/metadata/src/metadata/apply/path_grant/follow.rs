@@ -73,7 +73,10 @@ impl Step<'_> {
         self.settle_shared_folders(name, new_name)
     }
 
-    fn existed_before(&self, ObjectName { bucket, key }: &ObjectName) -> Result<bool, Stop> {
+    pub(in crate::metadata::apply) fn existed_before(
+        &self,
+        ObjectName { bucket, key }: &ObjectName,
+    ) -> Result<bool, Stop> {
         Ok(self.draft.base().get(&keys::object(bucket, key))?.is_some())
     }
 
