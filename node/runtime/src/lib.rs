@@ -5,4 +5,7 @@
 pub mod cache;
 mod compat;
 pub mod env;
+mod opaque;
 pub mod rpc;
+
+pub use opaque::Opaque;

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use node_runtime::Opaque;
 use node_runtime::env::{Env, Extractor, WebhookClient};
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
@@ -166,7 +167,8 @@ impl Machine {
         self.world.record(format_args!("boot {}", self.address), &[]);
         *lock(&self.process) = Some(Arc::clone(&process));
         let net = SimNet::attach(&process);
-        SimEnv { net, disk: SimDisk::new(Arc::clone(&self.device), Arc::clone(&process)), process }
+        let disk = SimDisk::new(Arc::clone(&self.device), Arc::clone(&process));
+        SimEnv { net: Opaque::new(net), disk: Opaque::new(disk), process: Opaque::new(process) }
     }
 
     /// Crashes the process, if one is running, and applies `loss` to the disk.
@@ -253,9 +255,9 @@ pub(crate) fn fill(prng: &mut Prng, bytes: &mut [u8]) {
 /// The [`Env`] of one simulated process.
 #[derive(Clone, Debug)]
 pub struct SimEnv {
-    process: Arc<SimProcess>,
-    net: SimNet,
-    disk: SimDisk,
+    process: Opaque<Arc<SimProcess>>,
+    net: Opaque<SimNet>,
+    disk: Opaque<SimDisk>,
 }
 
 impl SimEnv {

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use node_runtime::Opaque;
 use node_runtime::env::WebhookClient;
 use protocol_base::{Prng, WallTime};
 use tokio::sync::Notify;
@@ -31,7 +32,7 @@ const APPEND_DELAY_MAX: Duration = Duration::from_secs(1);
 /// The shared state of one simulation run. Clones refer to the same run.
 #[derive(Clone, Debug)]
 pub struct World {
-    shared: Arc<Shared>,
+    shared: Opaque<Shared>,
 }
 
 #[derive(Debug)]
@@ -56,7 +57,7 @@ impl World {
         let mut prng = Prng::new(seed);
         let network = Network::new(prng.fork());
         Self {
-            shared: Arc::new(Shared {
+            shared: Opaque::new(Shared {
                 clock,
                 rng: SharedRng::new(prng),
                 trace: Mutex::new(Trace::new(verbose)),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
+use node_runtime::Opaque;
 use node_runtime::env::{
     Batch, Database, Disk, DiskError, Durability, Map, MapReader, Space, Volume,
 };
@@ -42,7 +43,7 @@ impl std::fmt::Debug for RealDisk {
 /// A shared handle to the threads of an open disk.
 #[derive(Clone)]
 pub(super) struct DiskThreads {
-    inner: Arc<Inner>,
+    inner: Opaque<Arc<Inner>>,
     /// The volume that file calls use.
     volume: usize,
     /// For an open file: the volume as it was attached when the file was opened.
@@ -204,7 +205,13 @@ impl RealDisk {
         let running = RwLock::new(Some(Running { senders, cache: resources.cache, threads }));
         let cipher = options.cipher.clone();
         let inner = Inner { volumes, separate_data_dir, health, cipher, cut_records, running };
-        Ok(Self { opened: DiskThreads { inner: Arc::new(inner), volume: 0, attachment: None } })
+        Ok(Self {
+            opened: DiskThreads {
+                inner: Opaque::new(Arc::new(inner)),
+                volume: 0,
+                attachment: None,
+            },
+        })
     }
 
     /// Adds the disk's metrics to `registry`.
@@ -433,7 +440,7 @@ impl Disk for RealDisk {
     fn volume(&self, index: usize) -> Self {
         Self {
             opened: DiskThreads {
-                inner: Arc::clone(&self.opened.inner),
+                inner: self.opened.inner.clone(),
                 volume: index,
                 attachment: None,
             },

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
+use node_runtime::Opaque;
 use node_runtime::env::{Env, Extractor, WebhookClient};
 use protocol_base::{Instant, Prng, WallTime};
 use tokio::runtime::Handle;
@@ -24,7 +25,7 @@ const COMPUTE_MAX: usize = 16;
 /// The environment of the daemon.
 #[derive(Clone, Debug)]
 pub struct RealEnv {
-    shared: Arc<EnvShared>,
+    shared: Opaque<EnvShared>,
     net: RealNet,
     disk: RealDisk,
 }
@@ -55,7 +56,7 @@ impl RealEnv {
             webhooks: Arc::new(HttpWebhooks::default()),
             extractor: OnceLock::new(),
         };
-        Self { shared: Arc::new(shared), net, disk }
+        Self { shared: Opaque::new(shared), net, disk }
     }
 
     /// Lets this peer extract the text of documents.

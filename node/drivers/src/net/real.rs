@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
+use node_runtime::Opaque;
 use node_runtime::env::{
     FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
     Reach, Route,
@@ -64,7 +65,7 @@ const GOSSIP_WAITING_MAX: usize = 256;
 
 /// A handle to the libp2p network. The network stops when the last clone is dropped.
 #[derive(Clone, Debug)]
-pub struct RealNet(Arc<Inner>);
+pub struct RealNet(Opaque<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -180,7 +181,7 @@ impl RealNet {
                 None => drop(handle.spawn(task.run())),
             }
         }
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Opaque::new(Inner {
             local: peer_id_of(&settings.key),
             links,
             connections,

@@ -1,7 +1,6 @@
 //! `flows::Context`, adapted to [`ObjectContext`].
 
-use std::sync::Arc;
-
+use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
 use node_runtime::env::Env;
 use node_runtime::rpc::Rpc;
@@ -31,7 +30,7 @@ pub struct Context<E: Env> {
     pub spread: ForwardPolicy,
     pub metrics: FlowMetrics,
     pub planted: Planted,
-    state: Arc<TransferState>,
+    state: Opaque<TransferState>,
 }
 
 impl<E: Env> Context<E> {
@@ -59,7 +58,7 @@ impl<E: Env> Context<E> {
             spread: ForwardPolicy::default(),
             metrics: FlowMetrics::default(),
             planted: Planted::default(),
-            state: Arc::default(),
+            state: Opaque::new(TransferState::default()),
         }
     }
 
@@ -102,7 +101,7 @@ impl<E: Env> Context<E> {
                 &federation.metrics,
             ),
             planted,
-            state: Arc::clone(&objects.state),
+            state: objects.state.clone(),
         }
     }
 
@@ -121,7 +120,7 @@ impl<E: Env> Context<E> {
             spread: self.spread,
             metrics: self.metrics.objects(),
             bugs: self.planted.bugs(),
-            state: Arc::clone(&self.state),
+            state: self.state.clone(),
         }
     }
 }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
+use node_runtime::Opaque;
 use node_runtime::env::Env;
 use node_services::index::{Document, Page};
 use node_services::meta::{Freshness, Meta};
@@ -57,12 +58,12 @@ pub(crate) use subsystems::Subsystems;
 #[derive(Clone, Debug)]
 pub struct Node<E: Env> {
     cluster: ClusterId,
-    pub(crate) subsystems: Arc<Subsystems<E>>,
-    heal: Heal,
-    scrub: Scrub,
-    search: Search,
-    catalogs: Catalogs,
-    follows: Arc<Follows<E>>,
+    pub(crate) subsystems: Opaque<Subsystems<E>>,
+    heal: Opaque<Heal>,
+    scrub: Opaque<Scrub>,
+    search: Opaque<Search>,
+    catalogs: Opaque<Catalogs>,
+    follows: Opaque<Follows<E>>,
     pub(crate) planted: Planted,
     /// The view that [`Self::context`] builds on first use. Its type belongs to a higher layer.
     pub(crate) context: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,

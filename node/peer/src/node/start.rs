@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
 use node_runtime::env::{Env, GuestProtocol, Membership, Net};
 use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
@@ -114,7 +115,7 @@ pub async fn start<E: Env>(
         spread: settings.spread,
         metrics: ObjectMetrics::default(),
         bugs: settings.bugs(),
-        state: Arc::new(TransferState::new(options.memory.transfer_bytes)),
+        state: Opaque::new(TransferState::new(options.memory.transfer_bytes)),
     };
     let mut subsystems = Subsystems::new(objects, &settings, options.witness);
     let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
@@ -125,17 +126,17 @@ pub async fn start<E: Env>(
         follows: follows.clone(),
     });
     subsystems.repair.conversion_space = handler.conversion_space.clone();
-    let subsystems = Arc::new(subsystems);
+    let subsystems = Opaque::new(subsystems);
     let planted = settings.bug_fields();
     let search = Search::over(settings.index).with_contents(contents);
     let node = Node {
         cluster,
         subsystems,
-        heal,
-        scrub,
-        search,
-        catalogs,
-        follows: Arc::new(follows),
+        heal: Opaque::new(heal),
+        scrub: Opaque::new(scrub),
+        search: Opaque::new(search),
+        catalogs: Opaque::new(catalogs),
+        follows: Opaque::new(follows),
         planted,
         context: Arc::default(),
     };
@@ -155,7 +156,7 @@ pub async fn start<E: Env>(
     }
     if has_contents {
         let context = node.subsystems.search.clone();
-        let indexer = search::run_content_indexer(context, node.search.clone());
+        let indexer = search::run_content_indexer(context, (*node.search).clone());
         node.env().spawn("search.contents", indexer);
     }
     Ok(node)
@@ -179,12 +180,15 @@ impl<E: Env> Node<E> {
         env.spawn("collect", repair::run_gc(repair.clone()));
         env.spawn("drain", repair::drain(repair.clone()));
         env.spawn("convert", repair::run_conversions(repair.clone()));
-        env.spawn("recovered", repair::restore_after_recovery(repair.clone(), self.heal.clone()));
-        env.spawn("references", repair::restore_references(repair.clone(), self.heal.clone()));
+        env.spawn(
+            "recovered",
+            repair::restore_after_recovery(repair.clone(), (*self.heal).clone()),
+        );
+        env.spawn("references", repair::restore_references(repair.clone(), (*self.heal).clone()));
         env.spawn("lost.search", repair::search_for_losses(repair.clone()));
         env.spawn("lost", repair::track_lost_content(repair.clone()));
         env.spawn("watchdog", cluster::watchdog(cluster.clone(), objects.store.clone()));
-        env.spawn("search", search::run_indexer(search.clone(), self.search.clone(), opened_at));
+        env.spawn("search", search::run_indexer(search.clone(), (*self.search).clone(), opened_at));
         Ok(())
     }
 
@@ -205,14 +209,14 @@ impl<E: Env> Node<E> {
             allowed: quota.allowed,
             blocked: quota.blocked,
         };
-        let catalogs = &self.catalogs;
+        let catalogs = self.catalogs();
         env.spawn("friends", federation::run_friends(context.clone(), catalogs.clone()));
         env.spawn("catalog.provide", federation::provide(context.clone()));
         env.spawn("catalog.tell", federation::announce_catalog(context.clone(), catalogs.clone()));
         let registry = federation::run_registry(context.clone(), catalogs.clone(), limits, gossip);
         env.spawn("catalog.keep", registry);
         let index =
-            PublicIndex { context: self.subsystems.search.clone(), search: self.search.clone() };
+            PublicIndex { context: self.subsystems.search.clone(), search: (*self.search).clone() };
         let server = federation::serve(context.clone(), catalogs.clone(), index, requests);
         env.spawn("catalog.answer", server);
         Ok(())
@@ -223,7 +227,7 @@ impl<E: Env> Node<E> {
         let context = &self.subsystems.repair;
         let corrupt = context.store.take_corrupt().ok_or_else(taken)?;
         let metrics = self.scrub.metrics().clone();
-        let rewriting = repair::rewrite(context.clone(), self.heal.clone(), metrics, corrupt);
+        let rewriting = repair::rewrite(context.clone(), (*self.heal).clone(), metrics, corrupt);
         context.env.spawn("scrub.rewrite", rewriting);
         context.env.spawn("scrub", repair::scrub(context.clone(), settings, inbox));
         Ok(())

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
 use node_runtime::env::Env;
 use node_runtime::rpc::Rpc;
@@ -66,7 +67,7 @@ pub struct ObjectContext<E: Env> {
     /// Counters.
     pub metrics: ObjectMetrics,
     pub(crate) bugs: Bugs,
-    pub(crate) state: Arc<TransferState>,
+    pub(crate) state: Opaque<TransferState>,
 }
 
 impl<E: Env> ObjectContext<E> {

@@ -19,6 +19,7 @@ mod task;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use node_runtime::Opaque;
 use node_runtime::env::{Env, Extractor};
 use node_services::store::StoreSettings;
 use protocol_base::format::FormatError;
@@ -38,7 +39,7 @@ pub(crate) use metrics::TextMetrics;
 /// A handle to this peer's texts. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Texts<E: Env> {
-    shared: Arc<TextShared<E>>,
+    shared: Opaque<TextShared<E>>,
 }
 
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl<E: Env> Texts<E> {
             queue: Mutex::default(),
             clients: Mutex::default(),
         };
-        Self { shared: Arc::new(shared) }
+        Self { shared: Opaque::new(shared) }
     }
 
     /// Returns the state of each root's cached text, without reading the texts.

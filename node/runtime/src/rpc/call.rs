@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::RpcMetrics;
 use super::window::Window;
+use crate::Opaque;
 use crate::env::{Env, Net};
 
 /// Minimum credit that a request uses, so that credit also limits the number of requests.
@@ -60,7 +61,7 @@ enum CreditPool {
 #[derive(Clone, Debug)]
 pub struct Rpc<E: Env> {
     env: E,
-    shared: Arc<RpcShared>,
+    shared: Opaque<RpcShared>,
 }
 
 #[derive(Debug, Default)]
@@ -126,7 +127,7 @@ impl<E: Env> Rpc<E> {
     pub fn new(env: E, metrics: RpcMetrics) -> Self {
         // Start at a random id, so that a late response to the previous process matches no request.
         let next_id = AtomicU64::new(env.prng().next_u64());
-        Self { env, shared: Arc::new(RpcShared { next_id, metrics, ..RpcShared::default() }) }
+        Self { env, shared: Opaque::new(RpcShared { next_id, metrics, ..RpcShared::default() }) }
     }
 
     #[must_use]

@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
+use node_runtime::Opaque;
 use node_runtime::env::MemoryBudget;
 use protocol_base::{ClusterId, Fault, Kind};
 use tantivy::schema::{Field, IndexRecordOption};
@@ -34,7 +35,7 @@ pub enum IndexChange {
 
 /// A search index. Clones share it.
 #[derive(Clone)]
-pub struct Index(pub(super) Arc<Inner>);
+pub struct Index(pub(super) Opaque<Arc<Inner>>);
 
 pub(super) struct Inner {
     /// `None` for an index in memory.
@@ -99,7 +100,8 @@ impl Index {
         let writer = Mutex::new(None);
         let health = Arc::default();
         let writer_bytes = memory.search_writer_bytes;
-        Ok(Self(Arc::new(Inner { folder, storage, health, fields, kind, writer, writer_bytes })))
+        let inner = Inner { folder, storage, health, fields, kind, writer, writer_bytes };
+        Ok(Self(Opaque::new(Arc::new(inner))))
     }
 
     pub(super) fn storage(&self) -> Arc<Storage> {

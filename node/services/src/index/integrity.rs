@@ -6,6 +6,7 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use node_runtime::Opaque;
 use node_runtime::env::Env;
 use protocol_base::Fault;
 use tantivy::SegmentMeta;
@@ -60,7 +61,7 @@ impl Index {
                     () = health.verify_now.notified() => {}
                     () = env.sleep_until(env.now().after(interval)) => {}
                 }
-                let Some(index) = weak.upgrade().map(Self) else { return };
+                let Some(index) = weak.upgrade().map(Opaque::new).map(Self) else { return };
                 env.compute(move || index.verify()).await;
                 env.sleep_until(env.now().after(RETRY_PAUSE)).await;
             }

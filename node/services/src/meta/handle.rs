@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use node_runtime::Opaque;
 use node_runtime::env::{Env, Net};
 use node_runtime::rpc::Rpc;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -51,7 +52,7 @@ const FOUND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A handle to this peer's Raft node and its copy of the metadata. Clones share it.
 pub struct Meta<E: Env> {
-    inner: Arc<Inner<E>>,
+    inner: Opaque<Inner<E>>,
     /// The request on whose behalf this handle proposes commands.
     client: Option<Arc<RequestContext>>,
 }
@@ -97,7 +98,7 @@ struct Inner<E: Env> {
 
 impl<E: Env> Clone for Meta<E> {
     fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), client: self.client.clone() }
+        Self { inner: self.inner.clone(), client: self.client.clone() }
     }
 }
 
@@ -112,7 +113,7 @@ impl<E: Env> Meta<E> {
     /// policies. Without one, a command counts as insecure and from an unknown address.
     #[must_use]
     pub fn for_client(&self, client: &Arc<RequestContext>) -> Self {
-        Self { inner: Arc::clone(&self.inner), client: Some(Arc::clone(client)) }
+        Self { inner: self.inner.clone(), client: Some(Arc::clone(client)) }
     }
 
     #[doc(hidden)]
@@ -193,7 +194,7 @@ impl<E: Env> Meta<E> {
             clock_id: env.prng().next_u64(),
             env,
         };
-        let meta = Self { inner: Arc::new(inner), client: None };
+        let meta = Self { inner: Opaque::new(inner), client: None };
         meta.env().spawn("meta.watch", meta.clone().watch(role_sender));
         meta.follow_timeouts().await;
         meta.enable_cluster_time().await;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use lru::LruCache;
+use node_runtime::Opaque;
 use node_runtime::env::{Disk, DiskError, Env, Map};
 use protocol_base::index;
 use protocol_base::limits::{
@@ -113,7 +114,7 @@ impl<E: Env> Shared<E> {
 
 /// A handle to the block store. Clones share it.
 pub struct Store<E: Env> {
-    pub(super) shared: Arc<Shared<E>>,
+    pub(super) shared: Opaque<Shared<E>>,
     pub(super) commands: mpsc::Sender<Command>,
     /// Limits the block bytes in the writer's queue.
     room: Arc<Semaphore>,
@@ -122,7 +123,7 @@ pub struct Store<E: Env> {
 impl<E: Env> Clone for Store<E> {
     fn clone(&self) -> Self {
         Self {
-            shared: Arc::clone(&self.shared),
+            shared: self.shared.clone(),
             commands: self.commands.clone(),
             room: Arc::clone(&self.room),
         }
@@ -146,7 +147,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
     let metrics = StoreMetrics::default();
     metrics.capacity_bytes.set(i64::try_from(settings.capacity_bytes).unwrap_or(i64::MAX));
     let (found, corrupt) = mpsc::channel(CORRUPT_MAX);
-    let shared = Arc::new(Shared {
+    let shared = Opaque::new(Shared {
         env: env.clone(),
         settings: settings.clone(),
         volumes: Arc::new(Volumes::new(env.disk().volumes())),
@@ -170,7 +171,7 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         failed: CancellationToken::new(),
         stopped: AtomicBool::new(false),
     });
-    let writer = Box::pin(Writer::recover(Arc::clone(&shared), settings)).await?;
+    let writer = Box::pin(Writer::recover(shared.clone(), settings)).await?;
     shared.has_unknown_references.store(shared.has_placeholder().await?, Ordering::Release);
     shared.has_late_placeholder.store(false, Ordering::Release);
     let (commands, queue) = mpsc::channel(STORE_QUEUE_COMMANDS_MAX);

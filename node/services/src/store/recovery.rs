@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use node_runtime::Opaque;
 use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
 use protocol_base::Instant;
 use protocol_base::index::{
@@ -40,7 +41,7 @@ pub(super) struct SegmentFile {
 impl<E: Env> Writer<E> {
     /// Recovers the store and returns its writer.
     pub(super) async fn recover(
-        shared: Arc<Shared<E>>,
+        shared: Opaque<Shared<E>>,
         settings: StoreSettings,
     ) -> Result<Self, StoreError> {
         let mut devices = Vec::new();

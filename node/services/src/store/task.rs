@@ -5,9 +5,10 @@
 //! does not touch the disk again.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
+use node_runtime::Opaque;
 use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map};
 use protocol_base::Instant;
 use protocol_base::fault_injection::Bugs;
@@ -34,7 +35,7 @@ pub(super) struct ActiveSegment<F> {
 
 /// State of the writer.
 pub(super) struct Writer<E: Env> {
-    pub(super) shared: Arc<Shared<E>>,
+    pub(super) shared: Opaque<Shared<E>>,
     pub(super) bugs: Bugs,
     pub(super) settings: StoreSettings,
     pub(super) table: SegmentTable,

@@ -171,7 +171,7 @@ impl<E: Env> UploadTask<E> {
         if self.complete {
             return;
         }
-        let state = Arc::clone(&self.context.state);
+        let state = self.context.state.clone();
         let bytes = self.held.values().filter_map(|held| Some(held.bytes.as_ref()?.len()));
         if bytes.sum::<usize>() <= TRANSFER_LATE_BYTES_MAX
             && let Ok(slot) = Arc::clone(&state.late).try_acquire_owned()
