@@ -4,5 +4,6 @@
 
 pub mod disk;
 pub mod env;
+mod erased;
 pub mod local_name;
 pub mod net;

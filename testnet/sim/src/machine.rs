@@ -310,7 +310,7 @@ impl Env for SimEnv {
     }
 
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.process.spawn(name, task);
+        self.process.spawn(name, task.boxed());
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {

@@ -16,6 +16,7 @@ pub(crate) mod headers;
 pub(crate) mod params;
 pub(crate) mod passwords;
 pub(crate) mod problem;
+pub(crate) mod route;
 pub(crate) mod session_store;
 mod throttle;
 

@@ -24,10 +24,10 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::Principal;
 use serde::Deserialize;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::common::client::context_of;
 use super::common::problem::{self, Failure};
+use super::common::route::routes;
 use super::common::{Api, Services, auth, guests};
 use access::Authorizer;
 use request::GatewayRequest;

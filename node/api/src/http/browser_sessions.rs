@@ -11,13 +11,13 @@ use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{self, LoginOp, LoginSession};
 use protocol_metadata::metadata::{Label, Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{documents, id_of, limit_of, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 /// Words of a `User-Agent` header and their meanings. Order matters, because a browser's header also names
 /// browsers later in this list.

@@ -22,13 +22,13 @@ use protocol_metadata::metadata::s3::{BucketChange, S3Op, query};
 use protocol_metadata::metadata::{BucketName, BucketSetting, Op, SettingOp, Source, SourceError};
 use serde::de::DeserializeOwned;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::documents::time_text;
 use super::{access, named, proposed, request_id};
 use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, body};
 
 /// The size limit of a settings document. It leaves room for the indentation of the largest setting that fits

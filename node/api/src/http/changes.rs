@@ -19,12 +19,12 @@ use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Source, UserName, query};
 use serde_json::json;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{access, info, limit_of, named};
 use crate::common::auth::{self, Caller, Credential, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, Services};
 
 /// The default and maximum wait. It is shorter than the timeouts of common proxies.

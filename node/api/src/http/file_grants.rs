@@ -20,7 +20,6 @@ use protocol_metadata::metadata::{
     UserName, query,
 };
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::grants::{access_document, access_of};
 use super::groups::group_name;
@@ -29,6 +28,7 @@ use super::{documents, id_of, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, file_details};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {

@@ -10,12 +10,12 @@ use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::follows::FollowOp;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{id_of, proposed, request_id};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 type Described = Result<Json<api::FollowInfo>, Failure>;
 

@@ -16,7 +16,6 @@ use protocol_metadata::metadata::friends::{
 };
 use protocol_metadata::metadata::{FeatureLevel, Outcome, Source};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::cluster::ticket_expiry;
 use super::documents::{time_text, unexpected_outcome};
@@ -24,6 +23,7 @@ use super::{connectivity, id_of, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()

@@ -11,12 +11,12 @@ use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{AccountRefusal, Group, GroupName, GroupOp, query};
 use protocol_metadata::metadata::{Op, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()

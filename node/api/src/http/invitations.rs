@@ -19,12 +19,12 @@ use protocol_base::limits::INVITATION_TTL_MS;
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, Invitation, LoginOp};
 use protocol_metadata::metadata::{Actor, Op, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::passwords::sign_in_after;
 use super::{documents, named, proposed, session};
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, Services, passwords};
 use crate::token;
 

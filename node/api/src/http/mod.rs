@@ -83,12 +83,12 @@ use protocol_api::{Listener, Listeners};
 use protocol_base::limits::GUEST_RATE;
 use protocol_metadata::metadata::{Op, Outcome, RequestId};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::common::Services;
 use super::common::auth::{self, Caller};
 use super::common::params::{self, Params};
 use super::common::problem::{self, Failure};
+use super::common::route::routes;
 
 pub use super::common::Api;
 pub use health::is_ready;

@@ -15,13 +15,13 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
 use protocol_metadata::metadata::{FeatureLevel, Label, Op, Outcome, Principal, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::session::{self, Cookies, PASSWORD_SESSION_MS, WRONG_PASSWORD};
 use super::{documents, named, proposed, users};
 use crate::common::auth::{Caller, Credential, unauthorized};
 use crate::common::client::context_of;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, Services, passwords};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {

@@ -10,13 +10,13 @@ use protocol_federation::media::{MediaKind, Month};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{BucketName, ObjectKey, Source};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{PAGE_MAX, access, named};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 /// The default page size.
 const PAGE_DEFAULT: usize = 200;

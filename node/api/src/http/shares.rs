@@ -22,12 +22,12 @@ use protocol_metadata::metadata::{
     SourceError, query,
 };
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{documents, id_of, limit_of, named, proposed, request_id, visitor};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, Services, folder_links, passwords};
 
 /// The timeout for committing a share link. It covers a leader election with some margin.

@@ -15,7 +15,6 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{BucketName, ObjectName, Refusal, SettingRefusal, Source};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::objects::{find_version, name_of};
 use super::{access, missing, named};
@@ -23,6 +22,7 @@ use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 /// How long a client should wait before it asks again for a text that is still being extracted.
 const PENDING_RETRY: Duration = Duration::from_secs(1);

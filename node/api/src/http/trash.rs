@@ -20,17 +20,18 @@ use protocol_metadata::metadata::{
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::access::{self, Stop};
 use super::disclosure::conceal_cursor;
 use super::documents::time_text;
 use super::objects::{name_of, version_of};
+use super::restore_check;
 use super::{limit_of, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 /// How far a client's clock may be ahead before its time counts as a mistake.
 const FUTURE_MAX: Duration = Duration::from_secs(60);
@@ -39,7 +40,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
         .routes(routes!(list, change))
         .routes(routes!(plan))
-        .routes(routes!(super::restore_check::check))
+        .routes(routes!(restore_check::check))
 }
 
 fn scope_of(params: &mut Params) -> Result<Scope, Failure> {

@@ -19,13 +19,13 @@ use protocol_metadata::metadata::notification::{
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 
 /// Body of `POST webhooks`.
 // The released `api::NewWebhook` and `api::SetWebhook` cannot gain fields.

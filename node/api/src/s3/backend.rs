@@ -1,6 +1,7 @@
 //! Routes each supported operation to its handler, and names the action that a policy knows it by.
 //! Any other returns `NotImplemented`.
 
+use futures::future::BoxFuture;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use protocol_metadata::metadata::policy::Action;
@@ -30,22 +31,28 @@ macro_rules! operations {
             }
 
             $(async fn $method(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
-                let bucket = request.input.bucket.clone();
-                let operation = scope::operation_of(stringify!($input));
-                let (mut call, input) = Call::new(&self.node, &bucket, operation, Action::$action, request)
-                    .map_err(|error| error.0)?;
-                let result = async {
-                    scope::check(operation, &call.headers, &call.params)?;
-                    call.check_expected_owner().await?;
-                    let output = $handler(&mut call, input).await?;
-                    encryption::report(&mut call, operation)?;
-                    Ok(output)
-                };
-                let result: super::error::Result<_> = result.await;
-                if let Err(error) = &result {
-                    call.appendix.set(details::of(&error.0, &call));
+                // Under the lifetime bounds of `async_trait`, rustc cannot reuse its proofs of `Send`.
+                fn serve(node: &Node<RealEnv>, request: S3Request<$input>) -> BoxFuture<'_, S3Result<S3Response<$output>>> {
+                    Box::pin(async move {
+                        let bucket = request.input.bucket.clone();
+                        let operation = scope::operation_of(stringify!($input));
+                        let (mut call, input) = Call::new(node, &bucket, operation, Action::$action, request)
+                            .map_err(|error| error.0)?;
+                        let result = async {
+                            scope::check(operation, &call.headers, &call.params)?;
+                            call.check_expected_owner().await?;
+                            let output = $handler(&mut call, input).await?;
+                            encryption::report(&mut call, operation)?;
+                            Ok(output)
+                        };
+                        let result: super::error::Result<_> = result.await;
+                        if let Err(error) = &result {
+                            call.appendix.set(details::of(&error.0, &call));
+                        }
+                        call.respond(result)
+                    })
                 }
-                call.respond(result)
+                serve(&self.node, request).await
             })*
         }
     };

@@ -10,6 +10,8 @@ use protocol_base::limits::DISK_LANE_CALLS_MAX;
 use rustix::io::Errno;
 use tokio::sync::oneshot;
 
+use crate::erased;
+
 type Call = Box<dyn FnOnce() + Send>;
 
 /// Holds the first fatal disk error. Clones share it.
@@ -88,12 +90,16 @@ impl ThreadPool {
         &self,
         call: impl FnOnce() -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
+        self.run_erased(erased::call(call)).await.and_then(erased::output)
+    }
+
+    async fn run_erased(&self, call: erased::Call) -> Result<erased::Output, DiskError> {
         let (reply, result) = oneshot::channel();
         let call = Box::new(move || {
             // The caller may have been cancelled.
             reply.send(call()).ok();
         });
         self.calls.send(call).await.map_err(|_| DiskError::Closed)?;
-        result.await.map_err(|_| DiskError::Closed)?
+        result.await.map_err(|_| DiskError::Closed)
     }
 }

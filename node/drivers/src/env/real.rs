@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use node_runtime::Opaque;
 use node_runtime::env::{Env, Extractor, WebhookClient};
 use protocol_base::{Instant, Prng, WallTime};
@@ -17,6 +18,7 @@ use tracing::error;
 
 use super::http_webhooks::HttpWebhooks;
 use crate::disk::RealDisk;
+use crate::erased;
 use crate::net::RealNet;
 
 /// Concurrent CPU-bound tasks, such as hashing. This covers the cores of a typical machine.
@@ -67,6 +69,29 @@ impl RealEnv {
     pub fn set_extractor(&self, extractor: Arc<dyn Extractor>) {
         self.shared.extractor.set(extractor).expect("the extractor is set once");
     }
+
+    /// Boxing lets all tasks share one instantiation of tokio's task.
+    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        let failed = self.shared.failed.clone();
+        self.shared.runtime.spawn(async move {
+            if AssertUnwindSafe(task).catch_unwind().await.is_err() {
+                error!(task = name, "task panicked");
+                failed.cancel();
+            }
+        });
+    }
+
+    async fn compute_erased(&self, work: erased::Call) -> erased::Output {
+        let _slot = self.shared.compute.acquire().await.expect("the semaphore is never closed");
+        match self.shared.runtime.spawn_blocking(work).await {
+            Ok(result) => result,
+            Err(error) => match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                // The runtime is shutting down, so the result is not needed.
+                Err(_) => std::future::pending().await,
+            },
+        }
+    }
 }
 
 /// Fills `bytes` from the operating system's RNG.
@@ -113,26 +138,11 @@ impl Env for RealEnv {
     }
 
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        let failed = self.shared.failed.clone();
-        // An async block would hold the task twice, and some are several kilobytes.
-        self.shared.runtime.spawn(AssertUnwindSafe(task).catch_unwind().map(move |outcome| {
-            if outcome.is_err() {
-                error!(task = name, "task panicked");
-                failed.cancel();
-            }
-        }));
+        self.spawn_boxed(name, Box::pin(task));
     }
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let _slot = self.shared.compute.acquire().await.expect("the semaphore is never closed");
-        match self.shared.runtime.spawn_blocking(work).await {
-            Ok(result) => result,
-            Err(error) => match error.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                // The runtime is shutting down, so the result is not needed.
-                Err(_) => std::future::pending().await,
-            },
-        }
+        erased::output(self.compute_erased(erased::call(work)).await)
     }
 
     fn net(&self) -> &RealNet {

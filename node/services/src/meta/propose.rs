@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use node_runtime::env::Env;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use protocol_base::{Fault, Instant, Kind, PeerId, WallTime};
@@ -88,7 +89,7 @@ impl<E: Env> Meta<E> {
         self.metrics().proposals.inc();
         let response = tokio::select! {
             biased; // prefer a known outcome
-            response = self.attempts(bytes, end) => response,
+            response = self.attempts(bytes, end).boxed() => response,
             reason = self.failure().wait() => {
                 // Other members may still have committed it.
                 let detail = format!("{}: the outcome is unknown", failed(reason.detail).detail);

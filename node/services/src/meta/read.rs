@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use node_runtime::env::{Database, Disk, DiskError, Env};
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
@@ -91,7 +92,7 @@ impl<E: Env> Meta<E> {
     pub async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
         if freshness != Freshness::Local {
             // Boxed, because most reads are local and their futures are moved several times.
-            Box::pin(self.unless_stale(self.catch_up_in_time(freshness))).await?;
+            self.unless_stale(self.catch_up_in_time(freshness)).boxed().await?;
         }
         Ok(())
     }

@@ -16,13 +16,13 @@ use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProv
 use protocol_metadata::metadata::accounts::{self, GroupName, LoginOp};
 use protocol_metadata::metadata::{FeatureLevel, Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::client::ProviderClient;
 use super::{NO_CLUSTER_URL, StoredSettings};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::http::{documents, named, proposed};
 
 pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {

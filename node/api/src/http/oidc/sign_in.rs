@@ -25,7 +25,6 @@ use protocol_metadata::metadata::accounts::oidc::{OidcOp, OidcProvider, OidcSign
 use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
 use protocol_metadata::metadata::{Actor, Op, Outcome, UserName};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::client::ProviderClient;
 use super::{NO_CLUSTER_URL, StoredSettings};
@@ -33,6 +32,7 @@ use crate::common::allowance::{Allowance, Claim, Holder};
 use crate::common::auth::Credential;
 use crate::common::client::{context_of, network_of};
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, Services, cookie};
 use crate::http::{documents, named, session};
 use crate::token;

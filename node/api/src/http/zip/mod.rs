@@ -21,7 +21,6 @@ use protocol_api::s3::parse_query;
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{BucketName, Source};
 use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{access, described, named};
 use crate::common::allowance::Holder;
@@ -30,6 +29,7 @@ use crate::common::entity::{attachment, disposition};
 use crate::common::headers::insert;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::route::routes;
 use crate::common::{Api, body};
 
 pub(super) use plan::{Budget, Plan, Selection, obstacle};
