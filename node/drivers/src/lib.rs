@@ -4,6 +4,5 @@
 
 pub mod disk;
 pub mod env;
-mod erased;
 pub mod local_name;
 pub mod net;

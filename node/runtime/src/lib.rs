@@ -5,7 +5,4 @@
 pub mod cache;
 mod compat;
 pub mod env;
-mod opaque;
 pub mod rpc;
-
-pub use opaque::Opaque;

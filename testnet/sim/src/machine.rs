@@ -12,8 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node_runtime::Opaque;
-use node_runtime::env::{Env, Extractor, WebhookClient};
+use node_runtime::env::{Env, Extractor, Opaque, WebhookClient};
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 

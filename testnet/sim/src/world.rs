@@ -12,8 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use node_runtime::Opaque;
-use node_runtime::env::WebhookClient;
+use node_runtime::env::{Opaque, WebhookClient};
 use protocol_base::{Prng, WallTime};
 use tokio::sync::Notify;
 

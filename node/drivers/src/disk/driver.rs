@@ -6,9 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
-use node_runtime::Opaque;
 use node_runtime::env::{
-    Batch, Database, Disk, DiskError, Durability, Map, MapReader, Space, Volume,
+    Batch, Database, Disk, DiskError, Durability, Map, MapReader, Opaque, Space, Volume,
 };
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;

@@ -10,7 +10,7 @@ use protocol_base::limits::DISK_LANE_CALLS_MAX;
 use rustix::io::Errno;
 use tokio::sync::oneshot;
 
-use crate::erased;
+use crate::env::erased;
 
 type Call = Box<dyn FnOnce() + Send>;
 

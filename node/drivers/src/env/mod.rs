@@ -1,5 +1,6 @@
 //! The production implementations of [`node_runtime::env::Env`] and its webhook client.
 
+pub(crate) mod erased;
 mod http_webhooks;
 pub mod real;
 

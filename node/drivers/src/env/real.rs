@@ -8,17 +8,16 @@ use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use node_runtime::Opaque;
-use node_runtime::env::{Env, Extractor, WebhookClient};
+use node_runtime::env::{Env, Extractor, Opaque, WebhookClient};
 use protocol_base::{Instant, Prng, WallTime};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
+use super::erased;
 use super::http_webhooks::HttpWebhooks;
 use crate::disk::RealDisk;
-use crate::erased;
 use crate::net::RealNet;
 
 /// Concurrent CPU-bound tasks, such as hashing. This covers the cores of a typical machine.

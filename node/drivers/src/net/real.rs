@@ -10,10 +10,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
-use node_runtime::Opaque;
 use node_runtime::env::{
     FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
-    Reach, Route,
+    Opaque, Reach, Route,
 };
 use protocol_api::Link;
 use protocol_base::PeerId;

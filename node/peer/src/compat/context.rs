@@ -1,8 +1,7 @@
 //! `flows::Context`, adapted to [`ObjectContext`].
 
-use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Opaque};
 use node_runtime::rpc::Rpc;
 use node_services::meta::Meta;
 use node_services::peers::Peers;

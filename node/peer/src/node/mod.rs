@@ -20,8 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::Stream;
-use node_runtime::Opaque;
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Opaque};
 use node_services::index::{Document, Page};
 use node_services::meta::{Freshness, Meta};
 use node_services::peers::Peers;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
-use node_runtime::env::{Env, GuestProtocol, Membership, Net};
+use node_runtime::env::{Env, GuestProtocol, Membership, Net, Opaque};
 use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
 use node_services::index::ContentIndex;
 use node_services::meta::{Meta, StateId};

@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use node_runtime::Opaque;
 use node_runtime::cache::BlockCache;
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Opaque};
 use node_runtime::rpc::Rpc;
 use node_services::meta::{Freshness, Meta};
 use node_services::peers::Peers;

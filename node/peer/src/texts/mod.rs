@@ -19,8 +19,7 @@ mod task;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use node_runtime::Opaque;
-use node_runtime::env::{Env, Extractor};
+use node_runtime::env::{Env, Extractor, Opaque};
 use node_services::store::StoreSettings;
 use protocol_base::format::FormatError;
 use protocol_base::{Cid, Fault, Instant, Kind};

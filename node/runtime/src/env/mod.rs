@@ -11,6 +11,7 @@ mod extractor;
 mod log_limiter;
 mod memory;
 mod net;
+mod opaque;
 mod secret_key;
 mod side_table;
 mod values;
@@ -33,6 +34,7 @@ pub use net::{
     FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net,
     NetError, NetEvent, Reach, Route,
 };
+pub use opaque::Opaque;
 pub use secret_key::SecretKey;
 pub use side_table::SideTable;
 pub use values::ValueCipher;

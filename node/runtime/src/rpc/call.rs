@@ -16,8 +16,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::RpcMetrics;
 use super::window::Window;
-use crate::Opaque;
-use crate::env::{Env, Net};
+use crate::env::{Env, Net, Opaque};
 
 /// Minimum credit that a request uses, so that credit also limits the number of requests.
 const CREDIT_BYTES_MIN: u32 = CREDIT_BYTES / 256;

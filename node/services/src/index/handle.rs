@@ -8,8 +8,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use node_runtime::Opaque;
-use node_runtime::env::MemoryBudget;
+use node_runtime::env::{MemoryBudget, Opaque};
 use protocol_base::{ClusterId, Fault, Kind};
 use tantivy::schema::{Field, IndexRecordOption};
 use tantivy::{

@@ -6,8 +6,7 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use node_runtime::Opaque;
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Opaque};
 use protocol_base::Fault;
 use tantivy::SegmentMeta;
 use tantivy::indexer::{LogMergePolicy, MergeCandidate, MergePolicy};

@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use node_runtime::Opaque;
-use node_runtime::env::{Env, Net};
+use node_runtime::env::{Env, Net, Opaque};
 use node_runtime::rpc::Rpc;
 use openraft::async_runtime::watch::WatchReceiver;
 use protocol_base::fault_injection::{Bug, Bugs};

@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use lru::LruCache;
-use node_runtime::Opaque;
-use node_runtime::env::{Disk, DiskError, Env, Map};
+use node_runtime::env::{Disk, DiskError, Env, Map, Opaque};
 use protocol_base::index;
 use protocol_base::limits::{
     BLOCK_BYTES_MAX, HAS_CIDS_MAX, STORE_FILES_OPEN_MAX, STORE_OWNERS_MAX, STORE_QUEUE_BYTES_MAX,

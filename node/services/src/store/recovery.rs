@@ -16,8 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node_runtime::Opaque;
-use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env, Map};
+use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env, Map, Opaque};
 use protocol_base::Instant;
 use protocol_base::index::{
     self, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals, segment_in,

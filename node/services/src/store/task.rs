@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use node_runtime::Opaque;
-use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map};
+use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map, Opaque};
 use protocol_base::Instant;
 use protocol_base::fault_injection::Bugs;
 use protocol_base::index::{self, SEGMENT_KEYS, Segment, segment_key};
