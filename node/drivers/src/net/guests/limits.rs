@@ -83,10 +83,10 @@ impl Limits {
                     response_bytes_max: OVERLAY_RESPONSE_BYTES_MAX,
                     read_permits: 64,
                     response_permits: 16,
-                    inbound_per_peer: 6,
-                    // Block transfers use four, which leaves one for catalogs and searches.
-                    outbound_per_peer: 5,
-                    streams_per_connection: 12,
+                    inbound_per_peer: 8,
+                    // Older peers refuse a seventh request.
+                    outbound_per_peer: 6,
+                    streams_per_connection: 14,
                     peer_requests: Rate { burst: 64, refill_interval: second / 125 },
                     pacing_max: second / 10,
                     total_requests: Rate { burst: 512, refill_interval: second / 500 },

@@ -16,7 +16,7 @@ const RATE_MIN: u64 = 4 << 10;
 /// Requests that one peer answers at once, and the longest wait for a turn. A new stream is confirmed
 /// only after the responses queued before it. Unless one open stream is held back, all wait for
 /// that together, and the link idles for a round trip.
-const TURNS: usize = 3;
+const TURNS: usize = 5;
 const TURN_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the timeout for moving `bytes`.

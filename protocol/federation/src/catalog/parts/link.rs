@@ -7,8 +7,9 @@ use protocol_base::{Codec, Instant};
 
 use super::BlockPath;
 
-/// Concurrent requests. Several keep the link busy while one opens its stream.
-const REQUESTS_MAX: u32 = 4;
+/// Concurrent requests. Several keep the link busy while one opens its stream, and each stream starts
+/// with a window of only 256 KiB.
+const REQUESTS_MAX: u32 = 6;
 
 /// The smallest slice. The framing of its request adds about 1%.
 const SLICE_BYTES_MIN: u32 = 32 << 10;
