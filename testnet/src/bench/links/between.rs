@@ -20,7 +20,8 @@ use crate::harness::cables::ShapedNetwork;
 
 /// The rate of every downlink, and of the readers' uplinks.
 const FAST_MBIT: u64 = 1_000;
-const CASE_TIMEOUT: Duration = Duration::from_secs(900);
+/// A case may take this long, plus three times its transfer at the full rate.
+const SETUP_TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(in crate::bench) enum Case {
@@ -38,7 +39,8 @@ pub(in crate::bench) enum Case {
 pub(in crate::bench) struct Row {
     measure: String,
     system: System,
-    value: f64,
+    /// `None` if a rival did not finish in time.
+    value: Option<f64>,
 }
 
 pub(in crate::bench) async fn run(
@@ -81,10 +83,14 @@ pub(in crate::bench) async fn run(
                     Case::Tree => tree(&mut peers).await,
                 }
             });
-            let value = interrupts.guard(within(CASE_TIMEOUT, &measure, work)).await?.flatten();
-            let value = value.with_context(|| format!("{system:?}: {measure}"))?;
-            progress(&format!("{system:?}: {measure}: {value:.3}"));
-            table.row([measure.clone(), format!("{system:?}"), format!("{value:.2}")]);
+            let limit = SETUP_TIME_MAX + 3 * Duration::from_secs(args.links_seconds);
+            let value = match interrupts.guard(within(limit, &measure, work)).await? {
+                Err(_) if system != System::Shoal => None,
+                ended => Some(ended.flatten().with_context(|| format!("{system:?}: {measure}"))?),
+            };
+            let text = value.map_or("timed out".to_owned(), |value| format!("{value:.3}"));
+            progress(&format!("{system:?}: {measure}: {text}"));
+            table.row([measure.clone(), format!("{system:?}"), text]);
             rows.push(Row { measure, system, value });
         }
     }
