@@ -14,7 +14,7 @@ use protocol_metadata::metadata::{
     FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Principal, Refusal,
     RequestId, Role, StampedCommand, apply_stamped, upload_in,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 pub(crate) type Applied = Result<Outcome, Refusal>;
 

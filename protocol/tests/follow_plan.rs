@@ -272,7 +272,7 @@ fn a_copy_that_its_user_unpublished_stays_private() {
     let mut origin = Catalog::default();
     origin.set("a", Some("first"));
     follower.settle(&origin);
-    follower.cluster.admin(testnet_data::ops::set_public(name("docs"), name("copy/a"), false));
+    follower.cluster.admin(protocol_samples::ops::set_public(name("docs"), name("copy/a"), false));
     for content in ["second", "third"] {
         origin.set("a", Some(content));
         assert_eq!(follower.settle(&origin).current, 1);

@@ -9,8 +9,8 @@ use protocol_base::dag::directory::{self, Entry, Listing};
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::limits::DIRECTORY_BYTES_MAX;
 use protocol_base::{Cid, Codec};
+use protocol_samples::trees::{Tree, tree};
 use serde_json::Value;
-use testnet_data::trees::{Tree, tree};
 
 const VECTORS: &str = include_str!("vectors/unixfs-v1-2025.jsonl");
 

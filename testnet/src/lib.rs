@@ -13,6 +13,6 @@ mod process;
 #[cfg(feature = "fault-tests")]
 mod sigv4;
 
-pub use testnet_data::content;
+pub use protocol_samples::content;
 #[cfg(feature = "fault-tests")]
 pub use testnet_sim as sim;

@@ -3,7 +3,7 @@
 use protocol_base::Kind;
 use protocol_base::limits::GRANTS_MAX;
 use protocol_metadata::metadata::{Access, Op, Precondition, Refusal, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, revoke};
 

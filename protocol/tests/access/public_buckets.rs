@@ -8,7 +8,7 @@ use protocol_metadata::metadata::{
     Access, AccessOp, Actor, Bounded, Catalog, Command, Content, ContentType, FeatureLevel,
     ObjectName, Op, Precondition, Refusal, RequestId, query, upload_in,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, grant, name, object, root};
 

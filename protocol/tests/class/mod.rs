@@ -13,7 +13,7 @@ use protocol_metadata::metadata::{
     Actor, ClassOp, Content, ContentType, ControlOp, FeatureLevel, Label, Member, MemberState,
     ObjectName, Op, PendingVersion, Precondition, Refusal, UploadState, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use protocol_base::Prng;
 use protocol_metadata::metadata::UploadForm;
 use protocol_metadata::metadata::query::{ContentName, NamedContent};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::*;
 

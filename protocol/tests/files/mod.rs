@@ -15,8 +15,8 @@ use protocol_metadata::metadata::{
     BucketSetting, Content, ContentType, ControlOp, FeatureLevel, Label, ObjectName, Op,
     Precondition, SettingOp, Tags, query,
 };
+use protocol_samples::ops;
 use serde_json::json;
-use testnet_data::ops;
 
 use crate::cluster::{Cluster, name, object, root};
 

@@ -6,7 +6,7 @@ use protocol_base::Prng;
 use protocol_base::limits::BUCKET_SCAN_STEP;
 use protocol_metadata::metadata::policy::PublicAccessBlock;
 use protocol_metadata::metadata::{Access, BucketSetting, SettingRefusal};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::*;
 use crate::cluster::grant;

@@ -6,7 +6,7 @@ use protocol_metadata::metadata::follows::{
 use protocol_metadata::metadata::policy;
 use protocol_metadata::metadata::s3::{BucketChange, S3Op, Website};
 use protocol_metadata::metadata::{Access, BucketSetting, Content, ContentType, Tags, upload_in};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::*;
 use crate::cluster::{grant, revoke};

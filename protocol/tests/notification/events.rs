@@ -10,7 +10,7 @@ use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
     Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Precondition, Tags,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::{cluster, drain, queued, rule, set_rules};
 use crate::cluster::{Cluster, name, object, root};

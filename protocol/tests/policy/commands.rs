@@ -7,7 +7,7 @@ use protocol_metadata::metadata::s3::{
     VersionChange, VersionId, Website,
 };
 use protocol_metadata::metadata::{Access, AccessOp, ClassOp, Content, ContentType, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::*;
 use crate::cluster::{grant, object, revoke, root};

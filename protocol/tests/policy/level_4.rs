@@ -3,7 +3,7 @@
 use protocol_metadata::metadata::policy::Header;
 use protocol_metadata::metadata::s3::{NewObject, UserMetadata, hex};
 use protocol_metadata::metadata::{Command, FeatureLevel, RequestId, StampedCommand};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::commands::{begin_upload, complete, put_part};
 use super::*;

@@ -20,8 +20,8 @@ use protocol_metadata::metadata::{
     Actor, BucketSetting, ObjectName, Op, Precondition, Refusal, Role, SettingOp, SettingRefusal,
     Tags,
 };
+use protocol_samples::ops;
 use serde_json::{Value, json};
-use testnet_data::ops;
 
 use crate::cluster::{Applied, Cluster, create_restricted, name};
 use crate::s3::store::key;

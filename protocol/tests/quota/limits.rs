@@ -2,7 +2,7 @@
 
 use protocol_metadata::metadata::s3::{Origin, PutObject};
 use protocol_metadata::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
 use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, root};

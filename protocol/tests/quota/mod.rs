@@ -9,7 +9,7 @@ use protocol_metadata::metadata::s3::{Part, S3Op};
 use protocol_metadata::metadata::{
     Content, ContentType, FeatureLevel, ObjectName, Op, QuotaOp, Usage, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::{
     Actor, ClockReading, Command, DueEntry, Op, RequestId, StampedCommand, Tags, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::store::{DAY_MS, change, configure, delete, key};
 use crate::cluster::{Cluster, name};

@@ -4,7 +4,7 @@ use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Period, Retention, RetentionMode, S3Refusal, VersionChange,
 };
 use protocol_metadata::metadata::{Access, Op, Precondition, Refusal};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::store::{DAY_MS, change, configure, delete};
 use crate::cluster::{Applied, Cluster, grant, name};

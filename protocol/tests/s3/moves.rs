@@ -2,7 +2,7 @@
 
 use protocol_metadata::metadata::s3::{Assembly, VersionChange, VersionId};
 use protocol_metadata::metadata::{ObjectName, Op, Precondition, Refusal, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::store::{DAY_MS, change, delete};
 use crate::cluster::{Applied, Cluster, name, object, root};

@@ -6,7 +6,7 @@ use protocol_metadata::metadata::s3::{
     ListedPart, Origin, Part, PutObject, S3Op, S3Refusal, hex, query, select_parts,
 };
 use protocol_metadata::metadata::{Op, Refusal};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::store::key;
 use crate::cluster::{Cluster, name, root};

@@ -5,7 +5,7 @@ use protocol_metadata::metadata::s3::{
     VersionId, query,
 };
 use protocol_metadata::metadata::{Access, Content, ContentType, Op, Precondition, Refusal, Tags};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::store::{DAY_MS, change, create, delete, id_of, key};
 use crate::cluster::{Cluster, grant, name, object, root};

@@ -5,7 +5,7 @@ use protocol_base::limits::{DROP_NAME_BYTES_MAX, DROP_PREFIX_BYTES_MAX};
 use protocol_metadata::metadata::policy::PublicAccessBlock;
 use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal, Volume};
 use protocol_metadata::metadata::{Access, ListQuery, Op, Precondition, QuotaOp, Refusal, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::{
     cluster, create, deny_insecure, drop_box, folder, link, new_link, receive, refused, set_block,

@@ -10,7 +10,7 @@ use protocol_metadata::metadata::{
     BucketSetting, Content, ContentType, ObjectName, ObjectVersion, Op, Precondition, SettingOp,
     Tags, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 

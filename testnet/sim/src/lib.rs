@@ -29,7 +29,7 @@ mod world;
 #[cfg(test)]
 mod world_test;
 
-use testnet_fakes::{lock, rng};
+use node_fakes::{lock, rng};
 
 pub use clock::Clock;
 pub use command::{BugName, SimArgs, main};

@@ -20,8 +20,8 @@ use protocol_metadata::metadata::{
     self, Actor, BucketName, Content, ContentType, DisplayName, Draft, FeatureLevel, Member,
     MemberState, ObjectKey, Op, RequestId, UserName, upload_in,
 };
+use protocol_samples::ops;
 use serde::Serialize;
-use testnet_data::ops;
 use tokio::process::Command;
 
 use super::report::Table;

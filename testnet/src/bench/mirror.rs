@@ -6,9 +6,9 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use node_fakes::proxy::Proxy;
 use serde::Serialize;
 use serde_json::Value;
-use testnet_fakes::proxy::Proxy;
 use tokio::process::Command;
 
 use super::client;

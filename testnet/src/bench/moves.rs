@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use node_fakes::lock::lock;
 use protocol_api::Peer;
 use reqwest::Method;
 use serde::Serialize;
-use testnet_fakes::lock::lock;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 

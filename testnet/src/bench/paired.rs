@@ -19,7 +19,7 @@ use crate::chaos::wait::eventually;
 use crate::content::Content;
 use crate::harness::{Testnet, UpOptions};
 use crate::http::Http;
-use testnet_data::words;
+use protocol_samples::words;
 
 pub(super) const SIZE_DEFAULT: u64 = 256 << 20;
 

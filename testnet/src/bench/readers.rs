@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use node_fakes::lock::lock;
 use protocol_base::Prng;
 use serde::Serialize;
-use testnet_fakes::lock::lock;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use anyhow::Context;
+use node_fakes::lock::lock;
 use tempfile::TempDir;
-use testnet_fakes::lock::lock;
 
 use super::client::{CommandOutput, shoal};
 use super::views::ensure_voters;

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use node_fakes::proxy::Proxy;
 use reqwest::Method;
 use serde_json::Value;
-use testnet_fakes::proxy::Proxy;
 use tokio::process::Child;
 
 use super::client::{CommandOutput, end, shoal, start};

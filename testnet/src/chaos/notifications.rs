@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use node_fakes::lock::lock;
 use protocol_api::{SavedWebhook, WebhookList, WebhookStatus};
 use protocol_metadata::metadata::notification::WebhookSecret;
 use reqwest::Method;
 use serde_json::{Value, json};
-use testnet_fakes::lock::lock;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;

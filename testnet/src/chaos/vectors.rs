@@ -9,8 +9,8 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use protocol_samples::trees;
 use serde::Deserialize;
-use testnet_data::trees;
 
 use super::client::shoal;
 use super::context::{Ctx, TestCluster};

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
+use node_fakes::lock::lock;
 use protocol_base::Prng;
 use reqwest::Method;
-use testnet_fakes::lock::lock;
 use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context;
+use node_fakes::lock::lock;
 use protocol_api::RepairStatus;
-use testnet_fakes::lock::lock;
 
 use super::figure::{Colour, Figure, Mark, Panel, Point, Series, Shape, XAxis};
 use super::series::{Sample, Sampler, Samples};

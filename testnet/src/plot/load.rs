@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use node_fakes::lock::lock;
 use protocol_base::Prng;
-use testnet_fakes::lock::lock;
 use tokio::task::JoinSet;
 
 use crate::bench::dataset::StoredObject;

@@ -16,8 +16,8 @@ use protocol_metadata::metadata::{
     Actor, BucketName, Content, ContentType, ControlOp, DisplayName, ObjectKey, Op, Outcome,
     Precondition, UserName, upload_in,
 };
+use protocol_samples::ops;
 use shoal_testnet::sim::{self, CrashKind, Machine, SimEnv, World};
-use testnet_data::ops;
 
 use super::{block, holds, put, start_store, store_settings};
 

@@ -7,10 +7,10 @@ use node_peer::{Node, Root};
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Codec, Kind};
 use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName};
+use protocol_samples::ops;
 use shoal_testnet::sim::SimEnv;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::actor;
-use testnet_data::ops;
 
 use super::helpers::{on_cluster, put_object, wait_until};
 

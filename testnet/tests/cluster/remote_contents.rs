@@ -19,11 +19,11 @@ use protocol_federation::text::Tools;
 use protocol_metadata::metadata::{
     BucketName, BucketSetting, ObjectKey, ObjectName, Op, SettingOp,
 };
+use protocol_samples::ops;
 use shoal_testnet::sim::scenario::catalogs::form_clusters;
 use shoal_testnet::sim::scenario::host::Host;
 use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{self, CrashKind, World};
-use testnet_data::ops;
 use testnet_sim::FakeExtractor;
 use tokio::sync::mpsc;
 

@@ -8,11 +8,11 @@ use node_peer::Node;
 use node_services::meta::Freshness;
 use protocol_base::topology::ReplicaCount;
 use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Op, Outcome, Source, query};
+use protocol_samples::ops;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{DiskProfile, SimEnv};
-use testnet_data::ops;
 
 use super::helpers::{is_leader, on_cluster, put_object};
 

@@ -151,6 +151,19 @@ fn the_client_makes_system_specific_calls_only_in_its_platform_module() {
 }
 
 #[test]
+fn the_product_and_its_tests_build_without_testnet() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for top in ["protocol", "node", "cli"].map(|name| root.join(name)) {
+        let nested = fs::read_dir(&top).unwrap().map(|entry| entry.unwrap().path());
+        for path in nested.chain([top]).map(|it| it.join("Cargo.toml")).filter(|it| it.exists()) {
+            let text = fs::read_to_string(&path).unwrap();
+            let mut lines = text.lines().filter(|line| !line.starts_with('#'));
+            assert!(lines.all(|line| !line.contains("testnet")), "{}", path.display());
+        }
+    }
+}
+
+#[test]
 fn facades_list_their_exports() {
     for (file, code) in ["protocol", "node"].into_iter().flat_map(sources) {
         assert!(

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use libp2p::Swarm;
 use libp2p::swarm::SwarmEvent;
+use node_fakes::proxy::Proxy;
 use node_runtime::env::{Inbound, Membership, Net, NetEvent};
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{ClusterId, PeerId};
-use testnet_fakes::proxy::Proxy;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use node_fakes::file::FileContent;
+use node_fakes::maps::{Maps, limit_page};
 use node_runtime::env::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Env, Gossip,
     GuestProtocol, GuestRequest, Inbound, Map, MapReader, Membership, Net, NetError, NetEvent,
@@ -17,8 +19,6 @@ use protocol_base::sealing::Cipher;
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{Instant, PeerId, Prng, WallTime};
 use protocol_federation::catalog::ProviderKey;
-use testnet_fakes::file::FileContent;
-use testnet_fakes::maps::{Maps, limit_page};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 

@@ -26,7 +26,7 @@ pub(super) fn scanned_page(image: &[u8]) -> String {
 }
 
 pub(super) fn pdf(pages: &[String]) -> Vec<u8> {
-    testnet_data::documents::pdf_of_streams(pages, WIDTH, HEIGHT)
+    protocol_samples::documents::pdf_of_streams(pages, WIDTH, HEIGHT)
 }
 
 /// Returns a Word file that expands to 2 GiB of white space. It repeats one compressed block,

@@ -5,7 +5,7 @@ use protocol_base::limits::FOLDER_MOVE_GAP_MS;
 use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::{Scope, ShareOp};
 use protocol_metadata::metadata::{Access, Op, feed, query};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::{bucket_with, give, moved, withdraw};
 use crate::cluster::{name, object, root};

@@ -3,7 +3,7 @@
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareRefusal, ShareSecret};
 use protocol_metadata::metadata::{Access, Label, Op, QuotaOp, Refusal, meter};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::{bucket_with, give};
 use crate::cluster::{create_restricted, name, object};

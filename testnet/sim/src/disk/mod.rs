@@ -9,7 +9,7 @@ pub(crate) mod outage;
 mod tests;
 mod volumes;
 
-use testnet_fakes::{file, maps};
+use node_fakes::{file, maps};
 
 pub use device::{Device, DiskProfile, MetadataBackup};
 pub use handle::{SimDisk, SimFile, SimView};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use protocol_base::Prng;
 
-use testnet_data::words::{WORDS, rank, word};
+use protocol_samples::words::{WORDS, rank, word};
 
 /// An index into the vocabulary.
 pub(super) type Word = u32;

@@ -5,7 +5,7 @@ use protocol_base::Prng;
 use protocol_federation::search::relevance::errors_forgiven;
 
 use super::names::{Vocabulary, Word};
-use testnet_data::words::with_errors;
+use protocol_samples::words::with_errors;
 
 /// A search query.
 pub(super) struct TestQuery {

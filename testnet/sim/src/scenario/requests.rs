@@ -18,7 +18,7 @@ use protocol_metadata::metadata::{
     Actor, BucketName, ObjectKey, ObjectName, Op, Outcome, Precondition, RequestId, Tag, UserName,
     Written, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::cluster::{Cluster, Host};
 use crate::SimEnv;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use protocol_samples::corpus;
+use protocol_samples::documents::DocumentFormat;
 use reqwest::Method;
-use testnet_data::corpus;
-use testnet_data::documents::DocumentFormat;
 
 use super::Testbed;
 use super::figures::ContentFigures;

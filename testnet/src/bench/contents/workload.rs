@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use protocol_base::Prng;
-use testnet_data::{corpus, words};
+use protocol_samples::{corpus, words};
 
 pub(super) const BUCKET: &str = "bench";
 

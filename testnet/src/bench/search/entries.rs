@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use node_services::index::Document;
 use protocol_base::Prng;
 
-use testnet_data::words::{WORDS, rank, with_errors, word};
+use protocol_samples::words::{WORDS, rank, with_errors, word};
 
 /// Media types, from most to least common.
 const TYPES: [&str; 6] =

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 use futures::stream::{self, TryStreamExt};
+use protocol_samples::corpus;
+use protocol_samples::documents::DocumentFormat;
 use reqwest::Method;
-use testnet_data::corpus;
-use testnet_data::documents::DocumentFormat;
 
 use super::api;
 use crate::chaos::context::{Ctx, TestCluster};

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
-use testnet_data::documents::pdf;
+use protocol_samples::documents::pdf;
 
 use super::api::ContentHits;
 use crate::chaos::client::shoal;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use node_fakes::lock::lock;
 use protocol_api::{Deleted, Listing, Lock, LockAnswer, LockOp, LockRequest, LockState};
 use protocol_base::{Cid, Codec, Prng};
 use reqwest::Method;
-use testnet_fakes::lock::lock;
 
 use super::super::outcome::{Outcome, Response, call};
 use super::super::requests::object;

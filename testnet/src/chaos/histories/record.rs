@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use testnet_fakes::lock::lock;
+use node_fakes::lock::lock;
 
 /// Long enough for operations to conflict, and short enough to check quickly.
 const OPERATIONS_MAX: u64 = 240;

@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use node_fakes::lock::lock;
 use protocol_api::{Cluster, Clusters, KnownCluster, SearchState};
 use protocol_base::limits::{OVERLAY_REQUEST_BYTES_MAX, SEARCH_CLAUSES_MAX};
 use protocol_base::{Cid, ClusterId};
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use reqwest::Method;
-use testnet_fakes::lock::lock;
 
 use self::catalog::{Catalog, Defect, Served};
 use self::forge::Signer;

@@ -6,8 +6,8 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use node_fakes::proxy::Proxy;
 use reqwest::Method;
-use testnet_fakes::proxy::Proxy;
 
 use super::{BUCKET, GATEWAY, MIB};
 use crate::chaos::client::shoal;

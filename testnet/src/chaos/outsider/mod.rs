@@ -16,7 +16,7 @@ use anyhow::{Context, ensure};
 use bytes::Bytes;
 use libp2p::identity::Keypair;
 use libp2p::{Multiaddr, PeerId};
-use testnet_fakes::lock::lock;
+use node_fakes::lock::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 

@@ -15,7 +15,7 @@ use futures::{AsyncRead, AsyncWrite};
 use libp2p::core::muxing::{
     StreamMuxer, StreamMuxerBox, StreamMuxerEvent, StreamMuxerExt as _, SubstreamBox,
 };
-use testnet_fakes::lock::lock;
+use node_fakes::lock::lock;
 
 /// A scenario that exceeds this fails, because its capture would be incomplete.
 const BYTES_MAX: usize = 512 << 20;

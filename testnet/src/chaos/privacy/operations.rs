@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
+use node_fakes::lock::lock;
 use protocol_api::{Object, ObjectOp, Source};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Prng};
 use reqwest::{Method, RequestBuilder};
 use serde_json::json;
-use testnet_fakes::lock::lock;
 
 use super::super::outcome::{Response, call};
 use super::{PRIVATE, PUBLIC};

@@ -11,8 +11,8 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use anyhow::ensure;
+use node_fakes::lock::lock;
 use rustix::io::Errno;
-use testnet_fakes::lock::lock;
 
 const FORGET: u32 = 2;
 const GETATTR: u32 = 3;

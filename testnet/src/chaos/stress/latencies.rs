@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use testnet_fakes::lock::lock;
+use node_fakes::lock::lock;
 
 use super::client::RequestKind;
 

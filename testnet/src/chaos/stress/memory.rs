@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::Context;
-use testnet_fakes::lock::lock;
+use node_fakes::lock::lock;
 
 use super::pause;
 use crate::process;

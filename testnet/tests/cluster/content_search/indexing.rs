@@ -7,9 +7,9 @@ use node_peer::search::TextStatus;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_federation::text::{SkipReason, Tools};
 use protocol_metadata::metadata::ObjectName;
+use protocol_samples::ops;
 use shoal_testnet::sim::FakeExtractor;
 use shoal_testnet::sim::scenario::cluster::DEVICE_BYTES;
-use testnet_data::ops;
 
 use super::{name, on_library, paths};
 

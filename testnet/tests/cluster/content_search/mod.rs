@@ -24,12 +24,12 @@ use protocol_metadata::metadata::{
     BucketName, BucketSetting, ObjectKey, ObjectName, ObjectVersion, Op, Precondition, SettingOp,
     query,
 };
+use protocol_samples::ops;
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::operator;
 use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::scenario::requests::actor;
 use shoal_testnet::sim::{self, CrashKind, FakeExtractor, Oracle, SimEnv};
-use testnet_data::ops;
 
 use super::helpers::{put_object, wait_until};
 

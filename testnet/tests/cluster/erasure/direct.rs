@@ -13,11 +13,11 @@ use protocol_base::topology::ReplicaCount;
 use protocol_base::wire::{Class, Request};
 use protocol_base::{Cid, Codec, Kind, OwnerId};
 use protocol_metadata::metadata::{Content, ObjectName, Op, query};
+use protocol_samples::ops;
 use shoal_testnet::sim::LinkProfile;
 use shoal_testnet::sim::scenario::cluster::Cluster;
 use shoal_testnet::sim::scenario::holdings::{check_settled, holders};
 use shoal_testnet::sim::scenario::requests::{actor, new_request};
-use testnet_data::ops;
 
 use super::{
     BUCKET, File, ONE_LEAF, THREE_LEAVES, TIMEOUT, assert_readable, body, change, class,

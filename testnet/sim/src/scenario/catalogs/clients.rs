@@ -11,7 +11,7 @@ use node_peer::{Node, UploadOptions};
 use node_services::meta::Freshness;
 use protocol_base::{Fault, Prng};
 use protocol_metadata::metadata::{ObjectName, Op, Outcome, Precondition, Source, SourceError};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::super::cluster::{Cluster, Host};
 use super::super::requests::{actor, new_request, object_name};

@@ -15,7 +15,7 @@ use protocol_metadata::metadata::friends::{Audience, query::audience};
 use protocol_metadata::metadata::{
     ObjectName, ObjectVersion, Op, Precondition, SettingOp, Source, SourceError, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::super::host::Host;
 use super::super::requests::{actor, fetch, new_request, object_name};

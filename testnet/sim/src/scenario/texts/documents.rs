@@ -15,7 +15,7 @@ use protocol_metadata::metadata::{
     BucketName, BucketSetting, ListQuery, ObjectKey, ObjectName, Op, Precondition, SettingOp,
     Source, query,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::scenario::cluster::Host;
 use crate::scenario::requests::{actor, new_request};

@@ -6,7 +6,7 @@ use protocol_metadata::metadata::s3::{
     S3Op,
 };
 use protocol_metadata::metadata::{Access, AccessOp, Actor, BucketName, Grant, Label, Op, QuotaOp};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::properties::Property;
 use crate::scenario::storage::client::{Client, SPARE_BUCKET, bucket};

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::{
     Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition,
 };
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use crate::scenario::storage::client::Client;
 

@@ -12,7 +12,7 @@ use node_peer::objects::{
 use protocol_base::{Cid, Fault, OwnerId};
 use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
 use protocol_metadata::metadata::{Access, Actor, Content, ObjectName, Op, Precondition, Tags};
-use testnet_data::ops;
+use protocol_samples::ops;
 
 use super::versions::retention;
 use crate::properties::Property;
