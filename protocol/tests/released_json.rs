@@ -55,6 +55,10 @@ fn responses_are_compatible_in_both_directions() {
     exchange!(sent["session"], Session: Session, SessionDetails);
     exchange!(sent["sessions"], BrowserSessions: BrowserSessions);
     exchange!(sent["status"], Status: Status, StatusReport);
+    let group = json!({ "name": "club", "created": "", "member_count": 1, "members": ["ann"] });
+    exchange!(group, Group: Group, GroupDetails);
+    let grant = json!({ "bucket": "docs", "user": "ann", "access": "read", "unrestricted": true });
+    exchange!(grant, Grant: Grant, GrantDetails);
 }
 
 #[test]

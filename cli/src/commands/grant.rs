@@ -5,7 +5,7 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{GROUP_PREFIX, Grant, GrantAccess, GrantDetails, Grants, SetGrant};
+use protocol_api::{GROUP_PREFIX, Grant, GrantAccess, Grants, SetGrant};
 use reqwest::Method;
 use serde_json::json;
 
@@ -33,9 +33,8 @@ pub(crate) async fn run(
     }
     let access = if args.write { GrantAccess::Write } else { GrantAccess::Read };
     let request = ApiRequest::write(Method::PUT, path, format!("grant {user} access to {bucket}"));
-    let GrantDetails { grant, unrestricted } =
-        request.json(&SetGrant { access }).send(endpoints).await?;
-    if unrestricted {
+    let mut grant: Grant = request.json(&SetGrant { access }).send(endpoints).await?;
+    if grant.unrestricted.take() == Some(true) {
         let adds = if args.write { "write access" } else { "the right to copy from it" };
         output::warning(&format!(
             "{user} is unrestricted and can already read every bucket; the grant on {bucket} only adds {adds}"

@@ -5,7 +5,7 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{Group, GroupDetails, Groups, NewGroup};
+use protocol_api::{Group, Groups, NewGroup};
 use reqwest::Method;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ pub(super) async fn run(
         GroupCommand::Create { name } => {
             let request = ApiRequest::write(Method::POST, "groups", format!("create group {name}"));
             let body = NewGroup { name: name.clone() };
-            let group: GroupDetails = request.json(&body).send(endpoints).await?;
+            let group: Group = request.json(&body).send(endpoints).await?;
             if json {
                 return output::json(&group);
             }
@@ -53,11 +53,11 @@ pub(super) async fn run(
 async fn show(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failure> {
     let request =
         ApiRequest::get(format!("groups/{}", segment(name)), format!("read group {name}"));
-    let group: GroupDetails = request.send(endpoints).await?;
+    let group: Group = request.send(endpoints).await?;
     if json {
         return output::json(&group);
     }
-    let rows: Vec<_> = group.members.into_iter().map(|member| [member]).collect();
+    let rows: Vec<_> = group.members.into_iter().flatten().map(|member| [member]).collect();
     output::table(["MEMBER"], &rows)
 }
 

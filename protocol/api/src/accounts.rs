@@ -180,16 +180,9 @@ pub struct Group {
     pub created: String,
     /// Number of members.
     pub member_count: u64,
-}
-
-/// A group and its members.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct GroupDetails {
-    /// Name, creation time and size.
-    #[serde(flatten)]
-    pub group: Group,
-    /// User names, sorted.
-    pub members: Vec<String>,
+    /// User names, sorted. A list of groups omits them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub members: Option<Vec<String>>,
 }
 
 /// Response to `GET groups`.

@@ -63,8 +63,8 @@ use utoipa::ToSchema;
 pub use access::{NewToken, NewUser, Secret, Session, SetUser, Token, Tokens, User, Users};
 pub use accounts::{
     AcceptInvitation, Account, BrowserSession, BrowserSessions, CheckInvitation, GROUP_PREFIX,
-    Group, GroupDetails, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation,
-    SecretText, SetPassword, SignIn,
+    Group, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation, SecretText,
+    SetPassword, SignIn,
 };
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{Bucket, BucketUpdate, Buckets, DefaultRetentionInfo, LifecycleRuleInfo};
@@ -104,8 +104,8 @@ pub use object::{
 };
 pub use peer_details::{PeerDetails, PeerReport};
 pub use permissions::{
-    AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, GrantDetails, Grants, OBJECT_HEADER,
-    SetGrant, VERSION_HEADER,
+    AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, Grants, OBJECT_HEADER, SetGrant,
+    VERSION_HEADER,
 };
 pub use photos::{Photo, PhotoList, PhotoMonth, PhotoMonths};
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};

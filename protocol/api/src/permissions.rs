@@ -39,17 +39,9 @@ pub struct Grant {
     pub user: String,
     /// The access that the user has.
     pub access: GrantAccess,
-}
-
-/// Response to `PUT grants/{bucket}/{user}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct GrantDetails {
-    /// The bucket, the user and the access.
-    #[serde(flatten)]
-    pub grant: Grant,
-    /// Whether the user can read every bucket, with or without a grant.
-    #[serde(default)]
-    pub unrestricted: bool,
+    /// Whether the user can read every bucket, with or without a grant. Only `PUT` returns it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unrestricted: Option<bool>,
 }
 
 /// Response to `GET grants`.

@@ -1,5 +1,6 @@
-//! The released JSON types for users, tokens and sessions.
+//! The released JSON types for users, groups, grants, tokens and sessions.
 
+use protocol_api::GrantAccess;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -169,4 +170,49 @@ pub struct BrowserSessions {
     pub sessions: Vec<BrowserSession>,
     #[serde(default)]
     pub next: Option<String>,
+}
+
+/// A group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Group {
+    pub name: String,
+    pub created: String,
+    pub member_count: u64,
+}
+
+/// A group and its members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GroupDetails {
+    #[serde(flatten)]
+    pub group: Group,
+    pub members: Vec<String>,
+}
+
+/// Response to `GET groups`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Groups {
+    pub groups: Vec<Group>,
+}
+
+/// The access of a user or a group to a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Grant {
+    pub bucket: String,
+    pub user: String,
+    pub access: GrantAccess,
+}
+
+/// Response to `PUT grants/{bucket}/{user}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct GrantDetails {
+    #[serde(flatten)]
+    pub grant: Grant,
+    #[serde(default)]
+    pub unrestricted: bool,
+}
+
+/// Response to `GET grants`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Grants {
+    pub grants: Vec<Grant>,
 }

@@ -119,14 +119,14 @@ fn held_by(
 ///
 /// Replaces their earlier grant. Requires the bucket's owner or an administrator.
 #[utoipa::path(put, path = "/api/v1/grants/{bucket}/{user}", request_body = api::SetGrant,
-    responses((status = 200, body = api::GrantDetails)))]
+    responses((status = 200, body = api::Grant)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, user)): Path<(String, String)>,
     headers: HeaderMap,
     Json(set): Json<api::SetGrant>,
-) -> Result<Json<api::GrantDetails>, Failure> {
+) -> Result<Json<api::Grant>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
     let grantee = Grantee::parse(&user)?;
     let access = access_of(set.access);
@@ -146,7 +146,7 @@ pub(super) async fn set(
         };
         unrestricted = api.node.meta().read(GUARDED, read).await?;
     }
-    Ok(Json(api::GrantDetails { grant, unrestricted }))
+    Ok(Json(api::Grant { unrestricted: Some(unrestricted), ..grant }))
 }
 
 /// Revokes the grant of a user or a group on a bucket.
@@ -174,7 +174,7 @@ fn of_user(Grant { bucket, user, access }: Grant) -> api::Grant {
 
 fn document(bucket: &BucketName, grantee: &Grantee, access: Access) -> api::Grant {
     let access = access_document(access);
-    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access }
+    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access, unrestricted: None }
 }
 
 pub(super) const fn access_of(access: GrantAccess) -> Access {

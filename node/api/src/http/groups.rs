@@ -39,13 +39,13 @@ async fn list(State(api): State<Arc<Api>>, caller: Caller) -> Result<Json<api::G
 ///
 /// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/groups", request_body = api::NewGroup,
-    responses((status = 201, body = api::GroupDetails)))]
+    responses((status = 201, body = api::Group)))]
 async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
     Json(create): Json<api::NewGroup>,
-) -> Result<(StatusCode, Json<api::GroupDetails>), Failure> {
+) -> Result<(StatusCode, Json<api::Group>), Failure> {
     let group = group_name(&create.name)?;
     proposed(&api, &caller, &headers, Op::Group(GroupOp::Create { group: group.clone() })).await?;
     Ok((StatusCode::CREATED, details(&api, group, Freshness::Latest).await?))
@@ -54,12 +54,12 @@ async fn create(
 /// Returns a group and its members.
 ///
 /// Requires an administrator.
-#[utoipa::path(get, path = "/api/v1/groups/{name}", responses((status = 200, body = api::GroupDetails)))]
+#[utoipa::path(get, path = "/api/v1/groups/{name}", responses((status = 200, body = api::Group)))]
 async fn show(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path(name): Path<String>,
-) -> Result<Json<api::GroupDetails>, Failure> {
+) -> Result<Json<api::Group>, Failure> {
     caller.must_be_admin()?;
     details(&api, group_name(&name)?, GUARDED).await
 }
@@ -118,13 +118,13 @@ async fn details(
     api: &Api,
     name: GroupName,
     freshness: Freshness,
-) -> Result<Json<api::GroupDetails>, Failure> {
+) -> Result<Json<api::Group>, Failure> {
     let missing = Fault::from(AccountRefusal::NoGroup(name.clone()));
     let read =
         move |state: &dyn Source| Ok((query::group(state, &name)?, query::members(state, &name)?));
     let (group, members) = api.node.meta().read(freshness, read).await?;
     let members = members.into_iter().map(String::from).collect();
-    Ok(Json(api::GroupDetails { group: document(&group.ok_or(missing)?), members }))
+    Ok(Json(api::Group { members: Some(members), ..document(&group.ok_or(missing)?) }))
 }
 
 fn document(group: &Group) -> api::Group {
@@ -132,5 +132,6 @@ fn document(group: &Group) -> api::Group {
         name: group.name.to_string(),
         created: documents::time_text(group.created),
         member_count: group.members,
+        members: None,
     }
 }
