@@ -1,10 +1,8 @@
-//! Finds the bucket and key behind a path of the form `Shared/NAME[/PATH]`, and moves shares.
+//! Finds the bucket and key behind a path of the form `Shared/NAME[/PATH]`.
 
 use cli_base::target::BucketPrefix;
 use protocol_api::{GrantAccess, SHARED_FOLDER, SharedItem, SharedList};
 use protocol_base::{Fault, Kind};
-use reqwest::Method;
-use serde_json::json;
 
 use crate::endpoint::Endpoints;
 use crate::request::ApiRequest;
@@ -31,23 +29,6 @@ fn with_highest_access(mut shares: Vec<SharedItem>) -> Vec<SharedItem> {
         }
     }
     shares
-}
-
-/// Makes the shares and links of a folder follow it, after all its files have been moved.
-/// `to` is the new prefix, or `None` if the folder has left its bucket.
-pub async fn follow_folder(
-    endpoints: &Endpoints,
-    from: &BucketPrefix,
-    to: Option<&str>,
-) -> Result<(), Fault> {
-    let body = json!({ "bucket": from.bucket, "from": from.prefix, "to": to });
-    let operation = format!("move the shares and links of {from}");
-    let request = ApiRequest::write(Method::POST, "shares/follow", operation).json(&body);
-    match Box::pin(request.execute(endpoints)).await {
-        // Earlier versions lack the route.
-        Err(fault) if matches!(fault.kind, Kind::Invalid | Kind::NotFound) => Ok(()),
-        result => result,
-    }
 }
 
 pub fn is_folder(share: &SharedItem) -> bool {

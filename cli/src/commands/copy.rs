@@ -5,8 +5,8 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, Destination, Name};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_object;
+use cli_client::moves::{ObjectMove, follow_folder};
 use cli_client::request::{ApiRequest, Preconditions};
-use cli_client::shared::follow_folder;
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
@@ -62,10 +62,15 @@ impl Operation<'_> {
         // A folder's marker moves before its files. That tells the recipients of a shared folder that
         // the files are not being deleted.
         for batch in
-            plan.split_inclusive(|(from, _)| self.verb == "move" && from.key.ends_with('/'))
+            plan.split_inclusive(|(from, ..)| self.verb == "move" && from.key.ends_with('/'))
         {
             let pairs = stream::iter(batch.iter().take_while(|_| !report.is_stopped()));
-            let requests = pairs.map(|(from, to)| async move {
+            let requests = pairs.map(|(from, to, version)| async move {
+                if self.verb == "move" {
+                    let request = ObjectMove::new(from, version, to, &self.conditions);
+                    let send = async |_| Box::pin(request.send(endpoints)).await;
+                    return folder.retrying(endpoints, report, send).await;
+                }
                 let request = self.request(from, to);
                 folder
                     .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
@@ -95,8 +100,9 @@ impl Operation<'_> {
             return;
         }
         let prefix = (from.bucket == to.bucket).then_some(to.prefix.as_str());
-        if let Err(fault) = follow_folder(self.endpoints, from, prefix).await {
-            output::warning(&fault.detail);
+        let notices = follow_folder(self.endpoints, from, prefix).await;
+        for notice in notices.unwrap_or_else(|fault| vec![fault.detail]) {
+            output::warning(&notice);
         }
     }
 
@@ -122,8 +128,8 @@ impl Operation<'_> {
         Ok((from, to))
     }
 
-    /// Returns the destination folder and every pair of source and destination.
-    async fn plan(&self) -> Result<(Folder, Vec<(Name, Name)>), Fault> {
+    /// Returns the destination folder and each source with its destination and version.
+    async fn plan(&self) -> Result<(Folder, Vec<(Name, Name, String)>), Fault> {
         let invalid = |reason: String| self.fault(Kind::Invalid, &reason);
         if self.conditions.names_one_version() {
             return Err(invalid("with -r, a precondition must be `*`".to_owned()));
@@ -144,21 +150,24 @@ impl Operation<'_> {
         let mut plan = Vec::new();
         if let Some(name) = exact {
             match read_object(self.endpoints, &name, None).await {
-                Ok(_) => plan.push((name, Name::new(&to.bucket, &to.prefix).map_err(invalid)?)),
+                Ok(object) => {
+                    let target = Name::new(&to.bucket, &to.prefix).map_err(invalid)?;
+                    plan.push((name, target, object.version.unwrap_or_default()));
+                }
                 Err(fault) if fault.kind == Kind::NotFound => {}
                 Err(fault) => return Err(fault),
             }
         }
         let listed = source.list(self.endpoints, &Filter::default(), false).await?;
-        for relative in listed.unwrap_or_default().into_keys() {
-            plan.push((source.name(&relative)?, destination.name(&relative)?));
+        for (relative, file) in listed.unwrap_or_default() {
+            plan.push((source.name(&relative)?, destination.name(&relative)?, file.version));
         }
         if plan.is_empty() {
             return Err(self.fault(Kind::NotFound, "no object has this prefix"));
         }
         // Moving a/b up to a maps a/b/b/x onto a/b/x. The plan is sorted by source.
-        let is_source = |name: &Name| plan.binary_search_by(|(from, _)| from.cmp(name)).is_ok();
-        if let Some((from, to)) = plan.iter().find(|(_, to)| is_source(to)) {
+        let is_source = |name: &Name| plan.binary_search_by(|(from, ..)| from.cmp(name)).is_ok();
+        if let Some((from, to, _)) = plan.iter().find(|(_, to, _)| is_source(to)) {
             return Err(invalid(format!(
                 "{from} would overwrite {to}, which is also a source; use an intermediate prefix"
             )));

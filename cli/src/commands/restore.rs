@@ -18,6 +18,7 @@ use cli_base::moment::Moment;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, segment};
 use cli_client::endpoint::Endpoints;
+use cli_client::moves::restore_shares;
 use cli_client::request::ApiRequest;
 use cli_transfer::report::Report;
 use protocol_api::{RestoreCheck, RestoreForecast, RestorePlan, RestoreStep};
@@ -64,6 +65,15 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
     let runner = Runner { endpoints, args, json, report: Report::new(true), warned: Once::new() };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
+    if let Some(at) = summary.at.as_ref().filter(|_| !args.dry_run) {
+        match restore_shares(endpoints, target, at).await {
+            Ok(notices) => summary.result.notices.extend(notices),
+            // Someone who may not write there has no shares to move.
+            Err(fault) if fault.kind == Kind::Denied => {}
+            Err(fault) => runner.report.fail(fault),
+        }
+    }
+    summary.result.notices.iter().for_each(|notice| output::warning(notice));
     if let count @ 1.. = summary.result.kept.len() {
         output::warning(&format!(
             "newer objects are not deleted, because they may hold the only copy of what was not \

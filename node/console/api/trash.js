@@ -15,7 +15,7 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
 /** @typedef {{ key: string, action: "restore" | "delete" | "lost", current: string | null }} Step */
-/** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null }} Forecast */
+/** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null, notices?: string[] }} Forecast */
 /** @typedef {Step & Forecast} CheckedStep */
 
 export const DAY_MS = 86_400_000;
@@ -98,6 +98,24 @@ export async function checkPlan(bucket, steps, at, signal) {
     added = { added_bytes: forecast.added_bytes, added_objects: forecast.added_objects };
   }
   return checked;
+}
+
+/**
+ * Returns sentences about the shares and links that restoring these files would end.
+ * @param {string} bucket
+ * @param {TrashEntry[]} entries
+ * @param {AbortSignal} [signal]
+ */
+export async function checkDeleted(bucket, entries, signal) {
+  const notices = [];
+  for (let start = 0; start < entries.length; start += CHECKED_TOGETHER) {
+    const part = entries.slice(start, start + CHECKED_TOGETHER);
+    const body = { changes: part.map(({ key, version }) => ({ op: "restore", key, version })) };
+    /** @type {{ steps: Forecast[] }} */
+    const { steps } = await request("POST", apiUrl(["restore-check", bucket]), { body, signal });
+    notices.push(...steps.flatMap((step) => step.notices ?? []));
+  }
+  return notices;
 }
 
 /**

@@ -6,12 +6,15 @@ import { redraw } from "../lib/view.js";
 import { iconButton } from "./elements.js";
 
 const SHOWN_MS = 5000;
+const WARNINGS_MAX = 4;
 
-/** @typedef {{ text: string, tone: "good" | "bad" }} Message */
+/** @typedef {{ text: string, tone: "good" | "warn" | "bad" }} Message */
 
 /** @type {Message | undefined} */
 let current;
 let timer = 0;
+/** @type {Set<string>} */
+const warnings = new Set();
 
 /** @param {Message | undefined} message */
 function show(message) {
@@ -21,13 +24,27 @@ function show(message) {
 }
 
 function dismissToast() {
+  warnings.clear();
   show(undefined);
 }
 
 /** @param {string} text */
 export function toast(text) {
-  show({ text: visible(text), tone: "good" });
-  timer = setTimeout(dismissToast, SHOWN_MS);
+  const tone = warnings.size ? "warn" : "good";
+  show({ text: visible([text, ...warnings].filter(Boolean).join(". ")), tone });
+  if (!warnings.size) timer = setTimeout(dismissToast, SHOWN_MS);
+}
+
+/**
+ * Shows a peer's sentences about shares and links, also with later messages, until they are dismissed.
+ * @param {string[]} notices
+ */
+export function toastNotices(notices) {
+  for (const text of notices) {
+    const sentence = text.charAt(0).toUpperCase() + text.slice(1);
+    warnings.add(warnings.size < WARNINGS_MAX ? sentence : "Check your other shares too");
+  }
+  if (notices.length) toast("");
 }
 
 /**

@@ -47,6 +47,47 @@ pub struct MovedFolder {
     pub to: Option<String>,
 }
 
+/// Body of `POST shares/end`: a name that another file or folder is about to take.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ReplacedItem {
+    /// Bucket.
+    pub bucket: String,
+    /// A file's key, or a folder's prefix with its final slash.
+    pub key: String,
+}
+
+/// Body of `POST shares/restore`: what has been returned to an earlier time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RestoredPrefix {
+    /// Bucket.
+    pub bucket: String,
+    /// The start of the restored keys.
+    pub prefix: String,
+    /// The time (RFC 3339).
+    pub at: String,
+}
+
+/// What happened to shares, links and publications.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ShareNotices {
+    /// Sentences for the user. Empty for a caller who may write only to a part of the bucket.
+    #[serde(default)]
+    pub notices: Vec<String>,
+}
+
+/// Response to `GET renamed/{bucket}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RenamedFolder {
+    /// The folder's probable new prefix; null if it still exists or none is known.
+    pub to: Option<String>,
+}
+
 /// What a new drop box accepts over its lifetime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

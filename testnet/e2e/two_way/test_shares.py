@@ -1,6 +1,13 @@
-"""A recipient syncs a shared folder while its owner renames it, changes the access and revokes it."""
+"""A share stays with what was shared, while its owner renames, replaces, restores and revokes it."""
+
+import shutil
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import UTC, datetime
 
 from harness.files import MIB, random_bytes
+from harness.relay import Relay
 
 from two_way.computer import Computer, numbered
 from two_way.fixture import Fixture
@@ -145,3 +152,110 @@ def test_share_handed_over(fixture: Fixture) -> None:
     laptop.sync()
     laptop.assert_files({**FILES, "file1": b"edited"})
     assert fixture.get("file1") == b"edited"
+
+
+def open_to_others(fixture: Fixture, name: str) -> None:
+    """Shares a file or folder by link, and with a new user."""
+    user = f"{fixture.bucket}-{name.strip('/').replace('/', '-')}"
+    fixture.cluster.add_restricted_user(user)
+    for flags in ([], ["--user", user]):
+        fixture.cluster.shoal("share", "create", f"{fixture.remote}/{name}", *flags)
+
+
+def assert_open(fixture: Fixture, *names: str) -> None:
+    """Checks where the active links and shares lead, oldest first."""
+    for route, field in (("shares", "shares"), ("file-grants", "grants")):
+        rows = fixture.cluster.api("GET", f"{route}?bucket={fixture.bucket}")[field]
+        found = [row["key"].removeprefix("shared/") for row in rows if row["state"] == "active"]
+        assert found == list(names), f"the {route} lead to {found}"
+
+
+def reuse_folder_names(fixture: Fixture, *flags: str) -> str:
+    """Renames one shared folder and deletes another, and reuses both names before one sync."""
+    owner = fixture.computer("desktop")
+    owner.write({"client/offer": b"offer", "client/notes": b"notes", "club/list": b"list", "rival/list": b"secret"})
+    owner.shoal("sync", *flags, owner.folder, owner.remote)
+    for name in ("client/", "club/"):
+        open_to_others(fixture, name)
+    owner.rename("client", "archive")
+    owner.write({"client/offer": b"private offer", "client/new": b"private"})
+    shutil.rmtree(owner.folder / "club")
+    owner.rename("rival", "club")
+    result = owner.shoal("sync", *flags, owner.folder, owner.remote)
+    assert {name: fixture.get(name) for name in fixture.objects()} == owner.files()
+    return result.stderr
+
+
+def test_share_name_reused(fixture: Fixture) -> None:
+    warnings = reuse_folder_names(fixture, "--two-way")
+    assert_open(fixture, "archive/")
+    assert "club/" in warnings
+
+
+def test_share_name_reused_one_way(fixture: Fixture) -> None:
+    warnings = reuse_folder_names(fixture, "--delete")
+    assert_open(fixture)
+    assert "client/" in warnings
+
+
+def test_share_file_identity(fixture: Fixture) -> None:
+    owner = fixture.computer("desktop")
+    owner.write({"form": b"blank", "scan1": b"first", "scan2": b"second"})
+    owner.sync()
+    for name in ("form", "scan1"):
+        open_to_others(fixture, name)
+    owner.delete("form")
+    owner.write({"health/claim": b"blank"})
+    owner.rename("scan1", "scan0")
+    owner.rename("scan2", "scan1")
+    owner.sync()
+    assert_open(fixture, "scan0")
+    assert fixture.get("scan0") == b"first"
+
+
+def test_share_restored(fixture: Fixture) -> None:
+    owner = fixture.computer("desktop")
+    owner.write({"tax/return": b"private", "trip/photo": b"photo"})
+    owner.sync()
+    open_to_others(fixture, "trip/")
+    restore = ["restore", "-r", fixture.remote, "--at", datetime.now(UTC).isoformat(timespec="milliseconds")]
+    for name in ("tax", "trip"):
+        owner.rename(name, f"old-{name}")
+    owner.write({"tax/return": b"for the adviser"})
+    owner.sync()
+    open_to_others(fixture, "tax/")
+    forecast = owner.shoal(*restore, "--dry-run")
+    assert_open(fixture, "old-trip/", "tax/")
+    for result in (forecast, owner.shoal(*restore)):
+        assert_open(fixture, "trip/")
+        assert "ends the shares of shared/tax/" in result.stderr
+    assert fixture.get("tax/return") == b"private"
+
+
+class OvertakingRelay(Relay):
+    """Runs `overtake` once, just before it forwards a move."""
+
+    overtake: Callable[[], None] | None = None
+
+    def forward(self, source: socket.socket, target: socket.socket) -> None:
+        with suppress(OSError):
+            while data := source.recv(1 << 16):
+                if b'"op":"move"' in data and self.overtake:
+                    self.overtake()
+                    self.overtake = None
+                target.sendall(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+
+def test_share_move_overtaken(fixture: Fixture) -> None:
+    fixture.relay = relay = OvertakingRelay(fixture.cluster.peers[0].port, fixture.scope.stack)
+    owner = fixture.computer("desktop", relayed=True)
+    owner.write({"inbox/scan": b"menu", "public/hours": b"hours"})
+    owner.sync()
+    owner.rename("inbox/scan", "public/menu")
+    relay.overtake = lambda: fixture.put("inbox/scan", b"payslip")
+    owner.sync()
+    assert [fixture.get(name) for name in ("inbox/scan", "public/menu")] == [b"payslip", b"menu"]
+    relay.overtake = lambda: fixture.put("inbox/scan", b"diagnosis")
+    owner.shoal("mv", "-r", f"{fixture.remote}/inbox/", f"{fixture.remote}/public/", status=4)
+    assert "public/scan" not in fixture.objects()

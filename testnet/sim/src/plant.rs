@@ -46,6 +46,13 @@ const NAMED_BUGS: &[NamedBug] = &[
         property: Property::Permitted,
     },
     NamedBug {
+        name: "restore-into-share",
+        help: "A restore brings an earlier folder's files into a shared one (storage)",
+        bug: Bug::RestoreIntoShare,
+        scenario: ScenarioName::Storage,
+        property: Property::Permitted,
+    },
+    NamedBug {
         name: "ack-before-fragments",
         help: "An upload is acknowledged before all its fragments are synced (erasure)",
         bug: Bug::AckBeforeFragments,

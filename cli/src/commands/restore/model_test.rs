@@ -222,7 +222,9 @@ fn check_run(site: ModelSite<'_>, goal: &Goal, events: &mut Events) -> Result<()
 fn run_seed(seed: u64, events: &mut Events) -> Vec<&'static str> {
     let mut violations = Vec::new();
     let prng = &mut Prng::new(seed);
-    let model = &mut ModelBucket::new(FeatureLevel::LATEST);
+    // Byte quotas refuse a restore only below level 5.
+    let level = if seed.is_multiple_of(2) { FeatureLevel::LATEST } else { FeatureLevel::FILES };
+    let model = &mut ModelBucket::new(level);
     let mut past = Vec::new();
     for _ in 0..ROUNDS {
         model.keep_versions(pick(prng, &[None, Some(2), Some(2), Some(3)]));

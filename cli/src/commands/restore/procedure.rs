@@ -90,6 +90,9 @@ pub(super) struct RestoreResult {
     pub(super) kept: Vec<String>,
     pub(super) not_retained: Vec<String>,
     pub(super) failed: Vec<String>,
+    /// Sentences about the shares and links that the restore changes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) notices: BTreeSet<String>,
 }
 
 /// Runs a restore.
@@ -186,7 +189,7 @@ impl<S: RestoreSite> RestoreRun<'_, S> {
     async fn apply(&mut self, changes: Vec<(Change, StepForecast)>, may_clash: bool) -> bool {
         let Self { site, mode, result } = self;
         let mut accepted = Vec::new();
-        for (change, StepForecast { refusal, obstacle, .. }) in changes {
+        for (change, StepForecast { refusal, obstacle, notices, .. }) in changes {
             let clash = obstacle.filter(|_| !may_clash).map(TrashRefusal::Obstructed);
             let clash = clash.map(|clash| Fault::new(Kind::Conflict, clash.to_string()));
             match refusal.map(Fault::from).or(clash) {
@@ -194,7 +197,10 @@ impl<S: RestoreSite> RestoreRun<'_, S> {
                     site.report_refused(&change, reason);
                     result.failed.push(change.key);
                 }
-                None => accepted.push(change),
+                None => {
+                    result.notices.extend(notices);
+                    accepted.push(change);
+                }
             }
         }
         let refused = result.failed.len();

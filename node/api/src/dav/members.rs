@@ -153,7 +153,8 @@ fn step(
         MemberJob::Transfer { target, is_move, precondition } => {
             let relative = path.key().strip_prefix(folder.key()).unwrap_or_default();
             let target = target.with_key(format!("{}{relative}", target.key()));
-            let source = (path, Precondition::default());
+            let seen = is_move.then(|| Precondition::is(Tag::Version(object.version)));
+            let source = (path, seen.unwrap_or_default());
             MemberStep::transfer(view, *is_move, source, (&target, precondition.clone()))
         }
     }

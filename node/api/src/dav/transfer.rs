@@ -16,7 +16,7 @@ use super::error::{DavError, Result};
 use super::members::{self, MemberJob, MemberReport, MemberStep};
 use super::{aliases, folder, put};
 use crate::common::auth::GUARDED;
-use crate::common::folder_links;
+use crate::common::folder_links::{self, BucketShares};
 
 /// What a COPY or MOVE writes at its target.
 enum TransferWork {
@@ -82,7 +82,9 @@ async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<(
     }
     let bucket = source.object()?.bucket;
     let to = (source.bucket() == target.bucket()).then(|| target.key());
-    Ok(folder_links::follow(&call.api, &call.request.caller, &bucket, source.key(), to).await?)
+    let shares = BucketShares { api: &call.api, caller: &call.request.caller, bucket };
+    shares.follow(source.key(), to).await?;
+    Ok(())
 }
 
 fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
@@ -140,7 +142,8 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
                 true => unchanged(replaced.as_ref()),
                 false => Precondition::default(),
             };
-            let from = (&source.path, from_precondition);
+            let seen = if is_move { unchanged(Some(&source)) } else { from_precondition };
+            let from = (&source.path, seen);
             let to = (&target, to_precondition);
             let step = MemberStep::transfer(view, is_move, from, to)?;
             let step = if is_backup { step.unlocking(view, &source.path)? } else { step };

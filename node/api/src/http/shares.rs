@@ -12,7 +12,7 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::limits::{DROP_BYTES_DEFAULT, DROP_FILES_DEFAULT, LIST_ROWS_MAX};
 use protocol_base::{Fault, WallTime};
-use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::share::query::{self as share_query, Index};
 use protocol_metadata::metadata::share::{
     NewShare, Scope, Share, ShareOp, ShareRefusal, ShareSecret, Volume,
@@ -28,7 +28,7 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::route::routes;
-use crate::common::{Api, Services, folder_links, passwords};
+use crate::common::{Api, Services, passwords};
 
 /// The timeout for committing a share link. It covers a leader election with some margin.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -37,7 +37,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
         .routes(routes!(list, create))
         .routes(routes!(revoke))
-        .routes(routes!(follow))
+        .merge(super::share_moves::routes())
 }
 
 /// Creates a share link to a file or folder, or a drop box.
@@ -181,34 +181,6 @@ async fn revoke(
 ) -> Result<StatusCode, Failure> {
     let op = Op::Share(ShareOp::Revoke { id: id_of(&id, "a link")? });
     proposed(&api, &caller, &headers, op).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// Makes the links, drop boxes and shares with people of a moved folder follow it.
-///
-/// Send this after moving all of the folder's files. Requires permission to read and delete them.
-#[utoipa::path(post, path = "/api/v1/shares/follow", request_body = api::MovedFolder,
-    responses((status = 204)))]
-async fn follow(
-    State(api): State<Arc<Api>>,
-    caller: Caller,
-    Json(body): Json<api::MovedFolder>,
-) -> Result<StatusCode, Failure> {
-    let bucket = named(BucketName::new(&body.bucket))?;
-    for prefix in body.to.iter().filter(|to| !to.is_empty()).chain([&body.from]) {
-        if !named(ObjectKey::new(prefix))?.as_str().ends_with('/') {
-            return Err(Failure::invalid("the name of a folder must end in a slash"));
-        }
-    }
-    let principal = caller.principal.clone();
-    let name = bucket.clone();
-    let read = move |state: &dyn Source| principal.visible(state, &name);
-    let rights = api.node.meta().read(Freshness::Latest, read).await?;
-    let rights = rights.ok_or_else(|| Fault::from(Refusal::NoBucket { bucket: bucket.clone() }))?;
-    for action in [Action::DeleteObject, Action::GetObject] {
-        rights.check(&Operation::on_object(action, &body.from)).map_err(Fault::from)?;
-    }
-    folder_links::follow(&api, &caller, &bucket, &body.from, body.to.as_deref()).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -20,6 +20,7 @@ import { modeOf } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
+import { toastNotices } from "../../ui/toast.js";
 import { Batch } from "./batch.js";
 import { asPrefix, describe, dialogWithHistoryNote, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
@@ -201,12 +202,13 @@ async function moveShares(bucket, paths, signal) {
   if (signal.aborted) return;
   for (const [entry, prefix] of paths) {
     if ("key" in entry || entry.owner) continue;
-    await followFolder(entry, { bucket, prefix }).catch((cause) => {
+    const { notices } = await followFolder(entry, { bucket, prefix }).catch((cause) => {
       throw new Error(
         `The files were moved, but not the folder's shares. Try again. (${errorText(cause)})`,
         { cause },
       );
     });
+    toastNotices(notices);
   }
 }
 

@@ -1,12 +1,12 @@
 // Restoring deleted files and folders, and deleting them permanently.
 
 import { displayPath, relativePath } from "../../api/places.js";
-import { purgeDeleted, readTrash, restoreDeleted } from "../../api/trash.js";
+import { checkDeleted, purgeDeleted, readTrash, restoreDeleted } from "../../api/trash.js";
 import { count } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
-import { toast, toastError } from "../../ui/toast.js";
+import { toast, toastError, toastNotices } from "../../ui/toast.js";
 import { Progress } from "./progress.js";
 
 /** @import { TrashEntry } from "../../api/trash.js" */
@@ -15,12 +15,16 @@ import { Progress } from "./progress.js";
  * @param {string} bucket
  * @param {TrashEntry} entry
  */
-export function restoreFile(bucket, entry) {
+export async function restoreFile(bucket, entry) {
   const path = relativePath(bucket, entry.key);
-  return restoreDeleted(bucket, entry).then(
-    () => toast(`Restored ${path}`),
-    (error) => toastError(`Cannot restore ${path}`, error),
-  );
+  try {
+    const notices = await checkDeleted(bucket, [entry]);
+    await restoreDeleted(bucket, entry);
+    toastNotices(notices);
+    toast(`Restored ${path}`);
+  } catch (error) {
+    toastError(`Cannot restore ${path}`, error);
+  }
 }
 
 /**
@@ -37,6 +41,7 @@ export async function restoreFolderDialog(bucket, prefix) {
         ${progress.view()}`,
     async submit(_value, signal) {
       const entries = (await readTrash(bucket, prefix, signal)).filter(({ version }) => version);
+      toastNotices(await checkDeleted(bucket, entries, signal));
       await progress.run(entries, signal, (entry) => restoreDeleted(bucket, entry));
     },
   });

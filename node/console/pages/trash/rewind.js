@@ -1,12 +1,13 @@
 // Returns a folder to its state at an earlier time, after a preview.
 
 import { displayPath } from "../../api/places.js";
+import { restoreShares } from "../../api/shares.js";
 import { checkPlan, readPlan, revert } from "../../api/trash.js";
 import { count, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { notice, userText } from "../../ui/elements.js";
-import { toast } from "../../ui/toast.js";
+import { toast, toastNotices } from "../../ui/toast.js";
 import { Progress, shortList } from "./progress.js";
 
 /** @import { CheckedStep, Step } from "../../api/trash.js" */
@@ -61,16 +62,17 @@ export async function rewindDialog({ name }, prefix) {
       steps = [...(await checkPlan(name, restores, at, signal)), ...others];
     },
   });
-  if (isPlanned) await confirmDialog(name, folder, at, steps);
+  if (isPlanned) await confirmDialog(name, prefix, folder, at, steps);
 }
 
 /**
  * @param {string} bucket
+ * @param {string} prefix
  * @param {unknown} folder
  * @param {string} at
  * @param {CheckedStep[]} steps
  */
-async function confirmDialog(bucket, folder, at, steps) {
+async function confirmDialog(bucket, prefix, folder, at, steps) {
   /** @param {Step["action"]} action */
   const only = (action) => steps.filter((step) => step.action === action);
   const lost = only("lost");
@@ -89,6 +91,7 @@ async function confirmDialog(bucket, folder, at, steps) {
   const refused = steps
     .filter(problem)
     .map((step) => ({ ...step, key: `${step.key}: ${problem(step)}` }));
+  const notices = [...new Set(restores.flatMap((step) => step.notices ?? []))];
   const deletes = isComplete ? newer : [];
   /** @type {(files: Step[], heading: string) => unknown} */
   const group = (files, heading) =>
@@ -116,12 +119,14 @@ async function confirmDialog(bucket, folder, at, steps) {
       ),
       refused.length ? notice("warn", group(refused, "that cannot be restored")) : nothing,
       lost.length ? notice("warn", group(lost, "no longer retained, and left unchanged")) : nothing,
+      notices.map((text) => notice("warn", html`<p class="sentence">${userText(text)}</p>`)),
       progress.view(),
     ],
     async submit(_value, signal) {
       // This throws if a restore fails, so that nothing is deleted.
       await progress.run(restores, signal, apply);
       await progress.run(deletes, signal, apply);
+      toastNotices((await restoreShares({ bucket, prefix, at })).notices);
     },
   });
   if (isDone || progress.done) {

@@ -54,6 +54,18 @@ pub(super) fn request(row: &Row) -> Option<Template> {
             let body = json!({ "bucket": "{bucket}", "from": "{new}/a/", "to": "{new}/b/" });
             with_body(row.operation, "application/json", &body.to_string(), "")
         }
+        ("POST /api/v1/shares/end", _) => {
+            let body = json!({ "bucket": "{bucket}", "key": "{new}/a/" });
+            with_body(row.operation, "application/json", &body.to_string(), "")
+        }
+        ("POST /api/v1/shares/restore", _) => {
+            let at = "2025-01-01T00:00:00Z";
+            let body = json!({ "bucket": "{bucket}", "prefix": "{new}/a/", "at": at });
+            with_body(row.operation, "application/json", &body.to_string(), "")
+        }
+        ("GET /api/v1/renamed/{bucket}", _) => {
+            send("GET /api/v1/renamed/{bucket}?prefix={new}/", "")
+        }
         ("DELETE /api/v1/shares/{id}", _) => send("DELETE /api/v1/shares/{folder_link.id}", ""),
         ("POST /api/v1/file-grants", access) => {
             let body =

@@ -35,9 +35,13 @@ pub(super) fn deepest(world: &mut World) {
     let back_up = move_op(file.clone(), named(&format!("{folder}f~")));
     world.measure(owner(), [back_up, delete_op(file.clone())]);
 
+    let to = world.now();
+    world.elapsed_ms += 1;
     world.measure_and_run(owner(), rename);
-    let follow = ShareOp::Follow { id, from: folder.clone(), to: Some(renamed) };
-    world.measure(owner(), [Op::Share(follow)]);
+    let follow = ShareOp::Follow { id, from: folder.clone(), to: Some(renamed.clone()) };
+    world.measure_and_run(owner(), Op::Share(follow));
+    world.run(move_op(named(&format!("{renamed}f")), file.clone()));
+    world.measure(owner(), [Op::Share(ShareOp::Return { id, to })]);
 
     // A restore examines each file that has the name of one of its folders. It continues only past
     // those that have been restored too.

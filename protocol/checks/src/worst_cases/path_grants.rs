@@ -4,6 +4,7 @@ use protocol_base::limits::*;
 use protocol_metadata::metadata::accounts::{GroupName, GroupOp};
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::Origin;
+use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, AccessOp, Actor, Grant, ObjectName, Op, SettingOp};
 
@@ -31,6 +32,9 @@ pub(super) fn nested(world: &mut World) {
     let depth = KEY_BYTES_MAX / 2 - 1;
     let folder = "0/".repeat(depth);
     let file = named(&format!("{folder}f"));
+    let earlier = named(&format!("{folder}e"));
+    let version = world.write(&earlier, &small_object(), 1);
+    let marker = world.run(delete_op(earlier.clone()));
     world.write(&file, &small_object(), 1);
     let nth = |number: usize| {
         let level = depth - number / PATH_RECIPIENTS_MAX;
@@ -40,7 +44,10 @@ pub(super) fn nested(world: &mut World) {
         world.run_as(admin(), nth(number));
     }
     let id = world.measure_and_run(admin(), nth(0));
-    world.measure(owner(), [Op::from(PathGrantOp::Revoke { id })]);
+    let end = Op::Share(ShareOp::End { name: named(&folder), drop_box: None });
+    let end_all = Op::Trash(TrashOp::Undelete { name: earlier.clone(), version });
+    world.measure(owner(), [Op::from(PathGrantOp::Revoke { id }), end, end_all]);
+    world.run(Op::Trash(TrashOp::Discard { name: earlier, marker }));
 
     let renamed = folder.replacen('0', "1", 1);
     let moved = named(&format!("{renamed}f"));

@@ -5,6 +5,7 @@ mod golden;
 mod homes;
 mod lifetime;
 mod privacy;
+mod restores;
 mod rights;
 
 use protocol_metadata::metadata::accounts::GroupOp;

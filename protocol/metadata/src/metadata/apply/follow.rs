@@ -9,7 +9,7 @@ use super::share::validate_scope;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self, Absence, LinkBinding, LinkGroup, LinkTarget};
-use crate::metadata::files::{is_within, scratch};
+use crate::metadata::files::{is_within, scratch, sharing};
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
@@ -26,12 +26,13 @@ impl Step<'_> {
         let changed = self.draft.changed_under(&[keys::table::OBJECT]);
         let names: Vec<ObjectName> = changed.filter_map(object_name).collect();
         if names.is_empty() || self.level()? < FeatureLevel::FILES {
-            return Ok(());
+            return self.settle_tenures(op);
         }
         // Stale links to a move's destination must end before those of its source arrive.
         let mut removed = Vec::new();
         for name in names {
             if self.draft_has(&keys::object(&name.bucket, &name.key))? {
+                self.settle_restored(&name, op)?;
                 self.settle_successors(&name, op)?;
                 self.settle_written(&name, op)?;
                 self.settle_written_grants(&name, op)?;
@@ -50,7 +51,7 @@ impl Step<'_> {
             self.settle_removed_grants(&name, new_name)?;
             self.withdraw_vacated_folders(&name)?;
         }
-        Ok(())
+        self.settle_tenures(op)
     }
 
     pub(super) fn has_links(&self, bucket: &BucketName) -> Result<bool, Stop> {
@@ -197,9 +198,7 @@ impl Step<'_> {
         let share = query::share(&self.draft, id)?;
         let share = share.filter(|it| from.ends_with('/') && it.scope.key() == from);
         let share = share.ok_or(ShareRefusal::NoShare(id))?;
-        for action in [Action::DeleteObject, Action::GetObject] {
-            self.authorize(&share.bucket, &Operation::on_object(action, from))?;
-        }
+        self.authorize_mover(&share.bucket, from)?;
         if share.has_ended(&self.draft)? {
             return Ok(Outcome::Done);
         }
@@ -218,10 +217,7 @@ impl Step<'_> {
             }
             _ if has_objects(&self.draft, &share.bucket, from, from)? => return Ok(Outcome::Done),
             Some(_) | None => {
-                // No target has this group.
-                let group = Some(LinkGroup { index: self.index, first_link: id });
-                let binding = LinkBinding { group, ..self.unbind_link(&share)? };
-                self.set(rows::binding(id), &binding)?;
+                self.end_link(&share)?;
                 None
             }
         };
@@ -229,7 +225,16 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    fn redirect_link(&mut self, mut share: Share, scope: Scope) -> Result<(), Stop> {
+    pub(super) fn end_link(&mut self, share: &Share) -> Result<(), Stop> {
+        // No target has this group.
+        let group = Some(LinkGroup { index: self.index, first_link: share.id });
+        let binding = LinkBinding { group, ..self.unbind_link(share)? };
+        Ok(self.set(rows::binding(share.id), &binding)?)
+    }
+
+    pub(super) fn redirect_link(&mut self, mut share: Share, scope: Scope) -> Result<(), Stop> {
+        let row = share.room().is_none().then(|| rows::target(&share.bucket, scope.key()));
+        self.record_arrival(&share.bucket, share.id, share.scope.key(), row.as_deref())?;
         let first_key = self.unbind_link(&share)?.first_key;
         let first_key = first_key.unwrap_or_else(|| share.scope.key().to_owned());
         share.scope = scope;
@@ -262,11 +267,7 @@ impl Step<'_> {
     }
 
     fn new_target(&self, Share { id, bucket, scope, .. }: &Share) -> Result<LinkTarget, Stop> {
-        let exists = if let Scope::File(key) = scope {
-            self.draft_has(&keys::object(bucket, key))?
-        } else {
-            has_objects(&self.draft, bucket, scope.key(), scope.key())?
-        };
+        let exists = sharing::exists(&self.draft, bucket, scope.key())?;
         let group = LinkGroup { index: self.index, first_link: *id };
         Ok(LinkTarget {
             group,
@@ -325,7 +326,7 @@ impl Step<'_> {
 }
 
 /// Parses a key of the object table, without the table's byte.
-fn object_name(row: &[u8]) -> Option<ObjectName> {
+pub(super) fn object_name(row: &[u8]) -> Option<ObjectName> {
     let (bucket, key) = str::from_utf8(row).ok()?.split_once('\0')?;
     Some(ObjectName { bucket: bucket.parse().ok()?, key: key.parse().ok()? })
 }

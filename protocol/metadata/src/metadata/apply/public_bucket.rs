@@ -49,17 +49,14 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         self.authorize_visibility(name, prefix, public)?;
         let depth = prefix.matches('/').count();
-        let Some(path) = prefix.strip_suffix('/').filter(|_| depth <= PUBLIC_FOLDER_DEPTH_MAX)
-        else {
+        if !prefix.ends_with('/') || depth > PUBLIC_FOLDER_DEPTH_MAX {
             return Err(invalid(format!(
                 "a published folder must end in a slash and be at most {PUBLIC_FOLDER_DEPTH_MAX} \
                  levels deep"
             )));
-        };
+        }
         if !public {
-            self.require_private_parents(name, path)?;
-            let records = self.take_public_folders(name, prefix)?;
-            return self.withdraw_entries(name, prefix, &records);
+            return self.withdraw_folder(name, prefix);
         }
         if query::is_bucket_public(&self.draft, name)?
             || query::public_folder_of(&self.draft, name, prefix)?.is_some()
@@ -72,6 +69,13 @@ impl Step<'_> {
         // A folder's size is unknown. Its scan pauses if the catalog fills up.
         self.start_publishing(keys::public_folder(name, prefix), 1)?;
         self.start_scan(name, prefix)
+    }
+
+    /// Ends the publication of a folder and those below it.
+    pub(super) fn withdraw_folder(&mut self, name: &BucketName, prefix: &str) -> Result<(), Stop> {
+        self.require_private_parents(name, prefix.strip_suffix('/').unwrap_or(prefix))?;
+        let records = self.take_public_folders(name, prefix)?;
+        self.withdraw_entries(name, prefix, &records)
     }
 
     /// Ends the publication of the folders that lost their last object when `name` was removed.

@@ -48,6 +48,8 @@ impl Step<'_> {
             }
             ShareOp::Follow { id, from, to } => self.follow_folder(*id, from, to.as_deref()),
             ShareOp::Grant(op) => self.path_grant(op),
+            ShareOp::End { name, drop_box } => self.end_replaced(name, *drop_box),
+            ShareOp::Return { id, to } => self.return_share(*id, *to),
         }
     }
 

@@ -6,6 +6,7 @@
 
 pub(super) mod rows;
 pub(super) mod scratch;
+pub mod sharing;
 
 use protocol_base::WallTime;
 use protocol_base::limits::SAVE_GAP_MS;

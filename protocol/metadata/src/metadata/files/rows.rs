@@ -65,6 +65,17 @@ pub(in crate::metadata) struct Backup {
     pub(in crate::metadata) marker: u64,
 }
 
+/// How long the name of a shared file or folder has belonged to it. From feature level 5.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::metadata) struct Tenure {
+    /// The log index since which it has been shared under this name.
+    pub(in crate::metadata) shared_since: u64,
+    /// An earlier time at which it is known to have had the name.
+    pub(in crate::metadata) named_since: Option<WallTime>,
+    /// The last link or grant that followed a move to this name.
+    pub(in crate::metadata) arrival: Option<u64>,
+}
+
 fn section(number: u8) -> Key {
     Key::of(table::FILE).bytes(&[number])
 }
@@ -107,4 +118,19 @@ pub(in crate::metadata) fn bucket_created(bucket: &BucketName) -> Vec<u8> {
 /// The prefix of the folder whose [`LinkTarget`] has this successor.
 pub(in crate::metadata) fn predecessor(bucket: &BucketName, successor: &str) -> Vec<u8> {
     section(7).terminated(bucket.as_str()).text(successor).end()
+}
+
+/// The [`Tenure`] that belongs to a [`Sharing::row`](super::sharing::Sharing::row).
+pub(in crate::metadata) fn tenure(row: &[u8]) -> Vec<u8> {
+    section(8).bytes(row).end()
+}
+
+/// The prefix of the [`former_key`] rows of a link or grant.
+pub(in crate::metadata) fn former_keys(id: u64) -> Key {
+    section(9).number(id)
+}
+
+/// The key that a link or grant had until a command moved it. It expires like a record of a change.
+pub(in crate::metadata) fn former_key(id: u64, at: WallTime, index: u64) -> Vec<u8> {
+    former_keys(id).number(at.as_unix_millis()).number(index).end()
 }

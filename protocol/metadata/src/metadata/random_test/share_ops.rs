@@ -6,7 +6,7 @@ use super::Generator;
 use crate::metadata::share::query::{Index, by_secret, shares};
 use crate::metadata::share::{NewShare, Scope, Share, ShareOp, ShareSecret, Volume, keys};
 use crate::metadata::testing::{World, content, key};
-use crate::metadata::{Label, ObjectName, Op, keys as native_keys, query, table};
+use crate::metadata::{Label, ObjectName, Op, files, keys as native_keys, query, table};
 
 fn all(world: &World, index: Index<'_>) -> Vec<Share> {
     shares(&world.map, index, None, usize::MAX).unwrap()
@@ -71,4 +71,8 @@ pub(super) fn check(world: &World) {
     }
     let rows = world.map.keys().filter(|row| row[0] == native_keys::table::SHARE);
     assert_eq!(rows.map(|row| row.to_vec()).collect::<BTreeSet<_>>(), expected);
+    let tenures = files::rows::tenure(&[]);
+    for row in world.map.keys().filter_map(|row| row.strip_prefix(&tenures[..])) {
+        assert!(world.map.contains_key(row), "a tenure outlived {row:?}");
+    }
 }

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::PasswordHash;
 use super::access::Access;
 use super::accounts::GroupName;
+use super::command::ObjectName;
 use super::name::{BucketName, Label, ObjectKey, UserName};
 use super::path_grant::PathGrantOp;
 use super::refusal::Refusal;
@@ -158,6 +159,12 @@ pub enum ShareOp {
     Follow { id: u64, from: String, to: Option<String> },
     /// Changes a share with a user or a group. From feature level 4.
     Grant(PathGrantOp),
+    /// Reports that another file or folder is taking a name. That ends the drop box, or else the
+    /// name's links, path grants and publication. For users who may move it, from feature level 5.
+    End { name: ObjectName, drop_box: Option<u64> },
+    /// Moves a link or path grant whose file or folder is gone back to the name that it had at a time.
+    /// The gateway has checked that this name has its content of that time. From feature level 5.
+    Return { id: u64, to: WallTime },
 }
 
 impl ShareOp {
@@ -183,6 +190,12 @@ impl ShareOp {
                 ("share.create", text)
             }
             Self::Grant(op) => op.describe(),
+            Self::End { name: ObjectName { bucket, key }, .. } => {
+                ("share.end", format!("stop sharing {bucket}/{key}, because it was replaced"))
+            }
+            Self::Return { id, .. } => {
+                ("share.move", format!("move link or share {id} back to its restored name"))
+            }
             Self::Revoke { id } => ("share.revoke", format!("revoke link {id}")),
             Self::Receive { id, .. } | Self::ReceiveWithMetadata { id, .. } => {
                 ("share.upload", format!("upload through link {id}"))

@@ -17,7 +17,6 @@ use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows::{self, Departure, FormerKey, MarkerRemoval, SharedPath};
 use crate::metadata::path_grant::{PathGrant, PathGrantOp, query};
-use crate::metadata::policy::{Action, Operation};
 use crate::metadata::{keys, table};
 
 impl Step<'_> {
@@ -97,6 +96,7 @@ impl Step<'_> {
                 &path.former_keys,
                 &to.bucket,
                 to.key.as_str(),
+                false,
                 &mut budget,
             )?;
             return self.move_path_grants(grants, path, &to.bucket, &to.key);
@@ -139,8 +139,13 @@ impl Step<'_> {
                     self.drop_grant_successor(bucket, departure);
                     self.set(rows::predecessor(bucket, other), &folder)?;
                     departure.successor = Some(other.to_owned());
-                    departure.has_private_history =
-                        self.has_private_history(&path.former_keys, bucket, other, &mut budget)?;
+                    departure.has_private_history = self.has_private_history(
+                        &path.former_keys,
+                        bucket,
+                        other,
+                        false,
+                        &mut budget,
+                    )?;
                 }
                 departure.last_move = Some(self.at);
                 is_leaving = true;
@@ -165,11 +170,13 @@ impl Step<'_> {
 
     /// Returns whether the file or folder `key` had versions before this command, other than those
     /// that the shared item left there. `budget` is the number of versions that may still be read.
+    /// If `is_restored`, the current versions are the shared item's too.
     fn has_private_history(
         &self,
         former_keys: &[FormerKey],
         bucket: &BucketName,
         key: &str,
+        is_restored: bool,
         budget: &mut usize,
     ) -> Result<bool, Stop> {
         let versions = keys::Key::of(keys::table::VERSION).terminated(bucket.as_str());
@@ -178,14 +185,21 @@ impl Step<'_> {
         let hash = hash_of(key);
         let left_at = former_keys.iter().find(|it| it.hash == hash).map(|it| it.left_at);
         // A file's newest version comes first, so it decides alone.
-        let limit = if is_folder && left_at.is_some() { *budget + 1 } else { 1 };
+        let limit = if is_restored || (is_folder && left_at.is_some()) { *budget + 1 } else { 1 };
         let found = table::rows(self.draft.base(), &prefix.end(), None, limit)?;
         let mut is_private = found.len() > *budget;
         *budget = budget.saturating_sub(found.len());
-        for (row, _) in found {
+        let mut previous_key = None;
+        for (row, _) in &found {
             // Keys hold the complement of the version number.
-            let version = !table::number_in(&row)?;
-            is_private |= left_at.is_none_or(|left_at| version > left_at);
+            let version = !table::number_in(row)?;
+            // A terminator and the number follow the name.
+            let name = row.get(1..row.len().saturating_sub(9)).unwrap_or_default();
+            let is_newest = previous_key.replace(name) != Some(name);
+            let is_exempt = is_restored
+                && is_newest
+                && self.draft_has(&keys::Key::of(keys::table::OBJECT).bytes(name).end())?;
+            is_private |= !is_exempt && left_at.is_none_or(|left_at| version > left_at);
         }
         Ok(is_private)
     }
@@ -201,9 +215,7 @@ impl Step<'_> {
             return Err(invalid("the name of a folder must end in a slash"));
         }
         let folder = from.as_str();
-        for action in [Action::DeleteObject, Action::GetObject] {
-            self.authorize(bucket, &Operation::on_object(action, folder))?;
-        }
+        self.authorize_mover(bucket, folder)?;
         let Some(path) = self.get::<SharedPath>(&rows::path(bucket, folder))? else {
             return Ok(Outcome::Done);
         };
@@ -225,6 +237,20 @@ impl Step<'_> {
         };
         self.audit(PathGrantOp::Follow { bucket: bucket.clone(), from: from.clone(), to }.into())?;
         Ok(Outcome::Done)
+    }
+
+    /// Moves a grant back to a former key that a restore has filled again.
+    pub(in crate::metadata::apply) fn return_grant(
+        &mut self,
+        grant: PathGrant,
+        key: &ObjectKey,
+    ) -> Result<(), Stop> {
+        let bucket = grant.bucket.clone();
+        let mut path = query::path_of(&self.draft, &grant)?;
+        let mut budget = FORMER_VERSIONS_MAX;
+        path.departure.has_private_history =
+            self.has_private_history(&path.former_keys, &bucket, key.as_str(), true, &mut budget)?;
+        self.move_path_grants(vec![grant], path, &bucket, key)
     }
 
     /// Moves grants to a file or folder that exists. The grants that it already has take precedence.
@@ -254,6 +280,7 @@ impl Step<'_> {
             if path.ids.len() < PATH_RECIPIENTS_MAX
                 && present.iter().all(|other| other.recipient != grant.recipient)
             {
+                self.record_arrival(bucket, grant.id, grant.key.as_str(), Some(&row))?;
                 let grant = self.with_free_name(PathGrant { key: key.clone(), ..grant })?;
                 path.ids.insert(grant.id);
                 self.insert_path_grant(&grant)?;

@@ -149,7 +149,7 @@ impl Step<'_> {
     }
 }
 
-fn scope_of(key: &ObjectKey) -> Scope {
+pub(super) fn scope_of(key: &ObjectKey) -> Scope {
     match key.as_str().ends_with('/') {
         true => Scope::Folder(key.to_string()),
         false => Scope::File(key.clone()),

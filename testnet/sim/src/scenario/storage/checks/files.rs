@@ -2,7 +2,7 @@
 
 use protocol_metadata::metadata::s3::Version;
 use protocol_metadata::metadata::share::{Scope, Share, ShareOp};
-use protocol_metadata::metadata::{ObjectName, Op};
+use protocol_metadata::metadata::{BucketName, ObjectName, Op};
 
 use super::Change;
 use crate::scenario::storage::policy::{Sender, Verb};
@@ -24,6 +24,9 @@ pub(super) fn has_followed(change: &Change<'_>, old: &Share, new: &Share) -> boo
     let is_moved = if let Op::Move { from, to, .. } = &change.command.op {
         [&from.bucket, &to.bucket] == [&old.bucket; 2]
             && keys == (from.key.as_str(), to.key.as_str())
+    } else if let Op::Share(ShareOp::Return { id, to }) = &change.command.op {
+        let had_key = |then: &View| then.shares.get(id).is_some_and(|it| it.scope.key() == keys.1);
+        *id == old.id && change.times.timeline.at(*to).is_none_or(|then| had_key(then))
     } else {
         matches!(&change.command.op, Op::Share(ShareOp::Follow { id, from, to: Some(to) })
             if *id == old.id && keys == (from.as_str(), to.as_str()))
@@ -38,6 +41,7 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
     for (id, share) in before.shares.iter().filter(|(id, _)| after.shares.contains_key(id)) {
         let defect = match [before, after].map(|view| view.ended_shares.contains(id)) {
             [true, false] => "works again after it ended",
+            [false, true] if changes_hands(change, &share.bucket, share.scope.key()) => continue,
             [false, true] if has_files(before, share) => "ended although its files existed",
             [false, false] if is_taken_over(change, share) => "leads to another file",
             [false, false] if after.shares[id] == *share && must_follow(change, share) => {
@@ -48,6 +52,23 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
         return Err(format!("{share:?} {defect}"));
     }
     Ok(())
+}
+
+/// Returns whether a command reports that a name is replaced, or restores something under it.
+pub(super) fn changes_hands(change: &Change<'_>, bucket: &BucketName, key: &str) -> bool {
+    let Change { before, after, command, .. } = change;
+    if let Op::Share(ShareOp::End { name, .. }) = &command.op {
+        return name.bucket == *bucket && name.key.as_str() == key;
+    }
+    let is_restore = matches!(command.op, Op::Restore { .. } | Op::Trash(_));
+    after.objects.keys().any(|name| {
+        let is_written = change.added(name).next().is_some();
+        name.bucket == *bucket
+            && (name.key.as_str() == key
+                || (key.ends_with('/') && name.key.as_str().starts_with(key)))
+            && after.root(name).is_some()
+            && if is_written { is_restore } else { before.root(name).is_none() }
+    })
 }
 
 fn has_files(view: &View, share: &Share) -> bool {

@@ -4,9 +4,11 @@
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, ObjectName, Op, UserName};
 
 use super::Change;
+use super::files::changes_hands;
 use crate::scenario::storage::policy::covers;
 use crate::scenario::storage::view::View;
 
@@ -46,9 +48,11 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
     let Change { before, after, command, .. } = change;
     let is_missing = after.missing_grants.contains(&new.id);
     let exists = has_files(after, new);
+    let name = ObjectName { bucket: new.bucket.clone(), key: new.key.clone() };
     let mut defects = vec![
         (!has_parties(after, new), "outlived its bucket, giver or recipient"),
         (command.op == Op::from(PathGrantOp::Revoke { id: new.id }), "survived its revocation"),
+        (command.op == Op::Share(ShareOp::End { name, drop_box: None }), "survived its end"),
         (is_missing && exists, "is suspended although its files exist"),
         (!is_missing && !exists && !new.is_folder(), "is active without its file"),
     ];
@@ -63,7 +67,8 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
             let is_same = (old.access == new.access || is_reduced) && old.giver == new.giver;
             let may_change = is_requested(change, new) && is_manager(change, old);
             let is_resumed = before.missing_grants.contains(&old.id) && !is_missing;
-            let is_led = destination(change, old) == Some(new.key.as_str());
+            let is_led =
+                destination(change, old) == Some(new.key.as_str()) || may_return(change, old, new);
             defects.extend([
                 (old.recipient != new.recipient || old.bucket != new.bucket, "was redirected"),
                 (old.origin() != new.origin(), "changed its origin"),
@@ -71,6 +76,7 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
                 (has_moved && !is_led, "moved without its files"),
                 (!has_moved && must_follow(change, old), "did not follow its file"),
                 (is_resumed && (!exists || is_taken_over(change, old)), "passed to another file"),
+                (reveals_earlier_item(change, new), "reveals an earlier file or folder"),
             ]);
         }
     }
@@ -87,13 +93,62 @@ fn may_end(change: &Change<'_>, old: &PathGrant) -> bool {
         && has_files(after, old)
         && !matches!(command.op, Op::Restore { .. } | Op::Trash(_));
     let is_merged = after.path_grants.values().any(|other| {
-        other.recipient == old.recipient && destination(change, old) == Some(other.key.as_str())
+        other.recipient == old.recipient
+            && (destination(change, old) == Some(other.key.as_str())
+                || may_return(change, old, other))
     });
     is_revoked
         || is_replaced
         || is_merged
+        || (changes_hands(change, &old.bucket, old.key.as_str()) && !is_own_past(change, old))
         || is_folder_moved(change, old)
         || !has_parties(after, old)
+}
+
+fn is_same_path(one: &PathGrant, other: &PathGrant) -> bool {
+    one.bucket == other.bucket && one.key == other.key
+}
+
+/// Returns whether the command takes a grant without files back to the path of `target`.
+fn may_return(change: &Change<'_>, old: &PathGrant, target: &PathGrant) -> bool {
+    let Op::Share(ShareOp::Return { id, to }) = &change.command.op else { return false };
+    let was_there =
+        |then: &View| then.path_grants.get(id).is_some_and(|it| is_same_path(it, target));
+    *id == old.id
+        && !has_files(change.before, old)
+        && change.times.timeline.at(*to).is_none_or(|then| was_there(then))
+}
+
+/// Returns the known states since the time that the command restores, and the restored name.
+fn restored_period<'a>(change: &Change<'a>) -> Option<(Vec<&'a View>, &'a ObjectName)> {
+    let Op::Trash(TrashOp::Revert { name, to, .. }) = &change.command.op else { return None };
+    let timeline = &change.times.timeline;
+    let times = [*to].into_iter().chain(timeline.times().filter(|at| at > to));
+    Some((times.map(|at| timeline.at(at).map(|view| &**view)).collect::<Option<_>>()?, name))
+}
+
+/// Returns whether the command restores a time since which a path has had the same grants.
+fn is_own_past(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let ids = |view: &View| -> Vec<u64> {
+        view.path_grants.values().filter(|it| is_same_path(it, grant)).map(|it| it.id).collect()
+    };
+    restored_period(change)
+        .is_some_and(|(views, _)| views.iter().all(|view| ids(view) == ids(change.before)))
+}
+
+/// Returns whether a manager restores content that was never shared, and whose name was free since.
+fn reveals_earlier_item(change: &Change<'_>, grant: &PathGrant) -> bool {
+    let Some((views, name)) = restored_period(change) else { return false };
+    let root = change.after.root(name);
+    let is_shared = |view: &View| view.path_grants.values().any(|it| is_same_path(it, grant));
+    let manages = |user| change.before.granted(user, &name.bucket) == Some(Access::Manage);
+    covers(grant, name)
+        && root.is_some()
+        && root != change.before.root(name)
+        && change.command.actor.user().is_none_or(manages)
+        && change.before.buckets[&name.bucket].access.policy.is_empty()
+        && views.iter().any(|view| !has_files(view, grant) && !is_shared(view))
+        && !views.iter().any(|view| is_shared(view) && view.root(name) == root)
 }
 
 fn has_parties(view: &View, grant: &PathGrant) -> bool {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use node_services::meta::Freshness;
-use protocol_base::Fault;
+use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::policy::{Action, Operation};
+use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    Access, AccessOp, Actor, Grant, ObjectName, Op, Principal, SettingOp, Source, UserName,
+    Access, AccessOp, Actor, Grant, ObjectName, Op, Precondition, Principal, SettingOp, Source,
+    UserName,
 };
 
 use super::drives::{delete, rename, with_key, write};
@@ -84,15 +86,64 @@ pub(super) async fn use_path_grant(mut client: Client) -> Result<(), Fault> {
 pub(super) async fn move_granted(mut client: Client) -> Result<(), Fault> {
     let (grant, files) = pick_grant(&mut client)?;
     let actor = client.actor(&grant.bucket, Access::Write)?;
-    for file in &files {
-        rename(&client, &actor, file, &with_key(file, &renamed(file.key.as_str()))).await?;
+    move_item(&client, &actor, grant, &files).await
+}
+
+async fn move_item(
+    client: &Client,
+    actor: &Actor,
+    grant: PathGrant,
+    files: &[ObjectName],
+) -> Result<(), Fault> {
+    for file in files {
+        rename(client, actor, file, &with_key(file, &renamed(file.key.as_str()))).await?;
     }
     if grant.is_folder() {
         let to = Some(renamed(grant.key.as_str()));
         let op = PathGrantOp::Follow { bucket: grant.bucket, from: grant.key, to };
-        client.commit(actor, op.into(), None).await?;
+        client.commit(actor.clone(), op.into(), None).await?;
     }
     Ok(())
+}
+
+fn revert(name: ObjectName, to: WallTime) -> Op {
+    Op::Trash(TrashOp::Revert { name, to, precondition: Precondition::default() })
+}
+
+/// Renames a shared file or folder, and undoes that with a restore.
+pub(super) async fn undo_move(mut client: Client) -> Result<(), Fault> {
+    let (grant, files) = pick_grant(&mut client)?;
+    let actor = client.actor(&grant.bucket, Access::Write)?;
+    let to = client.ledger.timeline().times().last().unwrap_or_default();
+    let id = grant.id;
+    move_item(&client, &actor, grant, &files).await?;
+    for file in files {
+        let moved = with_key(&file, &renamed(file.key.as_str()));
+        client.commit(actor.clone(), revert(file, to), None).await?;
+        client.commit(actor.clone(), revert(moved, to), None).await?;
+    }
+    client.commit(actor, Op::Share(ShareOp::Return { id, to }), None).await.map(drop)
+}
+
+/// Renames a file, shares a new one of that name, and restores the first.
+pub(super) async fn reuse_name(mut client: Client) -> Result<(), Fault> {
+    let file = pick_file(&mut client)?;
+    let actor = client.actor(&file.bucket, Access::Manage)?;
+    let to = client.ledger.timeline().times().last().unwrap_or_default();
+    let recipient = Recipient::User(client.user()?);
+    let share = give(&mut client, &file, recipient)?;
+    let bytes = client.content();
+    rename(&client, &actor, &file, &with_key(&file, &renamed(file.key.as_str()))).await?;
+    write(&client, &actor, &file, bytes).await?;
+    client.commit(actor.clone(), share, None).await?;
+    client.commit(actor, revert(file, to), None).await.map(drop)
+}
+
+/// Reports that another file or folder is taking a shared name.
+pub(super) async fn replace_granted(mut client: Client) -> Result<(), Fault> {
+    let (PathGrant { bucket, key, .. }, _) = pick_grant(&mut client)?;
+    let name = ObjectName { bucket: bucket.clone(), key };
+    client.send(&bucket, Access::Write, Op::Share(ShareOp::End { name, drop_box: None })).await
 }
 
 fn renamed(key: &str) -> String {
