@@ -1,7 +1,10 @@
 //! The decisions of a sync, and the format of its stored state. It has no I/O or clock.
 //!
-//! In [`one_way`] the source wins. In [`two_way`], a stored base says which side is the source of each path.
+//! `direction` decides each path, and [`renames`] pairs old and new names. [`one_way`] adds the guards
+//! against a missing or older source, and [`two_way`] the rules that need a stored base.
 
 pub mod backlog;
+mod direction;
 pub mod one_way;
+pub mod renames;
 pub mod two_way;

@@ -16,7 +16,7 @@ use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::{cid_of, read_downloadable};
 use cli_client::origin::Origin;
-use cli_sync::{SyncContext, SyncOptions, pull};
+use cli_sync::one_way::{SyncContext, SyncOptions, pull};
 use cli_transfer::dag::dag_fault;
 use cli_transfer::download::fetch::{DownloadSize, Fetch, FetchError};
 use cli_transfer::download::target::FileTarget;

@@ -172,3 +172,25 @@ fn facades_list_their_exports() {
         );
     }
 }
+
+#[test]
+fn the_folders_of_sync_form_no_import_cycle() {
+    for package in ["cli/sync", "cli/plan"] {
+        let sources = sources(package);
+        let top = |file: &str| file.split(['/', '.']).next().unwrap().to_owned();
+        let mut imports = Vec::new();
+        for (file, code) in sources.iter().filter(|(file, _)| file != "lib.rs") {
+            for import in root_imports(file, code).into_iter().filter(|it| *it != top(file)) {
+                assert!(!import.starts_with(char::is_uppercase), "{file} must not use a re-export");
+                imports.push((top(file), import));
+            }
+        }
+        // An import of a module that imports nothing is in no cycle.
+        while let Some(leaf) =
+            imports.iter().position(|(_, to)| imports.iter().all(|(from, _)| from != to))
+        {
+            imports.swap_remove(leaf);
+        }
+        assert!(imports.is_empty(), "{package} has a cycle among {imports:?}");
+    }
+}

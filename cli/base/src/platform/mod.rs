@@ -11,7 +11,9 @@ mod unix;
 mod windows;
 
 pub use portable::{check_download_path, relative_key, sync_directory, sync_tree};
-pub use system::attributes::{hide, inherit, open_for_attributes, set_mode, set_modified};
+pub use system::attributes::{
+    hide, inherit, inherit_group, open_for_attributes, set_mode, set_modified,
+};
 pub use system::directories::{
     create_private, create_symlink, lock_directory, rename_new, sync_directory_strictly,
     sync_file_system,
@@ -24,9 +26,10 @@ pub use system::metadata::{
     file_number, is_open_at, is_own_file, is_pipe, is_same_file, is_socket, is_stream,
 };
 pub use system::mounts::{file_system_id, mounts_below};
-pub use system::process::{Process, descriptors, exit_signal, host_name, written_path};
+pub use system::process::{Process, exit_signal, host_name};
 pub use system::signals::{Signal, Signals, termination};
 pub use system::terminal::{HiddenInput, stdin_file, stdout_file, terminal_columns};
+pub use system::writers::{open_for_writing, written_below};
 #[cfg(unix)]
 use unix as system;
 #[cfg(windows)]

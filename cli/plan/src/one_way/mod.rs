@@ -18,6 +18,7 @@ pub use self::state::{
     Condition, Difference, Doubt, Inspection, Listed, PathOutcome, PathState, Review, SyncState,
     Uncopyable,
 };
+use crate::direction::{Direction, Presence, Verdict};
 
 /// What to do next. The numbers are indexes into [`SyncState::paths`].
 #[derive(Debug, PartialEq, Eq)]
@@ -110,20 +111,25 @@ fn needs_comparison(path: &PathState<'_>) -> bool {
 
 /// Returns what would make the destination equal to the source, before any check of its safety.
 fn wanted(state: &SyncState<'_>, path: &PathState<'_>) -> Option<Action> {
-    let destination = path.destination.condition();
-    let Some(source) = path.source.condition() else {
-        return (state.delete && path.is_extraneous()).then_some(Action::Delete);
-    };
-    Some(match (source, destination, path.difference) {
-        (Condition::Uncopyable(why), _, _) | (_, Some(Condition::Uncopyable(why)), _) => {
-            Action::Keep(Veto::Uncopyable(why))
+    let (source, destination) = (path.source.condition(), path.destination.condition());
+    match (source, destination) {
+        (None, _) if !path.is_extraneous() => return None,
+        (Some(Condition::Uncopyable(why)), _) | (Some(_), Some(Condition::Uncopyable(why))) => {
+            return Some(Action::Keep(Veto::Uncopyable(why)));
         }
-        (Condition::Unfinished, _, _) => Action::Keep(Veto::Unfinished),
-        (_, Some(Condition::Lost), _) if !state.bugs.has(Bug::TrustEqualCid) => Action::Copy,
-        (_, _, Some(Difference::None)) => Action::Unchanged,
-        (_, _, Some(Difference::Labels)) => Action::Relabel,
-        (_, _, Some(Difference::Content) | None) => Action::Copy,
-    })
+        (Some(Condition::Unfinished), _) => return Some(Action::Keep(Veto::Unfinished)),
+        _ => {}
+    }
+    let is_lost = destination == Some(Condition::Lost) && !state.bugs.has(Bug::TrustEqualCid);
+    let is_equal = !is_lost && path.difference.is_some_and(|it| it != Difference::Content);
+    let presence = |side: Option<Condition>| side.map_or(Presence::Absent, |_| Presence::Changed);
+    let direction = Direction::OneWay { delete: state.delete };
+    match direction.decide(presence(source), presence(destination), is_equal) {
+        Verdict::Copy(_) | Verdict::Conflict => Some(Action::Copy),
+        Verdict::Delete(_) => Some(Action::Delete),
+        Verdict::Agree if path.difference == Some(Difference::Labels) => Some(Action::Relabel),
+        Verdict::Agree => source.map(|_| Action::Unchanged),
+    }
 }
 
 fn sources_to_check(state: &SyncState<'_>) -> Vec<usize> {

@@ -125,6 +125,18 @@ pub struct SyncState<'a> {
     pub bugs: Bugs,
 }
 
+impl Uncopyable {
+    pub const fn describe(self) -> &'static str {
+        match self {
+            Self::CustomerKey => "it is encrypted with a customer key (SSE-C)",
+            Self::Tree => "it is a tree object",
+            Self::UnsafeKey => "its key is not a safe relative path",
+            Self::FolderName => "a folder has the same name",
+            Self::NoPermission => "this user may not read it",
+        }
+    }
+}
+
 impl Condition {
     pub const fn of_object(has_customer_key: bool, is_lost: bool) -> Self {
         match (has_customer_key, is_lost) {

@@ -6,38 +6,40 @@
     reason = "the client is not simulated: it waits in real time"
 )]
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli_base::output;
-use cli_plan::two_way::ignore::IGNORE_FILE;
+use cli_plan::backlog::Backlog;
+use cli_plan::two_way::ignore::is_ignore_file;
 use cli_transfer::filter::Filter;
 use cli_transfer::is_transient;
 use cli_transfer::report::Report;
 use cli_transfer::trash::STATE_DIRECTORY;
-use protocol_base::{Fault, Kind};
+use protocol_base::Fault;
 use tokio::sync::Notify;
 use tokio::time::{sleep, sleep_until};
 
 use super::TwoWay;
+use super::decision::Answer;
 use super::monitor::{report_events, report_problems};
 use super::session::Session;
-use super::status::{Answer, FolderStatus};
-use crate::watch::{FAILURE_DELAY_MAX, Queue, Watches, backoff, outage_delay};
+use super::status::{FolderStatus, LISTED_MAX};
+use crate::watch::{
+    self, FAILURE_DELAY_MAX, Job, OpenFile, Outcome, ProblemLog, Queue, Watched, Watches, backoff,
+    is_mistake, outage_delay,
+};
 
 /// How often to look for a decision, a replaced directory, and files that have settled.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between rounds while transfers run, each of which is a change in the feed.
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
-/// A burst of deletions has ended after this long without one.
+/// A burst of deletions or rewrites has ended after this long without one.
 const REST_TIME: Duration = Duration::from_secs(60);
 /// How often to prune the trash and to look for objects that the cluster has lost.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(3600);
-/// A file that is open for writing must be quiet for this many settle times.
-const OPEN_SETTLE_TIMES: u32 = 20;
 
 impl TwoWay<'_> {
     /// Syncs until it is dropped. Returns only if the start shows that the command is wrong.
@@ -59,100 +61,169 @@ impl TwoWay<'_> {
 
     async fn watch_bound(self, settle: Duration, json: bool) -> Fault {
         if let Err(fault) = self.check_first_use().await
-            && matches!(fault.kind, Kind::Invalid | Kind::Denied)
+            && is_mistake(&fault)
         {
             return fault;
         }
-        let log = Log { json, problem: RefCell::default() };
+        let log = ProblemLog::default();
         let mut failures = 0_u32;
         loop {
             let fault = match Session::open(self, None).await {
-                Ok(session) => Box::pin(Watch::new(&session, settle, &log).run()).await,
+                Ok(session) => Box::pin(run(&session, settle, json, &log)).await,
                 Err(fault) if FolderStatus::read(self.directory).is_running => return fault,
-                Err(fault)
-                    if failures == 0 && matches!(fault.kind, Kind::Invalid | Kind::Denied) =>
-                {
+                Err(fault) if failures == 0 && is_mistake(&fault) => {
                     return fault;
                 }
                 Err(fault) => fault,
             };
-            log.set_problem(Some(&fault));
+            log.set(Some(&fault));
             failures = failures.saturating_add(1);
             sleep(outage_delay(failures)).await;
         }
     }
 }
 
-struct Log {
+/// Returns when the folder must be opened again.
+async fn run<'a>(
+    session: &'a Session<'a>,
+    settle: Duration,
     json: bool,
-    /// The error that was last printed.
-    problem: RefCell<Option<String>>,
-}
-
-impl Log {
-    fn set_problem(&self, fault: Option<&Fault>) {
-        let new = fault.map(|fault| fault.detail.clone());
-        match (self.problem.replace(new.clone()), new) {
-            (old, Some(new)) if old.as_ref() != Some(&new) => {
-                output::warning(&format!("{new} (the watch keeps running)"))
-            }
-            (Some(_), None) => output::warning("syncing again"),
-            _ => {}
-        }
+    log: &'a ProblemLog,
+) -> Fault {
+    let now = Instant::now();
+    let watch = Watch {
+        session,
+        json,
+        log,
+        queue: Arc::new(Queue::new(settle)),
+        watches: Watches::default(),
+        state_filter: Filter {
+            patterns: Vec::from_iter(STATE_DIRECTORY.parse().ok()),
+            no_hidden: false,
+        },
+        has_backlog: Notify::new(),
+        has_landed: Notify::new(),
+        reported: RefCell::default(),
+        next_round: Cell::new(now),
+        upkeep_at: Cell::new(now + UPKEEP_INTERVAL),
+        rest_at: Cell::new(Some(now + REST_TIME)),
+        retry_at: Cell::new(None),
+        retries: Cell::new(0),
+    };
+    watch.queue.rescan();
+    let changing = || watch.queue.changing(LISTED_MAX, |path| !watch.ignores(path));
+    tokio::select! {
+        biased; // only the rounds end
+        fault = Box::pin(watch::run(&watch, &watch.queue)) => fault,
+        never = Box::pin(watch.run_backlog()) => match never {},
+        never = session.monitor.keep_publishing(session, &changing) => match never {},
     }
-}
-
-/// When a watch has something to do although nothing has changed.
-struct Timers {
-    outages: u32,
-    retries: u32,
-    retry: Option<Instant>,
-    rest: Option<Instant>,
-    upkeep: Instant,
 }
 
 struct Watch<'a> {
     session: &'a Session<'a>,
-    settle: Duration,
-    log: &'a Log,
+    json: bool,
+    log: &'a ProblemLog,
     queue: Arc<Queue>,
     watches: Watches,
+    state_filter: Filter,
     has_backlog: Notify,
     has_landed: Notify,
+    /// The paths whose problems have been printed.
+    reported: RefCell<BTreeSet<String>>,
+    /// When to start a round although nothing has changed.
+    next_round: Cell<Instant>,
+    upkeep_at: Cell<Instant>,
+    rest_at: Cell<Option<Instant>>,
+    retry_at: Cell<Option<Instant>>,
+    retries: Cell<u32>,
 }
 
-impl<'a> Watch<'a> {
-    fn new(session: &'a Session<'a>, settle: Duration, log: &'a Log) -> Self {
-        let queue = Arc::new(Queue::new(settle));
-        queue.rescan();
-        Self {
-            session,
-            settle,
-            log,
-            queue,
-            watches: Watches::default(),
-            has_backlog: Notify::new(),
-            has_landed: Notify::new(),
+impl Watched for Watch<'_> {
+    const IS_SERIAL: bool = true;
+
+    async fn pass(&self, job: &Job) -> Result<Outcome, Fault> {
+        let engine = &self.session.engine;
+        let root = &engine.local.root;
+        engine.local.check()?;
+        // The planner orders deletions by itself.
+        *self.queue.backlog() = Backlog::default();
+        self.next_round.set(Instant::now());
+        self.watches.prepare(job, root, &self.state_filter, false, &self.queue).await?;
+        let open_files = self.queue.open_files(|path| {
+            job.scope.as_ref().is_none_or(|scope| scope.contains(path)) && root.join(path).is_file()
+        });
+        let Some(scope) = &job.scope else {
+            // The next pass runs the round, so that an outage does not renew the watches again.
+            let mut agenda = engine.agenda.borrow_mut();
+            agenda.retry_failures();
+            agenda.scope = None;
+            return Ok(Outcome::Done);
+        };
+        for path in scope.paths.iter().filter(|path| !self.ignores(path)) {
+            engine.agenda.borrow_mut().change(path);
         }
+        if engine.agenda.borrow().has_backlog() {
+            sleep(BUSY_PAUSE).await;
+        }
+        let is_unsettled = |path: &str| match open_files.get(path) {
+            Some(state) => *state == OpenFile::Waiting,
+            None => self.queue.is_pending(path) && !job.overdue.contains(path),
+        };
+        match self.round(&is_unsettled).await {
+            Ok(true) => {}
+            Ok(false) => self.next_round.set(self.run_timers().await?),
+            Err(fault) if engine.local.check().is_err() => return Err(fault),
+            Err(fault) if is_transient(&fault) => return Ok(Outcome::Outage),
+            Err(_) => {
+                sleep(CHECK_INTERVAL).await;
+                self.next_round.set(self.next_retry(REST_TIME));
+            }
+        }
+        Ok(Outcome::Done)
     }
 
-    /// Returns when the folder must be opened again.
-    async fn run(self) -> Fault {
+    async fn needs_pass(&self) {
+        let Session { engine, sync, .. } = self.session;
+        if self.next_round.get() <= Instant::now() {
+            return;
+        }
+        let remote_change = async {
+            // The round reports an outage. If only waiting is refused, the rounds poll instead.
+            if engine.remote.listing.follower.wait().await.is_err() {
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+        let state_change = async {
+            sleep(CHECK_INTERVAL).await;
+            while engine.local.check().is_ok() && !Answer::is_waiting(sync.directory) {
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
         tokio::select! {
-            biased; // only the rounds end
-            Err(fault) = Box::pin(self.run_rounds()) => fault,
-            never = Box::pin(self.run_backlog()) => match never {},
-            never = self.session.monitor.keep_publishing(self.session) => match never {},
+            biased; // the feed needs a request, so it goes last
+            () = sleep_until(self.next_round.get().into()) => {}
+            () = self.has_landed.notified() => {}
+            () = state_change => {}
+            () = Box::pin(remote_change) => {}
         }
     }
 
+    fn ignores(&self, path: &str) -> bool {
+        // An event does not say whether its path is a file or a folder.
+        let rules = self.session.engine.rules.borrow();
+        !is_ignore_file(path) && rules.ignores_key(path) && rules.ignores_key(&format!("{path}/"))
+    }
+}
+
+impl Watch<'_> {
     async fn run_backlog(&self) -> Infallible {
         loop {
             match self.session.engine.transfer_backlog().await {
                 Ok(false) => self.has_backlog.notified().await,
                 Ok(true) => self.has_landed.notify_one(),
                 Err(fault) => {
-                    self.log.set_problem(Some(&fault));
+                    self.log.set(Some(&fault));
                     self.has_landed.notify_one();
                     sleep(outage_delay(u32::MAX)).await;
                 }
@@ -160,171 +231,62 @@ impl<'a> Watch<'a> {
         }
     }
 
-    async fn run_rounds(&self) -> Result<Infallible, Fault> {
+    /// Runs a round and prints its results. Returns whether another must follow.
+    async fn round(&self, is_unsettled: &dyn Fn(&str) -> bool) -> Result<bool, Fault> {
         let engine = &self.session.engine;
-        let start = Instant::now();
-        let mut timers = Timers {
-            outages: 0,
-            retries: 0,
-            retry: None,
-            rest: Some(start + REST_TIME),
-            upkeep: start + UPKEEP_INTERVAL,
-        };
-        let mut known_problems = BTreeSet::new();
-        loop {
-            engine.local.check()?;
-            self.take_local_changes().await?;
-            let is_full = engine.agenda.borrow().scope.is_none();
-            let deletions = engine.ledger.borrow().deletions;
-            let result = self.session.round(&|path| self.is_unsettled(path)).await;
-            self.has_backlog.notify_one();
-            self.print(&result, is_full, &mut known_problems);
-            if deletions != engine.ledger.borrow().deletions
-                || (timers.rest.is_none() && matches!(result, Ok(true)))
-            {
-                timers.rest = Some(Instant::now() + REST_TIME);
-            }
-            match result {
-                Ok(true) => timers.outages = 0,
-                Ok(false) => {
-                    timers.outages = 0;
-                    let deadline = self.run_timers(&mut timers).await?;
-                    Box::pin(self.wait(deadline)).await?;
-                }
-                Err(fault) if engine.local.check().is_err() => return Err(fault),
-                Err(fault) => {
-                    timers.outages = timers.outages.saturating_add(1);
-                    sleep(if is_transient(&fault) {
-                        outage_delay(timers.outages)
-                    } else {
-                        CHECK_INTERVAL
-                    })
-                    .await;
-                    if !is_transient(&fault) {
-                        Box::pin(self.wait(Instant::now() + backoff(timers.outages, REST_TIME)))
-                            .await?;
-                    }
-                }
-            }
-            if engine.agenda.borrow().has_backlog() {
-                sleep(BUSY_PAUSE).await;
-            }
+        let is_full = engine.agenda.borrow().scope.is_none();
+        let burst = engine.ledger.borrow().burst.len();
+        let result = self.session.round(is_unsettled).await;
+        self.has_backlog.notify_one();
+        if burst != engine.ledger.borrow().burst.len()
+            || (self.rest_at.get().is_none() && matches!(result, Ok(true)))
+        {
+            self.rest_at.set(Some(Instant::now() + REST_TIME));
         }
-    }
-
-    fn print(
-        &self,
-        result: &Result<bool, Fault>,
-        is_full: bool,
-        known_problems: &mut BTreeSet<String>,
-    ) {
-        let mut agenda = self.session.engine.agenda.borrow_mut();
+        let mut agenda = engine.agenda.borrow_mut();
         let report = Report::for_watch_of(self.session.sync.directory.display().to_string());
-        self.log.set_problem(result.as_ref().err());
+        self.log.set(result.as_ref().err());
         report.set_unchanged(agenda.unchanged);
         report_events(&mut agenda, &report);
-        *known_problems = report_problems(&agenda, known_problems, &report);
-        report.log_pass(is_full && result.is_ok(), self.log.json);
+        self.reported.replace_with(|reported| report_problems(&agenda, reported, &report));
+        report.log_pass(is_full && result.is_ok(), self.json);
+        result
     }
 
     /// Does what is due after a quiet round, and returns the latest time for the next round.
-    async fn run_timers(&self, timers: &mut Timers) -> Result<Instant, Fault> {
+    async fn run_timers(&self) -> Result<Instant, Fault> {
         let engine = &self.session.engine;
         let now = Instant::now();
-        if timers.rest.take_if(|at| *at <= now).is_some() {
+        if self.rest_at.get().is_some_and(|at| at <= now) {
+            self.rest_at.set(None);
             self.session.rest()?;
         }
-        if timers.upkeep <= now {
-            timers.upkeep = now + UPKEEP_INTERVAL;
+        if self.upkeep_at.get() <= now {
+            self.upkeep_at.set(now + UPKEEP_INTERVAL);
             self.session.prune_trash().await;
             engine.remote.listing.checks_losses.set(true);
             return Ok(now);
         }
         let mut agenda = engine.agenda.borrow_mut();
-        if timers.retry.take_if(|at| *at <= now).is_some() {
+        if self.retry_at.get().is_some_and(|at| at <= now) {
+            self.retry_at.set(None);
             agenda.retry_failures();
             return Ok(now);
         }
         if agenda.is_done() {
-            timers.retries = 0;
-            timers.retry = None;
-        } else if timers.retry.is_none() && !agenda.failures.is_empty() {
-            timers.retries = timers.retries.saturating_add(1);
-            timers.retry = Some(now + backoff(timers.retries, FAILURE_DELAY_MAX));
+            self.retries.set(0);
+            self.retry_at.set(None);
+        } else if self.retry_at.get().is_none() && !agenda.failures.is_empty() {
+            self.retry_at.set(Some(self.next_retry(FAILURE_DELAY_MAX)));
         }
-        let recheck = (agenda.unsettled > 0).then(|| now + CHECK_INTERVAL);
-        Ok([timers.retry, timers.rest, recheck]
-            .into_iter()
-            .flatten()
-            .fold(timers.upkeep, Instant::min))
+        let recheck = (agenda.unsettled > 0).then_some(CHECK_INTERVAL).or(agenda.recheck_after());
+        let recheck = recheck.map(|delay| now + delay);
+        let timers = [self.retry_at.get(), self.rest_at.get(), recheck].into_iter().flatten();
+        Ok(timers.fold(self.upkeep_at.get(), Instant::min))
     }
 
-    /// Waits until a round has something to do.
-    async fn wait(&self, deadline: Instant) -> Result<(), Fault> {
-        let engine = &self.session.engine;
-        let mut remote_change = Box::pin(async {
-            // The round reports an outage. If only waiting is refused, the rounds poll instead.
-            if engine.remote.listing.wait().await.is_err() {
-                sleep(CHECK_INTERVAL).await;
-            }
-        });
-        while !self.take_local_changes().await? {
-            tokio::select! {
-                biased; // every branch but the last starts a round
-                () = sleep_until(deadline.into()) => break,
-                () = self.has_landed.notified() => break,
-                () = &mut remote_change => break,
-                () = self.queue.wait(self.queue.next_deadline().min(Instant::now() + CHECK_INTERVAL)) => {}
-            }
-            engine.local.check()?;
-            if Answer::is_waiting(self.session.sync.directory) {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Puts the local paths that have settled on the agenda. Returns whether there were any.
-    async fn take_local_changes(&self) -> Result<bool, Fault> {
-        let engine = &self.session.engine;
-        let Some(mut paths) = self.queue.take_due() else {
-            let state = Filter {
-                patterns: STATE_DIRECTORY.parse().into_iter().collect(),
-                no_hidden: false,
-            };
-            self.watches.renew(&engine.local.root, &state, false, &self.queue).await?;
-            let mut agenda = engine.agenda.borrow_mut();
-            agenda.retry_failures();
-            agenda.scope = None;
-            return Ok(true);
-        };
-        // An event does not say whether its path is a file or a folder.
-        let rules = engine.rules.borrow();
-        paths.retain(|path| {
-            path.starts_with(IGNORE_FILE)
-                || !rules.ignores_key(path)
-                || !rules.ignores_key(&format!("{path}/"))
-        });
-        paths.iter().for_each(|path| engine.agenda.borrow_mut().change(path));
-        Ok(!paths.is_empty())
-    }
-
-    fn is_unsettled(&self, path: &str) -> bool {
-        let quiet_time = || {
-            self.session
-                .engine
-                .local
-                .root
-                .join(path)
-                .metadata()
-                .ok()?
-                .modified()
-                .ok()?
-                .elapsed()
-                .ok()
-        };
-        self.queue.is_pending(path)
-            || (self.queue.is_open(path)
-                && quiet_time().is_some_and(|it| it < self.settle * OPEN_SETTLE_TIMES))
+    fn next_retry(&self, delay_max: Duration) -> Instant {
+        self.retries.update(|retries| retries.saturating_add(1));
+        Instant::now() + backoff(self.retries.get(), delay_max)
     }
 }

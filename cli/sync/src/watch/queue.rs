@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 use cli_base::output;
 use cli_plan::backlog::{Backlog, Tick};
 use cli_plan::one_way::SyncState;
-use cli_transfer::scan::{EntryKind, Scan};
 use tokio::sync::Notify;
 
-use super::schedule::{Outcome, POLL_INTERVAL, Schedule};
+use super::schedule::{POLL_INTERVAL, Schedule};
 use super::writers::{OpenFile, Writers};
 
 /// How long to collect changes after the first, so that a burst wakes the loop once.
@@ -66,10 +65,6 @@ impl Queue {
         self.writers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn tick(&self) -> Tick {
-        self.backlog().tick()
-    }
-
     /// Calls [`Backlog::settle`], and schedules the deletions that it releases.
     pub(crate) fn settle<'a>(
         &self,
@@ -92,9 +87,11 @@ impl Queue {
     }
 
     /// Returns the open files of a pass, and schedules another pass for those that must wait.
-    pub(crate) fn open_files(&self, scan: &Scan) -> BTreeMap<String, OpenFile> {
-        let is_file = |path: &str| matches!(scan.entries.get(path), Some(EntryKind::File { .. }));
-        let files = self.writers().take(is_file, Instant::now());
+    pub(crate) fn open_files(
+        &self,
+        is_in_pass: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, OpenFile> {
+        let files = self.writers().take(is_in_pass, Instant::now());
         let waiting = files.iter().filter(|(_, state)| **state == OpenFile::Waiting);
         waiting.for_each(|(path, _)| self.postpone(path));
         files
@@ -122,31 +119,18 @@ impl Queue {
         self.with(|schedule, now| schedule.set_polling(false, now))
     }
 
-    /// Takes every path that is due, for a caller that schedules its own retries. Returns `None` if a
-    /// full pass is due.
-    pub(crate) fn take_due(&self) -> Option<Vec<String>> {
-        // Only one-way passes settle the backlog.
-        *self.backlog() = Backlog::default();
-        self.with(|schedule, now| {
-            let mut paths = Vec::new();
-            while let Some(job) = schedule.start(now) {
-                schedule.finish(&job, Outcome::Done, now);
-                paths.extend(job.scope?.paths.iter().cloned());
-            }
-            Some(paths)
-        })
-    }
-
     pub(crate) fn is_pending(&self, path: &str) -> bool {
         self.with(|schedule, _| schedule.is_pending(path))
     }
 
-    pub(crate) fn next_deadline(&self) -> Instant {
-        self.with(|schedule, now| schedule.next_deadline(now))
+    pub(crate) fn changing(&self, limit: usize, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        self.with(|schedule, _| {
+            schedule.changing().filter(|it| is_wanted(it)).take(limit).cloned().collect()
+        })
     }
 
     /// Waits until `deadline` or the next change.
-    pub(crate) async fn wait(&self, deadline: Instant) {
+    pub(super) async fn wait(&self, deadline: Instant) {
         if tokio::time::timeout_at(deadline.into(), self.changed.notified()).await.is_ok() {
             tokio::time::sleep(GATHER_TIME).await;
         }

@@ -17,7 +17,7 @@ const OLD_NAMES_MAX: usize = 16;
 /// The most paths in a partial pass.
 const BATCH_MAX: usize = 1000;
 /// Concurrent partial passes, so that one long transfer does not delay other changes.
-pub(super) const PASSES_MAX: usize = 4;
+pub(crate) const PASSES_MAX: usize = 4;
 /// How many of them may serve paths that keep changing or failing.
 const RESTLESS_PASSES_MAX: usize = 2;
 /// A path that keeps changing is synced after this many settle times.
@@ -44,10 +44,12 @@ pub(crate) fn outage_delay(failures: u32) -> Duration {
 
 /// A pass to run.
 #[derive(Clone, Debug)]
-pub(super) struct Job {
+pub(crate) struct Job {
     id: u64,
     /// `None` for a full pass.
-    pub(super) scope: Option<Arc<Scope>>,
+    pub(crate) scope: Option<Arc<Scope>>,
+    /// The paths of the scope that have not settled, but have waited for long enough.
+    pub(crate) overdue: BTreeSet<String>,
     started: Instant,
     failures: u32,
     is_restless: bool,
@@ -55,7 +57,7 @@ pub(super) struct Job {
 
 /// How a pass ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     Done,
     /// Some files failed. The others are done.
     Failed {
@@ -102,6 +104,10 @@ pub(super) struct Schedule {
     paused_until: Instant,
     outages: u32,
     is_polling: bool,
+    /// Whether to run one pass at a time, with all paths that are due.
+    pub(super) is_serial: bool,
+    /// Whether to start a pass even if no path is due.
+    pub(super) needs_pass: bool,
 }
 
 impl Schedule {
@@ -118,6 +124,8 @@ impl Schedule {
             paused_until: now,
             outages: 0,
             is_polling: false,
+            is_serial: false,
+            needs_pass: false,
         }
     }
 
@@ -191,18 +199,39 @@ impl Schedule {
         parents(path).chain([path]).any(|path| self.pending.contains_key(path))
     }
 
+    /// Yields the paths that an event has scheduled. A revisit or a retry has only one due time.
+    pub(super) fn changing(&self) -> impl Iterator<Item = &String> {
+        self.pending.iter().filter(|(_, it)| it.settled != it.deadline).map(|(path, _)| path)
+    }
+
+    pub(super) fn discard_due(&mut self, now: Instant, is_ignored: impl Fn(&str) -> bool) {
+        self.pending.retain(|path, change| {
+            let is_discarded = change.due() <= now && is_ignored(path);
+            if is_discarded {
+                self.old_names.remove(path);
+            }
+            !is_discarded
+        });
+    }
+
     fn rescan_due(&self) -> Option<Instant> {
         self.rescan_at.map(|at| at.max(self.rescan_not_before))
     }
 
     /// Returns a pass that can start now.
     pub(super) fn start(&mut self, now: Instant) -> Option<Job> {
-        let is_full_running = self.running.iter().any(|job| job.scope.is_none());
-        if now < self.paused_until || is_full_running || self.running.len() == PASSES_MAX {
+        let is_exclusive = self.running.iter().any(|job| self.is_serial || job.scope.is_none());
+        if now < self.paused_until || is_exclusive || self.running.len() == PASSES_MAX {
             return None;
         }
-        let mut job =
-            Job { id: self.next_id, scope: None, started: now, failures: 0, is_restless: false };
+        let mut job = Job {
+            id: self.next_id,
+            scope: None,
+            overdue: BTreeSet::new(),
+            started: now,
+            failures: 0,
+            is_restless: false,
+        };
         match self.rescan_due().filter(|due| *due <= now) {
             Some(_) if self.running.is_empty() => {
                 self.rescan_at = None;
@@ -212,6 +241,7 @@ impl Schedule {
             Some(due) if self.running.iter().all(|job| job.started >= due) => return None,
             Some(_) | None => self.take_batch(&mut job, now)?,
         }
+        self.needs_pass = false;
         self.next_id += 1;
         self.running.push(job.clone());
         Some(job)
@@ -232,10 +262,17 @@ impl Schedule {
             .filter(|(path, change)| change.due() <= horizon && is_free(path))
             .collect();
         ready.sort_by_key(|(_, change)| change.due());
-        let is_restless = ready.first().filter(|(_, first)| first.due() <= now)?.1.is_restless();
-        ready.retain(|(_, change)| change.is_restless() == is_restless);
-        ready.truncate(BATCH_MAX);
-        job.is_restless = is_restless;
+        match ready.first().filter(|(_, first)| first.due() <= now) {
+            Some((_, first)) => job.is_restless = first.is_restless(),
+            None if self.needs_pass => ready.clear(),
+            None => return None,
+        }
+        if !self.is_serial {
+            ready.retain(|(_, change)| change.is_restless() == job.is_restless);
+            ready.truncate(BATCH_MAX);
+        }
+        let overdue = ready.iter().filter(|(_, change)| change.settled > horizon);
+        job.overdue = overdue.map(|(path, _)| (*path).clone()).collect();
         job.failures = ready.iter().map(|(_, change)| change.failures).max().unwrap_or(0);
         let scope = Scope { paths: ready.into_iter().map(|(path, _)| path.clone()).collect() };
         self.pending.retain(|path, _| !scope.paths.contains(path));

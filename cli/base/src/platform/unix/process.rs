@@ -1,10 +1,7 @@
-//! Controls child processes, and inspects the host and its other processes.
+//! Controls child processes, and inspects the host.
 
-use std::fs;
 use std::io::{self, IsTerminal};
-use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use rustix::process::{Pid, Signal as SystemSignal, kill_process, kill_process_group};
@@ -78,19 +75,4 @@ pub fn exit_signal(status: ExitStatus) -> Option<i32> {
 
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
-}
-
-/// Yields the descriptors in `/proc` that this user may inspect. macOS has no `/proc`.
-pub fn descriptors() -> impl Iterator<Item = PathBuf> {
-    let list =
-        |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
-    list("/proc".into()).flat_map(move |process| list(process.join("fd")))
-}
-
-/// Returns the path below `root` that a descriptor has open for writing.
-pub fn written_path(descriptor: &Path, root: &Path) -> Option<String> {
-    let target = fs::read_link(descriptor).ok()?;
-    let relative = target.strip_prefix(root).ok()?.to_str()?;
-    // The permissions of the link show the descriptor's access mode.
-    (descriptor.symlink_metadata().ok()?.mode() & 0o200 != 0).then(|| relative.to_owned())
 }

@@ -10,7 +10,7 @@ pub(super) const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
 /// Opens a symlink instead of its target.
 const FILE_FLAG_OPEN_REPARSE_POINT: u32 = 0x0020_0000;
 const ERROR_TOO_MANY_OPEN_FILES: i32 = 4;
-const ERROR_SHARING_VIOLATION: i32 = 32;
+pub(super) const ERROR_SHARING_VIOLATION: i32 = 32;
 const ERROR_CANT_RESOLVE_FILENAME: i32 = 1921;
 
 /// Opens a file, a directory or a symlink itself, with the given access rights.

@@ -8,3 +8,4 @@ pub(super) mod mounts;
 pub(super) mod process;
 pub(super) mod signals;
 pub(super) mod terminal;
+pub(super) mod writers;

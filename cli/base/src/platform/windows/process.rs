@@ -2,7 +2,6 @@
 
 use std::io;
 use std::os::windows::process::CommandExt;
-use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use tokio::process::{Child, Command};
@@ -63,13 +62,4 @@ pub fn exit_signal(_status: ExitStatus) -> Option<i32> {
 pub fn host_name() -> String {
     let name = get_computer_name(ComputerNameKind::PhysicalDnsHostname);
     name.map_or_else(|_| "windows".to_owned(), |name| name.to_string_lossy().into_owned())
-}
-
-/// Yields nothing, because Windows does not list the open files of other processes.
-pub fn descriptors() -> impl Iterator<Item = PathBuf> {
-    std::iter::empty()
-}
-
-pub fn written_path(_descriptor: &Path, _root: &Path) -> Option<String> {
-    None
 }

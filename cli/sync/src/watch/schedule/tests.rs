@@ -158,3 +158,20 @@ fn full_passes_repeat_hourly_or_every_minute_while_polling() {
         assert_eq!(schedule.next_deadline(at(0)), at(next));
     }
 }
+
+#[test]
+fn a_serial_pass_runs_alone_with_every_due_path_or_on_request() {
+    let (mut schedule, at) = setup();
+    schedule.is_serial = true;
+    for (path, ms) in [("log", 0), ("quiet", 0), ("ignored", 0), ("log", 59_900)] {
+        schedule.change(path, at(ms));
+    }
+    schedule.discard_due(at(60_000), |path| path == "ignored");
+    let job = schedule.start(at(60_000)).unwrap();
+    assert_eq!(paths(&job), ["log", "quiet"]);
+    assert_eq!(Vec::from_iter(&job.overdue), ["log"]);
+    schedule.needs_pass = true;
+    assert!(schedule.start(at(60_000)).is_none());
+    schedule.finish(&job, Outcome::Done, at(60_000));
+    assert!(paths(&schedule.start(at(60_000)).unwrap()).is_empty());
+}

@@ -1,0 +1,43 @@
+//! Ends the shares of renamed directories. An upload copies by name, so a share cannot follow its
+//! directory, and would show the files of the next one with that name.
+//!
+//! A directory that is deleted and created again, as by a build, counts as the same one.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use cli_client::moves::end_sharing;
+use cli_transfer::is_transient;
+use cli_transfer::scan::Scan;
+use cli_transfer::scope::Scope;
+use protocol_base::Fault;
+
+use crate::one_way::SyncContext;
+use crate::one_way::baseline::{Baseline, Layout, ROOT};
+
+/// Must run before the uploads, and before the baseline is saved.
+pub(super) async fn end_for_renamed(sync: SyncContext<'_>, scan: &Scan) -> Result<(), Fault> {
+    let old = Baseline::load(sync).layout.directories;
+    let old_paths: BTreeMap<_, _> = old.iter().map(|(path, id)| (*id, path)).collect();
+    let resolve = |path: &str| fs::canonicalize(sync.directory.join(path)).ok();
+    let mut folders = Scope::default();
+    for (path, id) in Layout::of(sync.directory, scan.directories()).await?.directories {
+        if let Some(from) = old_paths.get(&id).copied()
+            && id.created.is_some()
+            && old.get(&path) != Some(&id)
+            && resolve(from) != resolve(&path)
+        {
+            folders.paths.insert(from.clone());
+            folders.paths.extend(old.contains_key(&path).then_some(path));
+        }
+    }
+    let report = sync.options.report;
+    for folder in folders.roots().filter(|path| *path != ROOT) {
+        match end_sharing(sync.endpoints, &sync.folder.listed_name(&format!("{folder}/"))).await {
+            Ok(notices) => notices.iter().for_each(|notice| report.warn(notice)),
+            Err(fault) if is_transient(&fault) => return Err(fault),
+            Err(fault) => report.warn(&fault.detail),
+        }
+    }
+    Ok(())
+}
