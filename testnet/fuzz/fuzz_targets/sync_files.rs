@@ -7,6 +7,14 @@ use protocol_base::{Cid, Codec};
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(rules) = ignore::IgnoreRules::parse(bytes) {
         assert!(rules.ignores_key("a/.shoal/state"));
+        let text = String::from_utf8_lossy(bytes).into_owned();
+        let mut sources = rules.sources();
+        sources.extend(["a/.shoalignore", "/a/"].map(|path| (path.to_owned(), text.clone())));
+        if let Ok(more) = rules.with_sources(&sources) {
+            for key in text.lines().take(8).map(|line| format!("a/{line:.256}")) {
+                assert!(more.ignores_key(&key) || !rules.ignores_key(&key));
+            }
+        }
     }
     drop(ledger::replay(bytes));
     // A valid header lets the input reach the decoder.

@@ -1,27 +1,29 @@
-//! Decides which paths a two-way sync leaves alone, and parses the ignore file.
+//! Decides which paths a two-way sync leaves alone, and parses ignore files.
+//!
+//! Each line is read in two ways: by Git's rules, and as an `--exclude` glob, which is how earlier
+//! releases read it. The second reading adds `{a,b}` and `./a`, and what it ignores stays ignored.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use ::ignore::gitignore::{Gitignore, GitignoreBuilder};
 use cli_base::pattern::Pattern;
+use cli_base::target::parents;
+use unicode_normalization::UnicodeNormalization;
 
-/// The ignore file, at the top of the folder. It syncs like any other file.
+/// The name of an ignore file. It syncs like any other file.
 pub const IGNORE_FILE: &str = ".shoalignore";
 pub const FILE_BYTES_MAX: usize = 64 << 10;
 const RULES_MAX: usize = 1000;
 const RULE_BYTES_MAX: usize = 256;
 
-/// Files that the system creates for itself.
-const SYSTEM_NAMES: [&str; 6] = [
-    ".DS_Store",
-    "Thumbs.db",
-    "desktop.ini",
-    "lost+found",
-    "$RECYCLE.BIN",
-    "System Volume Information",
-];
+/// The files in which file managers keep a folder's appearance.
+const DISPOSABLE_NAMES: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
+/// Folders that the system creates for itself.
+const SYSTEM_NAMES: [&str; 3] = ["lost+found", "$RECYCLE.BIN", "System Volume Information"];
 
 /// The starts and ends of the names of temporary files.
-const TEMPORARY_NAMES: [(&str, &str); 18] = [
+const TEMPORARY_NAMES: [(&str, &str); 17] = [
     // Vim and Emacs.
     ("", "~"),
     (".", ".swp"),
@@ -37,7 +39,6 @@ const TEMPORARY_NAMES: [(&str, &str); 18] = [
     ("~", ".tmp"),
     // GNOME, KDE and JetBrains.
     (".goutputstream-", ""),
-    (".Trash-", ""),
     (".", ".kate-swp"),
     ("", "___jb_tmp___"),
     ("", "___jb_old___"),
@@ -46,70 +47,172 @@ const TEMPORARY_NAMES: [(&str, &str); 18] = [
     (".", ".part"),
 ];
 
-#[derive(Clone, Debug)]
-struct Rule {
-    pattern: Pattern,
+/// What a matching line says. The greatest verdict decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Verdict {
+    line: usize,
     ignores: bool,
 }
 
+#[derive(Clone, Debug)]
+struct IgnoreFile {
+    globs: Vec<(Pattern, Verdict)>,
+    /// Each pattern has its line number in place of a file name.
+    git: Gitignore,
+}
+
+impl IgnoreFile {
+    fn parse(text: &str) -> Result<Self, String> {
+        let mut globs = Vec::new();
+        let mut git = GitignoreBuilder::new(".");
+        git.allow_unclosed_class(false);
+        let mut count = 0;
+        for (line, text) in (1_usize..).zip(text.trim_start_matches('\u{feff}').lines()) {
+            let is_git_pattern =
+                git.add_line(Some(line.to_string().into()), &escape_braces(text)).is_ok()
+                    && !text.starts_with('#');
+            let parts = text.split('\r').map(|it| it.trim_start_matches('\u{feff}').trim());
+            for part in parts.filter(|it| !it.is_empty() && !it.starts_with('#')) {
+                count += 1;
+                if count > RULES_MAX || part.len() > RULE_BYTES_MAX {
+                    return Err(format!(
+                        "line {line}: the limit is {RULES_MAX} patterns of {RULE_BYTES_MAX} bytes"
+                    ));
+                }
+                let negated = part.strip_prefix('!');
+                match negated.unwrap_or(part).parse() {
+                    Ok(glob) => globs.push((glob, Verdict { line, ignores: negated.is_none() })),
+                    Err(_) if is_git_pattern => {}
+                    // Git skips such a line, but here a typing mistake would upload files.
+                    Err(reason) => return Err(format!("line {line}: {reason}")),
+                }
+            }
+        }
+        Ok(Self { globs, git: git.build().map_err(|error| error.to_string())? })
+    }
+
+    /// Returns `Some(false)` if a `!` line overrides the default patterns for this path.
+    fn ignores(&self, path: &str, is_folder: bool) -> Option<bool> {
+        let as_glob = |path: &str| {
+            let found = self.globs.iter().rfind(|it| it.0.matches(Path::new(path), is_folder));
+            found.map(|(_, verdict)| *verdict)
+        };
+        let as_git = |path: &str| {
+            let found = self.git.matched(path, is_folder);
+            let line = found.inner()?.from()?.to_str()?.parse().ok()?;
+            Some(Verdict { line, ignores: found.is_ignore() })
+        };
+        let exact = as_glob(path);
+        let others = unicode_forms(path).map(|form| as_glob(&form).max(as_git(&form)));
+        let last = others.fold(exact.max(as_git(path)), Ord::max)?;
+        if last.ignores { Some(true) } else { exact.map(|it| it.ignores) }
+    }
+}
+
+/// Yields the composed and decomposed spellings of a path, where they differ from it.
+fn unicode_forms(path: &str) -> impl Iterator<Item = String> {
+    let forms = (!path.is_ascii()).then(|| [path.nfc().collect::<String>(), path.nfd().collect()]);
+    forms.into_iter().flatten().filter(move |form| form != path)
+}
+
+/// The `ignore` crate expands braces, which Git takes literally.
+fn escape_braces(line: &str) -> String {
+    let mut escaped = String::new();
+    let mut is_escaped = false;
+    for letter in line.chars() {
+        if matches!(letter, '{' | '}') && !is_escaped {
+            escaped.push('\\');
+        }
+        is_escaped = letter == '\\' && !is_escaped;
+        escaped.push(letter);
+    }
+    escaped
+}
+
+/// The text of each ignore file, by its path. A file above the synced folder has the key `/A/B/`
+/// instead, where `A/B` leads from that file to the folder.
+pub type IgnoreSources = BTreeMap<String, String>;
+
+/// A path is ignored if any file ignores it. A conflict copy, or a colleague's file in a subfolder,
+/// therefore never uploads what another file keeps private.
 #[derive(Clone, Debug, Default)]
 pub struct IgnoreRules {
-    /// The last rule that matches a path decides.
-    rules: Vec<Rule>,
-    /// The rules of the ignore file's conflict copies. What one of them ignores stays ignored, so
-    /// that a conflict does not upload a computer's private files.
-    pub conflicting: Vec<Self>,
+    sources: IgnoreSources,
+    /// The file at the top of the folder. Only it can override the default patterns.
+    main: Option<IgnoreFile>,
+    /// The other files in the folder, by their directory.
+    nested: BTreeMap<String, Vec<IgnoreFile>>,
+    /// The files above the folder, each with the prefix that the folder has there.
+    above: Vec<(String, IgnoreFile)>,
+    excluded: Vec<Pattern>,
     /// The client's own directories in the folder, which no rule can include.
     pub private: Vec<String>,
 }
 
 impl IgnoreRules {
-    /// Parses an ignore file in UTF-8, or in UTF-16 with a byte order mark.
+    /// Parses the ignore file at the top of a folder.
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
-        if bytes.len() > FILE_BYTES_MAX {
-            return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
-        }
-        let text = decode(bytes)
-            .filter(|text| !text.contains('\0'))
-            .ok_or("it is not text in UTF-8; save it in that encoding")?;
-        let mut rules = Vec::new();
-        for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
-            let line = line.trim_start_matches('\u{feff}').trim();
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
-            if rules.len() == RULES_MAX || line.len() > RULE_BYTES_MAX {
-                return Err(format!(
-                    "line {number}: the limit is {RULES_MAX} patterns of {RULE_BYTES_MAX} bytes"
-                ));
-            }
-            let negated = line.strip_prefix('!');
-            let pattern = negated
-                .unwrap_or(line)
-                .parse()
-                .map_err(|reason| format!("line {number}: {reason}"))?;
-            rules.push(Rule { pattern, ignores: negated.is_none() });
-        }
-        Ok(Self { rules, ..Self::default() })
+        Self::default().with_sources(&[(IGNORE_FILE.to_owned(), text_of(bytes)?)].into())
     }
 
-    /// Adds patterns that override the file's.
+    pub fn sources(&self) -> IgnoreSources {
+        self.sources.clone()
+    }
+
+    /// Returns the rules of other files, with the same exclusions.
+    pub fn with_sources(&self, sources: &IgnoreSources) -> Result<Self, String> {
+        let mut rules = Self {
+            sources: sources.clone(),
+            excluded: self.excluded.clone(),
+            private: self.private.clone(),
+            ..Self::default()
+        };
+        for (path, text) in sources {
+            let file = IgnoreFile::parse(text)?;
+            if path == IGNORE_FILE {
+                rules.main = Some(file);
+            } else if let Some(prefix) = path.strip_prefix('/') {
+                // A folder is often ignored above because it is synced on its own.
+                if !parents(prefix).any(|folder| file.ignores(folder, true) == Some(true)) {
+                    rules.above.push((prefix.to_owned(), file));
+                }
+            } else {
+                let folder = parents(path).last().unwrap_or_default();
+                rules.nested.entry(folder.to_owned()).or_default().push(file);
+            }
+        }
+        Ok(rules)
+    }
+
+    /// Adds patterns that override the files'.
     pub fn exclude(&mut self, patterns: impl IntoIterator<Item = Pattern>) {
-        self.rules.extend(patterns.into_iter().map(|pattern| Rule { pattern, ignores: true }));
+        self.excluded.extend(patterns);
     }
 
     /// Whether this path is ignored. Does not look at its parents.
     pub fn ignores(&self, path: &str, is_folder: bool) -> bool {
-        let name = path.rsplit('/').next().unwrap_or(path);
-        if is_state_directory(name) || self.private.iter().any(|private| private == path) {
-            return true;
-        }
-        let verdict = |file: &Self| {
-            let matches = |rule: &&Rule| rule.pattern.matches(Path::new(path), is_folder);
-            file.rules.iter().rfind(matches).map(|rule| rule.ignores)
+        let excludes =
+            |path: &str| self.excluded.iter().any(|it| it.matches(Path::new(path), is_folder));
+        let ignores = |file: &IgnoreFile, path: &str| file.ignores(path, is_folder) == Some(true);
+        let is_ignored_in = |folder: &str| {
+            let mut files = self.nested.get(folder).into_iter().flatten();
+            files.any(|file| ignores(file, path[folder.len()..].trim_start_matches('/')))
         };
-        verdict(self).unwrap_or_else(|| is_ignored_by_default(path, name))
-            || self.conflicting.iter().any(|copy| verdict(copy) == Some(true))
+        let main = self.main.as_ref().and_then(|file| file.ignores(path, is_folder));
+        main.unwrap_or_else(|| is_ignored_by_default(path, is_folder))
+            || is_state_directory(name_of(path))
+            || self.private.iter().any(|private| private == path)
+            || excludes(path)
+            || unicode_forms(path).any(|form| excludes(&form))
+            || parents(path).chain([""]).any(is_ignored_in)
+            || self.above.iter().any(|(prefix, file)| ignores(file, &format!("{prefix}{path}")))
+    }
+
+    /// Whether earlier releases skipped this directory, because it is named like a temporary file.
+    pub fn was_skipped_folder(&self, path: &str) -> bool {
+        is_ignored_by_default(path, false)
+            && !self.ignores(path, true)
+            && self.main.as_ref().is_none_or(|file| file.ignores(path, true).is_none())
     }
 
     /// Whether this key, or a folder above it, is ignored. A folder's key ends in a slash.
@@ -127,13 +230,41 @@ fn is_state_directory(name: &str) -> bool {
     letters.flat_map(char::to_uppercase).eq(".SHOAL".chars())
 }
 
-fn is_ignored_by_default(path: &str, name: &str) -> bool {
+fn name_of(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Whether this is an ignore file or a conflict copy of one, at any depth.
+pub fn is_ignore_file(path: &str) -> bool {
+    // An editor's backup of a copy has a further suffix.
+    let ending = name_of(path).strip_prefix(IGNORE_FILE);
+    ending.is_some_and(|it| it.is_empty() || (it.contains(" (conflict ") && it.ends_with(')')))
+}
+
+/// Whether this file is no reason to keep a deleted folder.
+pub fn is_disposable(path: &str) -> bool {
+    DISPOSABLE_NAMES.contains(&name_of(path))
+}
+
+fn is_ignored_by_default(path: &str, is_folder: bool) -> bool {
+    let name = name_of(path);
     let has_shape = |(start, end): &(&str, &str)| {
         name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end))
     };
     SYSTEM_NAMES.contains(&name)
-        || TEMPORARY_NAMES.iter().any(has_shape)
+        || DISPOSABLE_NAMES.contains(&name)
+        || name.starts_with(".Trash-")
+        || (!is_folder && TEMPORARY_NAMES.iter().any(has_shape))
         || (name.ends_with(".lock") && path.split('/').any(|part| part == ".git"))
+}
+
+/// Decodes an ignore file in UTF-8, or in UTF-16 with a byte order mark.
+pub fn text_of(bytes: &[u8]) -> Result<String, String> {
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
+    }
+    let text = decode(bytes).filter(|text| !text.contains('\0'));
+    text.ok_or_else(|| "it is not text in UTF-8; save it in that encoding".to_owned())
 }
 
 fn decode(bytes: &[u8]) -> Option<String> {
@@ -163,6 +294,30 @@ mod tests {
             for key in ["keep.log", "build", "a/größe", "# comment"] {
                 assert!(!rules.ignores_key(key), "{key}");
             }
+        }
+    }
+
+    #[test]
+    fn a_file_ignores_by_either_reading_from_any_place() {
+        for (file, text, ignored, synced) in [
+            (".shoalignore", "Icon[\r]\n", "Icon\r", "Icon"),
+            (".shoalignore", "end\\ \n", "end ", "end"),
+            (".shoalignore", "{{project}}/", "{{project}}/a", "{{project}}"),
+            (".shoalignore", "*.{key,pem}", "a.pem", "a.txt"),
+            (".shoalignore", "./private", "private/a", "a/private"),
+            (".shoalignore", "*\n!*.{jpg,png}", "{a}", "a.png"),
+            (".shoalignore", "*\n!{a}", "{a}", "a"),
+            (".shoalignore", "Pers\u{f6}nlich/", "Perso\u{308}nlich/a", "Personlich/a"),
+            (".shoalignore", "o\u{308}*\n!\u{f6}l", "\u{f6}", "\u{f6}l"),
+            (".shoalignore", "", ".Trash-1000/a", "#Taxes#/a"),
+            ("docs/.shoalignore", "/a", "docs/a", "a"),
+            ("docs/.shoalignore", "!*", "docs/a~", "docs/a"),
+            ("/docs/", "docs/a\n/b", "a", "b"),
+            ("/docs/", "*", "a~", "a"),
+        ] {
+            let sources = [(file.to_owned(), text.to_owned())].into();
+            let rules = IgnoreRules::default().with_sources(&sources).unwrap();
+            assert!(rules.ignores_key(ignored) && !rules.ignores_key(synced), "{file}: {text:?}");
         }
     }
 
