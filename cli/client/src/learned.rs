@@ -1,4 +1,4 @@
-//! Stores the endpoints and the root certificate that a login learns, beside `profiles.toml`.
+//! Stores the user, endpoints and root certificate that a login learns, beside `profiles.toml`.
 //!
 //! Older clients share that file and reject unknown keys, so these go to `learned.toml`. The root is
 //! also written to a PEM file, which the profile names as its `ca-cert` for those clients.
@@ -30,6 +30,7 @@ struct Learned {
     cluster_ca: Option<ClusterRoot>,
     /// Whether the profile's `ca-cert` is only there for older clients.
     has_root_file: bool,
+    user: Option<String>,
 }
 
 fn digest(text: &str) -> String {
@@ -53,6 +54,7 @@ pub(crate) fn load(
         if !has_own && profile_digest(profile) == learned.profile {
             profile.learned_endpoints = learned.endpoints;
             profile.cluster_ca = learned.cluster_ca;
+            profile.user = learned.user;
             if learned.has_root_file {
                 profile.ca_cert = None;
             }
@@ -66,7 +68,10 @@ pub(crate) fn load(
 pub(crate) fn save(directory: &Path, profiles: &mut BTreeMap<String, Profile>) -> io::Result<()> {
     let mut tables = BTreeMap::new();
     for (name, profile) in profiles {
-        if profile.cluster_ca.is_none() && profile.learned_endpoints.is_empty() {
+        if profile.user.is_none()
+            && profile.cluster_ca.is_none()
+            && profile.learned_endpoints.is_empty()
+        {
             continue;
         }
         let root = profile.cluster_ca.as_ref().filter(|_| profile.ca_cert.is_none());
@@ -78,6 +83,7 @@ pub(crate) fn save(directory: &Path, profiles: &mut BTreeMap<String, Profile>) -
             endpoints: profile.learned_endpoints.clone(),
             cluster_ca: profile.cluster_ca.clone(),
             has_root_file: root.is_some(),
+            user: profile.user.clone(),
         };
         tables.insert(name, learned);
     }

@@ -23,8 +23,8 @@ pub const DEFAULT: &str = "default";
 
 /// One saved login.
 ///
-/// Older clients reject unknown keys, so `profiles.toml` must gain none. The last two fields are saved
-/// by [`learned`], and are read here only from the files of version 0.4.
+/// Older clients reject unknown keys, so `profiles.toml` must gain none. The last three fields are saved
+/// by [`learned`]. Two of them are read here only from the files of version 0.4.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(expecting = "a table with endpoints and token")]
@@ -39,9 +39,19 @@ pub struct Profile {
     pub learned_endpoints: Vec<String>,
     #[serde(skip_serializing)]
     pub cluster_ca: Option<ClusterRoot>,
+    /// The token's user, unless an older client saved the profile.
+    #[serde(skip)]
+    pub user: Option<String>,
 }
 
 impl Profile {
+    /// Says how to get a new token for this profile, which is called `name`.
+    fn renewal(&self, name: &str) -> String {
+        let flag = if name == DEFAULT { String::new() } else { format!(" --profile {name:?}") };
+        let hint = if self.user.is_some() { "" } else { ", with --user NAME to use a password" };
+        format!("run `shoal login{flag}` again{hint}")
+    }
+
     /// Returns the given endpoints, and then the other learned ones.
     pub fn all_endpoints(&self) -> Vec<String> {
         let others = self.learned_endpoints.iter().filter(|url| !self.endpoints.contains(url));
@@ -162,7 +172,7 @@ pub(crate) fn write_private(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Describes a TOML error without quoting string values, which may be tokens.
-fn describe(error: &toml::de::Error, text: &str) -> String {
+pub fn describe(error: &toml::de::Error, text: &str) -> String {
     let start = error.span().map_or(0, |span| span.start);
     let line = 1 + text.bytes().take(start).filter(|byte| *byte == b'\n').count();
     let message = error.message();
@@ -222,7 +232,7 @@ pub fn endpoints(options: &ConnectionOptions) -> Result<Endpoints, Fault> {
                     trust = profiles.trust(profile);
                 }
                 if options.token.is_none() {
-                    token = Token::saved(&profile.token, saved)
+                    token = Token::saved(&profile.token, saved, profile.renewal(name))
                         .map_err(|fault| invalid(&fault.detail))?;
                 }
             }

@@ -23,7 +23,12 @@ pub enum Token {
     /// From the command line or the environment. Sent to every endpoint.
     Explicit(HeaderValue),
     /// From a profile. Sent only to that profile's endpoints.
-    Saved(HeaderValue, Vec<Url>),
+    Saved {
+        header: HeaderValue,
+        endpoints: Vec<Url>,
+        /// How to get a new token for the profile.
+        renewal: String,
+    },
     /// The local daemon's admin token. Sent only to loopback endpoints.
     LocalAdmin(HeaderValue),
 }
@@ -33,8 +38,8 @@ impl Token {
         validate(token).map(Self::Explicit)
     }
 
-    pub(crate) fn saved(token: &str, endpoints: Vec<Url>) -> Result<Self, Fault> {
-        Ok(Self::Saved(validate(token)?, endpoints))
+    pub(crate) fn saved(token: &str, endpoints: Vec<Url>, renewal: String) -> Result<Self, Fault> {
+        Ok(Self::Saved { header: validate(token)?, endpoints, renewal })
     }
 
     /// Returns the given token, or else the one in the daemon's default data directory.
@@ -53,20 +58,22 @@ impl Token {
             Self::None => None,
             Self::Explicit(header) => Some(header.clone()),
             Self::LocalAdmin(header) => is_loopback(url).then(|| header.clone()),
-            Self::Saved(header, endpoints) => endpoints.contains(url).then(|| header.clone()),
+            Self::Saved { header, endpoints, .. } => {
+                endpoints.contains(url).then(|| header.clone())
+            }
         }
     }
 
     /// Explains a 401 response from `url`: which token was sent, and what to do.
-    pub fn rejection(&self, url: &Url) -> &'static str {
-        match (self, self.header_for(url).is_some()) {
+    pub fn rejection(&self, url: &Url) -> String {
+        let advice = match (self, self.header_for(url).is_some()) {
             (Self::Explicit(_), _) => {
                 "the token is invalid or revoked, or has expired; pass another with --token or SHOAL_TOKEN"
             }
-            (Self::Saved(..), true) => {
-                "the profile's token is invalid or revoked, or has expired; run `shoal login` again"
+            (Self::Saved { renewal, .. }, true) => {
+                &format!("the profile's token is invalid or revoked, or has expired; {renewal}")
             }
-            (Self::Saved(..), false) => {
+            (Self::Saved { .. }, false) => {
                 "the profile's token was not sent because this endpoint is not in the profile; run `shoal login` for it, or use --token or SHOAL_TOKEN"
             }
             (Self::LocalAdmin(_), true) => {
@@ -75,7 +82,8 @@ impl Token {
             (Self::LocalAdmin(_) | Self::None, _) => {
                 "run `shoal login`, or give it with --token or SHOAL_TOKEN"
             }
-        }
+        };
+        advice.to_owned()
     }
 }
 

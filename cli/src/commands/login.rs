@@ -31,6 +31,7 @@ pub(crate) async fn login(
     let fingerprint = link_fingerprint(&options.endpoints)?;
     let mut trust = Trust { ca_cert: options.ca_cert.clone().map(PathBuf::from), cluster_ca: None };
     let mut learned = Vec::new();
+    let mut previous_user = None;
     if let Some(previous) = profiles.by_name.get(name) {
         if options.endpoints.is_empty() {
             urls = address::parse_all(&previous.endpoints)?;
@@ -41,6 +42,7 @@ pub(crate) async fn login(
         }
         let saved = address::parse_all(&previous.all_endpoints());
         let is_known = saved.is_ok_and(|saved| urls.iter().any(|url| saved.contains(url)));
+        previous_user = previous.user.as_deref().filter(|_| is_known);
         if is_known && fingerprint.is_none() && trust.ca_cert.is_none() {
             trust = profiles.trust(previous);
         }
@@ -55,7 +57,11 @@ pub(crate) async fn login(
             std::path::absolute(&path).map_err(|error| io_fault("cannot resolve", path, &error))?;
     }
     for url in urls.iter().filter(|url| url.scheme() == "http" && !address::is_loopback(url)) {
-        let secret = if user.is_some() { "password" } else { "token" };
+        let secret = match (user, previous_user) {
+            (Some(_), _) => "password",
+            (None, Some(_)) if options.token.is_none() => "password or token",
+            (None, _) => "token",
+        };
         output::warning(&format!("the {secret} is sent to {url} unencrypted; prefer https://"));
     }
     let urls: Vec<_> = urls.iter().map(base_text).collect();
@@ -63,20 +69,44 @@ pub(crate) async fn login(
     if user.is_some() && options.token.is_some() {
         output::warning("--user logs in with a password, so --token and SHOAL_TOKEN are not used");
     }
-    let token = match (user, &options.token) {
-        (Some(user), _) => {
-            exchange_password(&Endpoints::open(&urls, &learned, &Token::None, &trust)?, user)
-                .await?
+    let anonymous = Endpoints::open(&urls, &learned, &Token::None, &trust)?;
+    let token = match (user, &options.token, previous_user) {
+        (Some(user), ..) => {
+            let password = secret::read(&format!("Password of {user}")).await?;
+            exchange_password(&anonymous, user, password).await?
         }
-        (None, Some(token)) => token.trim().to_owned(),
-        (None, None) => secret::read(&format!("API token for {shown}")).await?.trim().to_owned(),
+        (None, Some(token), _) => token.clone(),
+        (None, None, Some(user)) => {
+            let given = secret::read(&format!("Password of {user}, or an API token")).await?;
+            let try_as_token = async || {
+                let endpoints = Endpoints::open(&urls, &learned, &Token::given(&given)?, &trust)?;
+                whoami(&endpoints).await
+            };
+            if may_be_password(&given) {
+                match exchange_password(&anonymous, user, given.clone()).await {
+                    // An operator can choose an admin token of any form.
+                    Err(_) if Box::pin(try_as_token()).await.is_ok() => given.clone(),
+                    exchanged => exchanged?,
+                }
+            } else {
+                given.clone()
+            }
+        }
+        (None, None, None) => secret::read(&format!("API token for {shown}")).await?,
     };
+    let token = token.trim().to_owned();
     let endpoints = Endpoints::open(&urls, &learned, &Token::given(&token)?, &trust)?;
-    let user: User = ApiRequest::get("whoami", "log in").send(&endpoints).await?;
+    let user = whoami(&endpoints).await?;
     let given = urls.len();
     let Trust { ca_cert, cluster_ca } = trust;
-    let mut saved =
-        Profile { endpoints: urls, token, ca_cert, learned_endpoints: learned, cluster_ca };
+    let mut saved = Profile {
+        endpoints: urls,
+        token,
+        ca_cert,
+        learned_endpoints: learned,
+        cluster_ca,
+        user: Some(user.name.clone()),
+    };
     if discovers && given == 1 {
         Box::pin(learn_endpoints(&endpoints, &mut saved)).await;
     }
@@ -120,9 +150,24 @@ async fn learn_endpoints(endpoints: &Endpoints, profile: &mut Profile) {
     }
 }
 
-/// Reads a user's password, and returns a new token for this machine.
-async fn exchange_password(endpoints: &Endpoints, user: &str) -> Result<String, Fault> {
-    let password = SecretText(secret::read(&format!("Password of {user}")).await?);
+async fn whoami(endpoints: &Endpoints) -> Result<User, Fault> {
+    ApiRequest::get("whoami", "log in").send(endpoints).await
+}
+
+/// A cluster accepts no password that has the form of a token.
+fn may_be_password(secret: &str) -> bool {
+    let digits = secret.trim().trim_start_matches("shoal_");
+    let is_token = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    !is_token && !digits.is_empty()
+}
+
+/// Returns a new token for this machine.
+async fn exchange_password(
+    endpoints: &Endpoints,
+    user: &str,
+    password: String,
+) -> Result<String, Fault> {
+    let password = SecretText(password);
     let label = format!("shoal login on {}", platform::host_name());
     let body = Login { user: user.to_owned(), password, label, expires_in_ms: None };
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");

@@ -60,7 +60,7 @@ pub struct Endpoint {
     /// The `Authorization` header, marked sensitive so that `Debug` hides it.
     token: Option<HeaderValue>,
     /// The message for a 401 response.
-    pub rejection: &'static str,
+    pub rejection: String,
     /// Whether the cluster listed it, and the user did not. It may be unreachable from here.
     pub is_learned: bool,
     /// Whether it has responded to a probe, and so needs no further one.
@@ -143,7 +143,7 @@ impl Endpoints {
     /// Returns a client that also has the endpoints which the last used one has listed.
     pub fn with_learned(&self, advertised: &[String], trust: &Trust) -> Result<Self, Fault> {
         let mut token = self.token.clone();
-        if let Token::Saved(_, allowed) = &mut token
+        if let Token::Saved { endpoints: allowed, .. } = &mut token
             && allowed.contains(&self.last_used().url)
         {
             allowed.extend(address::parse_all(advertised)?);
