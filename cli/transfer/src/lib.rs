@@ -12,6 +12,7 @@ pub mod ordered;
 pub mod preserve;
 pub mod remote;
 pub mod report;
+pub mod room;
 pub mod scan;
 pub mod scope;
 pub mod share_binding;

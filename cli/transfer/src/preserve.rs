@@ -8,6 +8,7 @@ use cli_base::target::Name;
 use cli_base::value::Match;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::cid_of;
+use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use protocol_api::{
     ClusterSettings, FileAttributes, InvalidAttribute, Object, ObjectOp, ObjectRequest,
@@ -15,6 +16,8 @@ use protocol_api::{
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::FeatureLevel;
 use reqwest::Method;
+
+use crate::upload::lease::{Lease, commit_timeout};
 
 /// Fails unless the cluster can store user metadata.
 pub async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
@@ -92,9 +95,30 @@ pub async fn update_object(
     }
     let mut metadata = object.metadata;
     metadata.extend(attributes.to_metadata());
-    let op = ObjectOp::Set { tags: None, content_type: None, public: None };
-    let request = ApiRequest::write(Method::POST, name.path("objects"), format!("update {name}"))
-        .json(&ObjectRequest { op, metadata: Some(metadata) })
-        .if_match(Some(&Match::version(&object.version.unwrap_or_default())));
-    request.execute(endpoints).await
+    let version = object.version.unwrap_or_default();
+    let operation = format!("update {name}");
+    let request = |op| {
+        ApiRequest::write(Method::POST, name.path("objects"), &operation)
+            .json(&ObjectRequest { op, metadata: Some(metadata.clone()) })
+            .if_match(Some(&Match::version(&version)))
+    };
+    let set = ObjectOp::Set { tags: None, content_type: None, public: None };
+    let refusal = match request(set).execute(endpoints).await {
+        Err(fault) if fault.kind == Kind::Denied => fault,
+        updated => return updated,
+    };
+    // A locked version cannot change, but a new one can have its blocks.
+    let lease = Lease::begin(endpoints, &operation, None).await.map_err(|_| refusal)?;
+    let commit = request(ObjectOp::Name {
+        cid: cid.to_string(),
+        upload: lease.id.clone(),
+        size: object.size,
+        tags: object.tags,
+        content_type: Some(object.content_type),
+        public: object.public,
+    });
+    let commit = Origin::Object(name, Some(&version)).apply(commit);
+    let committed = commit.timeout(commit_timeout(object.size >> 20)).execute(endpoints).await;
+    lease.end(endpoints).await;
+    committed
 }

@@ -10,8 +10,9 @@ use cli_client::home::check_spelling;
 use cli_client::listing::{Pages, list_request};
 use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
+use cli_client::request::ApiRequest;
 use cli_client::shared::SharedPath;
-use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object};
+use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -180,6 +181,17 @@ impl Folder {
             }
         }
         Ok(files)
+    }
+
+    /// Returns up to 1,000 versions of an object, newest first, if the user may list them.
+    pub async fn versions(&self, endpoints: &Endpoints, key: &str) -> Result<Vec<Object>, Fault> {
+        let name = self.name(key)?;
+        let request =
+            ApiRequest::get(name.path("versions"), format!("list the versions of {name}"));
+        match Pages::new(endpoints, request, None, None).next::<Versions>().await {
+            Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => Ok(Vec::new()),
+            page => Ok(page?.map(|page| page.versions).unwrap_or_default()),
+        }
     }
 
     /// Returns when the bucket was created, if that can be read.

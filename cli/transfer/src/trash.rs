@@ -24,6 +24,8 @@ const MARKER_FILE: &str = ".gitignore";
 const MARKER_COMMENT: &str = "# Created by Shoal sync.";
 /// The name of a batch. Windows allows no colons.
 const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
+/// Starts the extension of a batch that holds no local edit.
+const SYNCED_MARK: &str = "synced";
 const BATCHES_PER_SECOND_MAX: u32 = 10_000;
 
 /// Creates the state directory in `root`, unless it exists, and returns its path.
@@ -100,6 +102,14 @@ fn name_taken(path: &Path) -> io::Error {
     io::Error::new(ErrorKind::AlreadyExists, detail)
 }
 
+#[derive(Debug)]
+pub(crate) struct TrashedFile {
+    pub(crate) path: PathBuf,
+    /// The path that it had in the folder.
+    pub(crate) relative: String,
+    pub(crate) bytes: u64,
+}
+
 /// The trash of one synced folder. Its methods block.
 #[derive(Clone, Debug)]
 pub struct Trash {
@@ -120,14 +130,36 @@ impl Trash {
     /// # Errors
     /// Fails with `CrossesDevices` if the file is on another file system than the root.
     pub fn take(&self, file: &Path, relative: &str) -> io::Result<PathBuf> {
-        self.place(relative, |target| platform::rename_new(file, target))
+        self.place(relative, "", |target| platform::rename_new(file, target))
+    }
+
+    /// Like [`Self::take`], for content that the cluster has had. The size limit applies to it.
+    pub fn take_synced(&self, file: &Path, relative: &str) -> io::Result<PathBuf> {
+        self.place(relative, SYNCED_MARK, |target| platform::rename_new(file, target))
+    }
+
+    /// Lists the files, newest batch first.
+    pub(crate) fn files(&self) -> Vec<TrashedFile> {
+        if !is_state_path(&self.root, STATE_DIRECTORY) {
+            return Vec::new();
+        }
+        let trash = self.directory();
+        let walk = WalkDir::new(&trash).follow_root_links(false);
+        let entries = walk.sort_by(|first, second| second.file_name().cmp(first.file_name()));
+        let describe = |entry: walkdir::DirEntry| {
+            let metadata = entry.metadata().ok().filter(|it| it.is_file() && it.len() > 0)?;
+            let key = platform::relative_key(entry.path().strip_prefix(&trash).ok()?);
+            let relative = key.split_once('/')?.1.to_owned();
+            Some(TrashedFile { path: entry.into_path(), relative, bytes: metadata.len() })
+        };
+        entries.into_iter().flatten().filter_map(describe).collect()
     }
 
     /// Like [`Self::take`], but makes a durable copy, and so works across file systems.
     pub fn keep_copy(&self, file: &Path, relative: &str) -> io::Result<PathBuf> {
         let (mut original, metadata) = platform::open_regular(file)?;
         // The temporary file is in a batch, so that it expires if a crash leaves it behind.
-        let batch = self.place("", |_| Ok(()))?;
+        let batch = self.place("", "", |_| Ok(()))?;
         let mut copy = NamedTempFile::new_in(batch)?;
         io::copy(&mut original, copy.as_file_mut())?;
         // Some file systems store no modes, which is no reason to give up the content.
@@ -144,6 +176,7 @@ impl Trash {
     fn place(
         &self,
         relative: &str,
+        mark: &str,
         create: impl Fn(&Path) -> io::Result<()>,
     ) -> io::Result<PathBuf> {
         if !Path::new(relative).components().all(|part| matches!(part, Component::Normal(_))) {
@@ -154,8 +187,8 @@ impl Trash {
         ensure_directory(&trash)?;
         let time = Utc::now().format(TIME_FORMAT).to_string();
         for number in 0..BATCHES_PER_SECOND_MAX {
-            let name = if number == 0 { time.clone() } else { format!("{time}.{number}") };
-            let batch = trash.join(name);
+            let extension = if number == 0 { mark.to_owned() } else { format!("{mark}{number}") };
+            let batch = trash.join(&time).with_extension(extension);
             let target = batch.join(relative);
             let created = ensure_directory(&batch)
                 .and_then(|()| {
@@ -198,8 +231,10 @@ fn measure(path: PathBuf, now: NaiveDateTime) -> Option<Batch> {
         return None;
     }
     let entries = WalkDir::new(&path).into_iter().filter_map(|entry| entry.ok()?.metadata().ok());
-    let bytes =
-        entries.filter(fs::Metadata::is_file).map(|it| it.len()).fold(0, u64::saturating_add);
+    let sizes = entries.filter(fs::Metadata::is_file).map(|it| it.len());
+    let is_synced =
+        path.extension().is_some_and(|it| it.to_string_lossy().starts_with(SYNCED_MARK));
+    let bytes = if is_synced { sizes.fold(0, u64::saturating_add) } else { 0 };
     Some(Batch { path, age: (now - time).to_std().unwrap_or_default(), bytes })
 }
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use cli_client::endpoint::{BLOCK_REQUESTS_MAX, Endpoints};
 use cli_client::origin::Origin;
+use cli_client::request::ApiRequest;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::dag::pb::Node;
 use protocol_base::limits::{AUDIT_NODES_MAX, HAS_CIDS_MAX, READ_LINKS_MAX};
@@ -114,6 +115,27 @@ impl Dag<'_> {
             walk.add(children)?;
         }
         Ok(walk.seen)
+    }
+
+    /// Fails unless the cluster can read every block. Downloads one byte of each leaf.
+    pub(crate) async fn check_readable(self) -> Result<(), Fault> {
+        let mut walk = Walk::new(self.root, BTreeSet::new())?;
+        while let Some(batch) = walk.next_batch() {
+            let reads = stream::iter(batch).map(|link| async move {
+                let cid = link.cid;
+                if cid.codec() != Codec::Raw {
+                    return link.children(&self.read(&link).await?);
+                }
+                let below = Vec::from_iter(link.ancestors.iter().map(Cid::to_string)).join(",");
+                let request =
+                    ApiRequest::get(format!("blocks/{cid}"), format!("check block {cid}"))
+                        .parameter_if("below", Some(below).filter(|below| !below.is_empty()))
+                        .header("range", "bytes=0-0");
+                self.origin.apply(request).execute(self.endpoints).await.map(|()| Vec::new())
+            });
+            walk.add(reads.buffer_unordered(BLOCK_REQUESTS_MAX).try_concat().await?)?;
+        }
+        Ok(())
     }
 
     pub async fn read(self, link: &Link) -> Result<Bytes, Fault> {

@@ -6,12 +6,14 @@ use std::time::Duration;
 const AGE_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 /// A younger batch stays whatever its size, so that the user has time to react to a warning.
 const AGE_MIN: Duration = Duration::from_secs(3600);
+/// Applies only to content that was synced. A local edit may have no other copy.
 const BYTES_MAX: u64 = 10 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) path: PathBuf,
     pub(super) age: Duration,
+    /// Zero for a batch of local edits.
     pub(super) bytes: u64,
 }
 
@@ -21,7 +23,7 @@ pub(super) fn expired(mut batches: Vec<Batch>) -> Vec<Batch> {
     let mut total = 0_u64;
     batches.retain(|batch| {
         total = total.saturating_add(batch.bytes);
-        batch.age > AGE_MAX || (total > BYTES_MAX && batch.age > AGE_MIN)
+        batch.age > AGE_MAX || (total > BYTES_MAX && batch.age > AGE_MIN && batch.bytes > 0)
     });
     batches
 }
@@ -33,6 +35,13 @@ mod tests {
     use protocol_base::Prng;
 
     use super::{AGE_MAX, AGE_MIN, BYTES_MAX, Batch, expired};
+
+    #[test]
+    fn the_size_limit_spares_local_edits() {
+        let synced = Batch { path: "synced".into(), age: AGE_MIN * 2, bytes: BYTES_MAX + 1 };
+        let edits = Batch { path: "edits".into(), age: AGE_MAX, bytes: 0 };
+        assert_eq!(expired(vec![edits, synced.clone()]), [synced]);
+    }
 
     #[test]
     fn removes_the_oldest_batches_and_no_more_than_the_limits_require() {

@@ -4,6 +4,7 @@
 //! therefore never receives a complete request body from a failed read.
 #![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 
+use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -34,6 +35,8 @@ pub struct Source {
     opened: Option<Arc<Metadata>>,
     /// Replaces the mode and time in `opened`.
     attributes: Option<FileAttributes>,
+    /// An entry of user metadata to store with the attributes.
+    entry: Option<(&'static str, String)>,
     input: Input,
 }
 
@@ -81,8 +84,13 @@ impl Source {
             let head = read_piece(&mut &file, PIECE_BYTES).map_err(failed)?;
             let file = Arc::new(file);
             let rest = (head.len() == PIECE_BYTES).then(|| Arc::clone(&file));
-            let source =
-                Self { path, opened, attributes: None, input: Input::Stream { head, rest } };
+            let source = Self {
+                path,
+                opened,
+                attributes: None,
+                entry: None,
+                input: Input::Stream { head, rest },
+            };
             source.check_unchanged(&file)?;
             Ok(source)
         })
@@ -99,12 +107,28 @@ impl Source {
     /// Wraps a regular file. `path` only names it.
     pub fn of_open_file(path: &Path, file: File, metadata: Metadata) -> Self {
         let input = Input::File { file: Arc::new(file), bytes: metadata.len() };
-        Self { path: path.to_owned(), opened: Some(Arc::new(metadata)), attributes: None, input }
+        Self {
+            path: path.to_owned(),
+            opened: Some(Arc::new(metadata)),
+            attributes: None,
+            entry: None,
+            input,
+        }
     }
 
     /// Uploads the file with this mode and time instead of its own.
     pub fn with_attributes(self, attributes: FileAttributes) -> Self {
         Self { attributes: Some(attributes), ..self }
+    }
+
+    pub fn with_entry(self, name: &'static str, value: Option<String>) -> Self {
+        Self { entry: value.map(|value| (name, value)), ..self }
+    }
+
+    pub(crate) fn user_metadata(&self) -> Result<BTreeMap<String, String>, Fault> {
+        let mut metadata = self.attributes()?.to_metadata();
+        metadata.extend(self.entry.clone().map(|(name, value)| (name.to_owned(), value)));
+        Ok(metadata)
     }
 
     /// Returns the state of a regular file when it was opened.

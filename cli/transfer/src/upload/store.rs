@@ -70,8 +70,7 @@ impl Uploader<'_> {
         for Tag { name, value } in &labels.tags {
             request = request.parameter("tag", format!("{name}={value}"));
         }
-        let attributes = labels.preserve.then(|| source.attributes()).transpose()?;
-        let metadata = attributes.map(|attributes| attributes.to_metadata());
+        let metadata = labels.preserve.then(|| source.user_metadata()).transpose()?;
         for (name, value) in metadata.iter().flatten() {
             request = request.parameter("metadata", format!("{name}={value}"));
         }
@@ -184,8 +183,7 @@ impl Lease {
             content_type: labels.content_type.clone().or_else(|| Some(guess_type(source, name))),
             public: labels.public,
         };
-        let attributes = labels.preserve.then(|| source.attributes()).transpose()?;
-        let metadata = attributes.map(|attributes| attributes.to_metadata());
+        let metadata = labels.preserve.then(|| source.user_metadata()).transpose()?;
         let operation = format!("upload {} to {name}", source.name());
         let request = ApiRequest::write(Method::POST, name.path("objects"), operation);
         let request = with_date(request, source);

@@ -1,0 +1,200 @@
+//! Keeps a sync from filling the local disk.
+//!
+//! Downloads leave a reserve free. A file leaves the trash early only after the cluster has shown a
+//! version with the same content, and has read each of its blocks.
+#![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use cli_base::failure::io_fault;
+use cli_base::output::bytes_text;
+use cli_base::platform;
+use cli_client::endpoint::Endpoints;
+use cli_client::origin::Origin;
+use protocol_base::{Fault, Kind};
+use tokio::sync::Mutex;
+
+use crate::remote::Folder;
+use crate::trash::{Trash, TrashedFile};
+use crate::upload::source::Source;
+use crate::walk::Dag;
+use crate::{blocking, is_transient};
+
+/// The reserve is this part of the disk, up to [`RESERVE_BYTES_MAX`].
+const RESERVE_DIVISOR: u64 = 32;
+const RESERVE_BYTES_MAX: u64 = 256 << 20;
+/// Old versions leave the trash once it exceeds this part of the free space. By the time that the
+/// disk is full, the bucket may have thinned them, and they would have to stay.
+const TRASH_DIVISOR: u64 = 4;
+/// The trash is measured again after downloads of this part of the free space.
+const MEASURE_DIVISOR: u64 = 16;
+/// A pass over the trash ends after this many files that must stay.
+const KEPT_FILES_MAX: usize = 1000;
+
+/// Returns the free bytes beyond the reserve, or `u64::MAX` if the file system does not say.
+pub fn usable_bytes(directory: &Path) -> u64 {
+    let disk = fs4::statvfs(directory).ok().filter(|disk| disk.total_space() > 0);
+    disk.map_or(u64::MAX, |disk| {
+        let reserve = (disk.total_space() / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX);
+        disk.available_space().saturating_sub(reserve)
+    })
+}
+
+/// The free space of one synced folder.
+#[derive(Debug)]
+pub struct Room {
+    root: PathBuf,
+    /// The file and final size of each running download.
+    claims: RefCell<BTreeMap<PathBuf, u64>>,
+    trash: Mutex<TrashState>,
+}
+
+#[derive(Debug, Default)]
+struct TrashState {
+    /// The bytes to download before the next measurement.
+    allowance: u64,
+    /// Thousands of downloads may wait, so listing the trash in vain gets a tenth of the time.
+    paused_until: Option<Instant>,
+    /// The files that must stay, and whether each was examined for a download that did not fit.
+    kept: BTreeSet<(PathBuf, bool)>,
+}
+
+/// Holds space for a download until it is dropped.
+#[derive(Debug)]
+pub struct Claim<'a> {
+    room: &'a Room,
+    file: PathBuf,
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.room.claims.borrow_mut().remove(&self.file);
+    }
+}
+
+fn unwritten_bytes(file: &Path, size: u64) -> u64 {
+    size.saturating_sub(file.metadata().map_or(0, |found| found.len()))
+}
+
+impl Room {
+    pub fn new(root: &Path) -> Self {
+        Self { root: root.to_owned(), claims: RefCell::default(), trash: Mutex::default() }
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let claims = self.claims.borrow();
+        let claimed = claims.iter().map(|(file, size)| unwritten_bytes(file, *size));
+        claimed.fold(usable_bytes(&self.root), u64::saturating_sub)
+    }
+
+    /// Holds the space for `file` to grow to `size`, or fails with [`Kind::Full`].
+    pub async fn claim(
+        &self,
+        endpoints: &Endpoints,
+        folder: &Folder,
+        file: &Path,
+        size: u64,
+    ) -> Result<Claim<'_>, Fault> {
+        self.require(endpoints, folder, unwritten_bytes(file, size)).await?;
+        self.claims.borrow_mut().insert(file.to_owned(), size);
+        Ok(Claim { room: self, file: file.to_owned() })
+    }
+
+    /// Fails with [`Kind::Full`] unless `needed` more bytes can be made to fit.
+    pub async fn require(
+        &self,
+        endpoints: &Endpoints,
+        folder: &Folder,
+        needed: u64,
+    ) -> Result<(), Fault> {
+        if !self.release_trash(endpoints, folder, needed).await {
+            let detail = format!(
+                "the disk has no room for {}; free some space, or delete what you do not need from {}",
+                bytes_text(needed),
+                Trash::new(&self.root).directory().display()
+            );
+            return Err(Fault::new(Kind::Full, detail));
+        }
+        Ok(())
+    }
+
+    /// Shrinks the trash before a download of `needed` bytes, and returns whether they fit.
+    pub async fn release_trash(&self, endpoints: &Endpoints, folder: &Folder, needed: u64) -> bool {
+        let mut state = self.trash.lock().await;
+        let mut free = self.free_bytes();
+        state.allowance = state.allowance.saturating_sub(needed);
+        let start = Instant::now();
+        if (needed <= free && state.allowance > 0) || state.paused_until > Some(start) {
+            return needed <= free;
+        }
+        state.allowance = free / MEASURE_DIVISOR;
+        let trash = Trash::new(&self.root);
+        let files = blocking(move || Ok(trash.files())).await.unwrap_or_default();
+        let pause = (files.len() > KEPT_FILES_MAX).then(|| start + start.elapsed() * 10);
+        let paths: BTreeSet<&PathBuf> = files.iter().map(|file| &file.path).collect();
+        state.kept.retain(|(path, _)| paths.contains(path));
+        let kept_max = state.kept.len() + KEPT_FILES_MAX;
+        let mut total = files.iter().map(|file| file.bytes).fold(0, u64::saturating_add);
+        // The trash is not given up for a download that cannot fit anyway.
+        let can_fit = needed <= free.saturating_add(total);
+        for file in &files {
+            let is_urgent = can_fit && needed > free;
+            if state.kept.len() == kept_max || (!is_urgent && total <= free / TRASH_DIVISOR) {
+                break;
+            }
+            let key = (file.path.clone(), is_urgent);
+            if state.kept.contains(&key) {
+                continue;
+            }
+            match Box::pin(self.remove_if_held(endpoints, folder, file, is_urgent)).await {
+                Ok(true) => {
+                    total = total.saturating_sub(file.bytes);
+                    free = free.saturating_add(file.bytes);
+                }
+                Err(fault) if is_transient(&fault) => break,
+                Ok(false) | Err(_) => drop(state.kept.insert(key)),
+            }
+        }
+        let fits = needed <= self.free_bytes();
+        state.paused_until = pause.filter(|_| !fits);
+        fits
+    }
+
+    async fn remove_if_held(
+        &self,
+        endpoints: &Endpoints,
+        folder: &Folder,
+        file: &TrashedFile,
+        is_urgent: bool,
+    ) -> Result<bool, Fault> {
+        // The bucket may keep a deleted file for a shorter time than this trash does.
+        if !is_urgent && !self.root.join(&file.relative).exists() {
+            return Ok(false);
+        }
+        let stale_reads = endpoints.stale_reads();
+        let mut versions = folder.versions(endpoints, &file.relative).await?;
+        versions.retain(|version| version.size == file.bytes);
+        if versions.is_empty() {
+            return Ok(false);
+        }
+        let source = Source::file(&file.path)?;
+        let hashed = source.clone();
+        let root = blocking(move || hashed.root()).await?.cid;
+        let cid = Some(root.to_string());
+        let Some(version) = versions.iter().find(|it| it.cid == cid) else { return Ok(false) };
+        let name = folder.name(&file.relative)?;
+        let origin = Origin::Object(&name, version.version.as_deref());
+        Dag { endpoints, origin, root }.check_readable().await?;
+        let key = platform::relative_key(file.path.strip_prefix(&self.root).unwrap_or(&file.path));
+        let is_open = !platform::open_for_writing(&self.root, &[key]).is_empty();
+        if is_open || source.has_changed() || endpoints.stale_reads() != stale_reads {
+            return Ok(false);
+        }
+        fs::remove_file(&file.path).map_err(|it| io_fault("cannot remove", &file.path, &it))?;
+        Ok(true)
+    }
+}
