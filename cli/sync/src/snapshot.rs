@@ -7,7 +7,7 @@ use std::path::Path;
 use cli_base::failure::io_fault;
 use cli_base::platform::{open_regular, read_exact_at};
 use cli_transfer::upload::source::Source;
-use cli_transfer::{blocking, cache, preserve};
+use cli_transfer::{blocking, cache, preserve, room};
 use protocol_base::{Fault, Kind};
 
 const PIECE_BYTES: u64 = 1 << 20;
@@ -16,25 +16,31 @@ const PIECE_BYTES: u64 = 1 << 20;
 /// unless a second read returns the same bytes, so the copy does not mix old and new content.
 pub(crate) async fn take(path: &Path) -> Result<Source, Fault> {
     let path = path.to_owned();
-    blocking(move || {
-        let failed = |error: io::Error| io_fault("cannot make a temporary copy of", &path, &error);
-        let directory = cache::directory().map_err(failed)?;
-        cache::create_private(&directory).map_err(failed)?;
-        let (original, metadata) = open_regular(&path).map_err(failed)?;
-        let mut copy = tempfile::tempfile_in(&directory).map_err(failed)?;
-        io::copy(&mut (&original).take(metadata.len()), &mut copy).map_err(failed)?;
-        if !have_same_start(&original, &copy, metadata.len()).map_err(failed)? {
-            let detail = format!(
-                "{} was overwritten while it was read; it is uploaded once it stops changing",
-                path.display()
-            );
-            return Err(Fault::new(Kind::Conflict, detail));
-        }
-        preserve::apply(preserve::of_file(&metadata), &copy).map_err(failed)?;
-        let metadata = copy.metadata().map_err(failed)?;
-        Ok(Source::of_open_file(&path, copy, metadata))
-    })
-    .await
+    blocking(move || copy_start(&path, u64::MAX)).await
+}
+
+/// Like [`take`], but blocks, and copies at most `bytes_max`.
+pub(crate) fn copy_start(path: &Path, bytes_max: u64) -> Result<Source, Fault> {
+    let failed = |error: io::Error| io_fault("cannot make a temporary copy of", path, &error);
+    let directory = cache::directory().map_err(failed)?;
+    cache::create_private(&directory).map_err(failed)?;
+    let (original, metadata) = open_regular(path).map_err(failed)?;
+    let bytes = metadata.len().min(bytes_max);
+    if bytes > room::usable_bytes(&directory).max(PIECE_BYTES) {
+        return Err(failed(io::ErrorKind::StorageFull.into()));
+    }
+    let mut copy = tempfile::tempfile_in(&directory).map_err(failed)?;
+    io::copy(&mut (&original).take(bytes), &mut copy).map_err(failed)?;
+    if !have_same_start(&original, &copy, bytes).map_err(failed)? {
+        let detail = format!(
+            "{} was overwritten while it was read; it is uploaded once it stops changing",
+            path.display()
+        );
+        return Err(Fault::new(Kind::Conflict, detail));
+    }
+    preserve::apply(preserve::of_file(&metadata), &copy).map_err(failed)?;
+    let metadata = copy.metadata().map_err(failed)?;
+    Ok(Source::of_open_file(path, copy, metadata))
 }
 
 /// Whether both files have at least `bytes` bytes, and agree in them.

@@ -1,43 +1,52 @@
 //! The remote side of a two-way sync, through the HTTP API.
 
-use std::cell::{Ref, RefCell};
-use std::collections::BTreeMap;
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use cli_base::failure::io_fault;
 use cli_base::output::{self, Progress};
 use cli_base::platform::{self, FileFacts};
-use cli_base::target::{BucketPrefix, parents};
+use cli_base::target::{BucketPrefix, Name};
 use cli_client::metadata::read_object;
+use cli_client::moves;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
-use cli_client::shared::follow_folder;
+use cli_plan::two_way::Target;
 use cli_plan::two_way::base::RemoteObject;
 use cli_transfer::download::fetch::{Fetch, FetchError};
 use cli_transfer::remote::RemoteFile;
+use cli_transfer::room::Room;
 use cli_transfer::share_binding::ShareBinding;
 use cli_transfer::upload::options::Labels;
 use cli_transfer::upload::source::Source;
 use cli_transfer::upload::store::{Basis, Uploader};
 use cli_transfer::{blocking, is_transient, preserve};
-use protocol_api::{FileAttributes, ObjectOp};
+use protocol_api::FileAttributes;
 use protocol_base::dag::ByteRange;
-use protocol_base::limits::BLOCK_BYTES_MAX;
+use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use reqwest::Method;
 
-use super::directory::{resolve, with_executable};
-use super::listing::LiveListing;
-use super::scan::{NANOS_PER_SECOND, local_file};
+use super::directory::{Directory, resolve, with_executable};
+use super::ignore_files::{self, IgnoreFiles};
+use super::listing::{LiveListing, SEAL_ENTRY};
+use super::privacy::{OTHERS_BITS, Privacy, is_in_private_folder, is_private};
 use super::sides::{Download, Refreshed, RemoteListing, RemoteSide, Upload, changed};
-use crate::compare;
-use crate::destination::{deletion, replacing};
-use crate::mirror::Side;
+use super::versions;
+use crate::local::{NANOS_PER_SECOND, local_file};
+use crate::remote::{Side, compare, deletion, replacing};
+use crate::snapshot;
 
 const DEFAULT_MODE: u32 = 0o644;
+/// The change feed does not cover the ignore files above the folder, so they are read this often.
+const ABOVE_INTERVAL: Duration = Duration::from_secs(10);
+/// The most files to remember as changing during their uploads.
+const BUSY_FILES_MAX: usize = 1000;
 
 #[derive(Debug)]
 pub(super) struct Bucket<'a> {
@@ -47,6 +56,14 @@ pub(super) struct Bucket<'a> {
     /// The old and new prefix of each renamed folder whose shares have not followed it yet.
     pub(super) folder_moves: RefCell<BTreeMap<String, String>>,
     pub(super) progress: Progress,
+    room: Room,
+    ignore_files: Rc<RefCell<IgnoreFiles>>,
+    above_read_at: Cell<Option<Instant>>,
+    privacy: Rc<RefCell<Privacy>>,
+    /// The files that have changed during an upload. They are now sent from a snapshot.
+    busy_files: RefCell<BTreeSet<String>>,
+    /// Whether a quota has refused an upload, so that small files are checked first too.
+    was_full: Cell<bool>,
 }
 
 fn attributes(mode: Option<u32>, executable: bool, modified: i64) -> FileAttributes {
@@ -58,23 +75,116 @@ fn attributes(mode: Option<u32>, executable: bool, modified: i64) -> FileAttribu
     )
 }
 
-/// Returns whether a folder below the root keeps other users from a file. Folders have no modes in a
-/// bucket, so the file's own mode must protect it on other computers.
-fn is_in_private_folder(root: &Path, path: &str) -> bool {
-    let mode = |folder| FileFacts::of(&root.join(folder).metadata().ok()?).mode;
-    parents(path).filter_map(mode).any(|mode| mode & 0o011 == 0)
+fn warn(sentences: Vec<String>) {
+    sentences.iter().for_each(|sentence| output::warning(sentence));
 }
 
-/// Returns the content of a file that consists of the object's only block.
-fn read_block(path: &Path, object: RemoteObject) -> Option<Bytes> {
-    let (file, metadata) = platform::open_regular(path).ok()?;
-    let fits = metadata.len() == object.size && object.size <= u64::from(BLOCK_BYTES_MAX);
-    let mut bytes = vec![0; usize::try_from(object.size).ok().filter(|_| fits)?];
-    platform::read_exact_at(&file, &mut bytes, 0).ok()?;
-    object.cid.matches(&bytes).then(|| bytes.into())
-}
+impl<'a> Bucket<'a> {
+    pub(super) fn new(
+        side: Side<'a>,
+        local: &Directory<'_>,
+        is_dry_run: bool,
+        progress: Progress,
+    ) -> Self {
+        Self {
+            side,
+            root: local.root.clone(),
+            listing: LiveListing::new(side, is_dry_run),
+            folder_moves: RefCell::default(),
+            progress,
+            room: Room::new(&local.root),
+            ignore_files: Rc::clone(&local.ignore_files),
+            above_read_at: Cell::default(),
+            privacy: Rc::clone(&local.privacy),
+            busy_files: RefCell::default(),
+            was_full: Cell::default(),
+        }
+    }
 
-impl Bucket<'_> {
+    /// Stores a private mode in an object, or in the marker of a folder that has been synced.
+    pub(super) async fn make_private(
+        &self,
+        key: &str,
+        object: Option<RemoteObject>,
+        local_mode: u32,
+    ) -> Result<(), Fault> {
+        let Side { endpoints, folder } = self.side;
+        let Some(object) = object else {
+            if !key.ends_with('/') || !self.has_objects(key) {
+                return Ok(());
+            }
+            return self.marker(key)?.parameter("metadata", "mode=700").execute(endpoints).await;
+        };
+        let mode = object.mode.unwrap_or(local_mode) & 0o700;
+        let attributes = FileAttributes::parse(&[("mode".to_owned(), format!("{mode:o}"))].into());
+        let name = folder.name(key)?;
+        preserve::update_object(endpoints, &name, object.cid, attributes.unwrap_or_default()).await
+    }
+
+    /// Whether a new local file must be private. A web page or a drive saves without a mode, so the
+    /// last version that has one decides.
+    async fn arrives_private(&self, path: &str, mut mode: Option<u32>) -> Result<bool, Fault> {
+        if mode.is_none() {
+            let versions = self.side.folder.versions(self.side.endpoints, path).await?;
+            let mut versions = versions.iter().take_while(|version| !version.deleted);
+            mode = versions.find_map(|it| FileAttributes::parse(&it.metadata).ok()?.mode());
+        }
+        Ok(is_private(mode) || self.privacy.borrow().recorded.contains(path))
+    }
+
+    fn marker(&self, key: &str) -> Result<ApiRequest, Fault> {
+        let name = self.side.folder.name(key)?;
+        let request = ApiRequest::write(
+            Method::PUT,
+            name.path("objects"),
+            format!("create the folder {name}"),
+        );
+        Ok(request.header("content-length", "0").conditions(&replacing(None)))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the client is not simulated")]
+    async fn read_ignore_files_above(&self) -> Result<(), Fault> {
+        if self.above_read_at.get().is_some_and(|at| at.elapsed() < ABOVE_INTERVAL) {
+            return Ok(());
+        }
+        let above = ignore_files::read_above(self.side).await?;
+        let mut files = self.ignore_files.borrow_mut();
+        if above != files.above && !above.is_empty() {
+            output::warning(&format!("a .shoalignore above {} also applies", self.side.folder));
+        }
+        files.above = above;
+        self.above_read_at.set(Some(Instant::now()));
+        Ok(())
+    }
+
+    /// Fails if a quota would refuse the upload, so that a retry does not send it again.
+    async fn check_quota(&self, name: &Name, size: u64) -> Result<(), Fault> {
+        let request = ApiRequest::get(name.path("room"), format!("upload {name}"));
+        match request.parameter("size", size).execute(self.side.endpoints).await {
+            Err(fault) if fault.kind == Kind::Full || is_transient(&fault) => Err(fault),
+            // Older peers lack the route.
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Opens the content that the round planned to upload.
+    async fn open(&self, upload: &Upload<'_>) -> Result<Source, Fault> {
+        let Upload { path, local, cid, .. } = *upload;
+        let full = resolve(&self.root, path)?;
+        let source = Source::file(&full)?;
+        let is_unchanged =
+            source.metadata().is_some_and(|it| local_file(it, false).stamp == local.stamp);
+        if is_unchanged && !self.busy_files.borrow().contains(path) {
+            return Ok(source);
+        }
+        let copy = blocking(move || {
+            let copy = snapshot::copy_start(&full, local.size)?;
+            Ok((copy.root()?.cid == cid).then_some(copy))
+        });
+        // The cache may have no room for a snapshot.
+        copy.await.unwrap_or(is_unchanged.then_some(source)).ok_or_else(|| changed(path))
+    }
+
     fn has_objects(&self, prefix: &str) -> bool {
         let objects = self.listing.objects();
         objects.range(prefix.to_owned()..).next().is_some_and(|(key, _)| key.starts_with(prefix))
@@ -89,7 +199,9 @@ impl Bucket<'_> {
             let old = folder.listed_name(from);
             let old = BucketPrefix { bucket: old.bucket, prefix: old.key };
             let new = folder.listed_name(to).key;
-            if let Err(fault) = follow_folder(endpoints, &old, Some(new.as_str())).await {
+            if let Err(fault) =
+                moves::follow_folder(endpoints, &old, Some(new.as_str())).await.map(warn)
+            {
                 output::warning(&fault.detail);
                 if is_transient(&fault) {
                     return;
@@ -108,9 +220,9 @@ impl Bucket<'_> {
         let seed = download.seed.map(|path| self.root.join(path));
         let is_single_block = object.cid.codec() == Codec::Raw;
         let reused = match seed.clone().filter(|_| is_single_block) {
-            Some(seed) => {
-                blocking(move || Ok(read_block(&seed, object))).await.map_err(FetchError::Fetch)?
-            }
+            Some(seed) => blocking(move || Ok(compare::read_block(&seed, object.size, object.cid)))
+                .await
+                .map_err(FetchError::Fetch)?,
             None => None,
         };
         let root = match reused {
@@ -153,7 +265,9 @@ impl RemoteSide for Bucket<'_> {
     }
 
     async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault> {
+        Box::pin(self.read_ignore_files_above()).await?;
         let refreshed = self.listing.refresh(cursor).await?;
+        self.privacy.borrow_mut().note(&self.listing.objects(), refreshed.changed.as_ref());
         self.finish_folder_moves().await;
         Ok(refreshed)
     }
@@ -183,21 +297,53 @@ impl RemoteSide for Bucket<'_> {
             .await
     }
 
+    async fn moved_to(&self) -> Result<Option<String>, Fault> {
+        let Side { endpoints, folder } = self.side;
+        if folder.is_bucket() || folder.share().is_some() || !self.listing.objects().is_empty() {
+            return Ok(None);
+        }
+        let prefix = moves::moved_to(endpoints, folder.location()).await?;
+        Ok(prefix.map(|prefix| format!("{}/{prefix}", folder.location().bucket)))
+    }
+
+    async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault> {
+        Box::pin(versions::find_outdated(self, files)).await
+    }
+
+    async fn restore(&self, path: &str, cid: Cid, renamed: Option<&str>) -> Result<(), Fault> {
+        Box::pin(versions::restore(self, path, cid, renamed)).await
+    }
+
+    async fn check_room(&self, target: Target, path: &str, bytes: u64) -> Result<(), Fault> {
+        let Side { endpoints, folder } = self.side;
+        match target {
+            Target::Local => self.room.require(endpoints, folder, bytes).await,
+            Target::Remote => self.check_quota(&folder.name(path)?, bytes).await,
+        }
+    }
+
     async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault> {
         let Side { endpoints, folder } = self.side;
-        let Upload { path, local, executable, replaces, basis } = upload;
+        let Upload { path, local, executable, replaces, basis, .. } = upload;
         let name = folder.name(path)?;
-        let source = Source::file(&resolve(&self.root, path)?)?;
-        let opened = source.metadata().filter(|it| local_file(it, false).stamp == local.stamp);
-        let mode = FileFacts::of(opened.ok_or_else(|| changed(path))?)
-            .mode
-            .filter(|_| local.executable.is_some())
-            .map(|mode| if is_in_private_folder(&self.root, path) { mode & !0o077 } else { mode });
+        if local.size > u64::from(CHUNK_BYTES) || self.was_full.get() {
+            self.check_quota(&name, local.size).await?;
+        }
+        let source = self.open(&upload).await?;
+        let mode =
+            source
+                .metadata()
+                .and_then(|it| FileFacts::of(it).mode)
+                .filter(|_| local.executable.is_some())
+                .map(|mode| {
+                    if is_in_private_folder(&self.root, path) { mode & !OTHERS_BITS } else { mode }
+                });
         let source = source.with_attributes(attributes(
             mode.or(replaces.and_then(|it| it.mode)),
             executable,
             local.modified,
         ));
+        let source = source.with_entry(SEAL_ENTRY, upload.seal.map(|seal| format!("{seal:x}")));
         let mut labels = match replaces {
             Some(_) => Labels::of(read_object(endpoints, &name, None).await?),
             None => Labels::default(),
@@ -212,7 +358,16 @@ impl RemoteSide for Bucket<'_> {
             Uploader { endpoints, storage: Default::default(), progress: &self.progress };
         match Box::pin(uploader.put_changed(&source, &name, &labels, &conditions, basis)).await {
             Err(fault) if fault.kind == Kind::Conflict && source.has_changed() => {
+                let mut busy = self.busy_files.borrow_mut();
+                if busy.len() == BUSY_FILES_MAX {
+                    busy.clear();
+                }
+                busy.insert(path.to_owned());
                 Err(changed(path))
+            }
+            Err(fault) if fault.kind == Kind::Full => {
+                self.was_full.set(true);
+                Err(fault)
             }
             stored => stored.map(|(root, _)| root.cid),
         }
@@ -226,6 +381,13 @@ impl RemoteSide for Bucket<'_> {
             drop(fs::remove_file(&staged));
             io_fault("cannot write", &target, &error)
         };
+        let explain = |fault: Fault| Fault {
+            detail: format!("cannot download {}: {}", download.path, fault.detail),
+            ..fault
+        };
+        let Side { endpoints, folder } = self.side;
+        let claim = self.room.claim(endpoints, folder, &staged, download.object.size);
+        let _claim = claim.await.map_err(explain)?;
         let file = File::options()
             .read(true)
             .write(true)
@@ -236,15 +398,15 @@ impl RemoteSide for Bucket<'_> {
         self.fetch(&download, file.try_clone().map_err(failed)?).await.map_err(
             |error| match error {
                 FetchError::Write(error) => failed(error),
-                FetchError::Fetch(fault) => Fault {
-                    detail: format!("cannot download {}: {}", download.path, fault.detail),
-                    ..fault
-                },
+                FetchError::Fetch(fault) => explain(fault),
             },
         )?;
         if target.symlink_metadata().is_ok_and(|found| found.is_file()) {
             platform::inherit(&file, &target);
-        } else if download.object.mode.is_some_and(|mode| mode & 0o077 == 0) {
+            return Ok(());
+        }
+        platform::inherit_group(&file, &target);
+        if self.arrives_private(download.path, download.object.mode).await? {
             // A private file stays private, where the file system has modes.
             drop(platform::set_mode(&file, 0o600));
         }
@@ -268,15 +430,21 @@ impl RemoteSide for Bucket<'_> {
         .await
     }
 
-    async fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
+    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault> {
+        self.privacy.borrow_mut().note_rename(from, to);
         let from = self.side.folder.name(from)?;
         let to = self.side.folder.name(to)?;
-        let request = ApiRequest::on_object(
-            &to,
-            &ObjectOp::Move { from: from.source(None) },
-            format!("move {from} to {to}"),
-        );
-        request.conditions(&replacing(None)).execute(self.side.endpoints).await
+        let version = version.to_string();
+        moves::move_object(self.side.endpoints, &from, &version, &to, &replacing(None))
+            .await
+            .map(drop)
+    }
+
+    async fn end_sharing(&self, key: &str) -> Result<(), Fault> {
+        match moves::end_sharing(self.side.endpoints, &self.side.folder.name(key)?).await {
+            Err(fault) if fault.kind == Kind::Denied => Ok(()),
+            ended => ended.map(warn),
+        }
     }
 
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
@@ -286,8 +454,15 @@ impl RemoteSide for Bucket<'_> {
             return Ok(());
         }
         self.folder_moves.borrow_mut().insert(from.clone(), to.clone());
+        // The round may have just created the marker, so the listing can lack it.
+        let moved = async {
+            let marker =
+                read_object(self.side.endpoints, &self.side.folder.name(&from)?, None).await?;
+            let version = marker.version.and_then(|it| it.parse().ok()).unwrap_or_default();
+            self.rename(&from, version, &to).await
+        };
         // Moving the marker pauses the recipients' syncs. If that is refused, the round deletes it.
-        match self.rename(&from, &to).await {
+        match moved.await {
             Err(fault) if is_transient(&fault) => Err(fault),
             Ok(()) | Err(_) => Ok(()),
         }
@@ -298,16 +473,6 @@ impl RemoteSide for Bucket<'_> {
     }
 
     async fn create_marker(&self, key: &str) -> Result<(), Fault> {
-        let name = self.side.folder.name(key)?;
-        let request = ApiRequest::write(
-            Method::PUT,
-            name.path("objects"),
-            format!("create the folder {name}"),
-        );
-        request
-            .header("content-length", "0")
-            .conditions(&replacing(None))
-            .execute(self.side.endpoints)
-            .await
+        self.marker(key)?.execute(self.side.endpoints).await
     }
 }

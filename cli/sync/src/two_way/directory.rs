@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use cli_base::failure::io_fault;
@@ -13,7 +14,7 @@ use cli_base::platform::{self, FileFacts};
 use cli_base::target::parents;
 use cli_client::profile;
 use cli_plan::two_way::base::LocalFile;
-use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::ignore::{IgnoreRules, is_disposable};
 use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::filter::Filter;
 use cli_transfer::scope::Scope;
@@ -24,10 +25,13 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::conflict;
-use super::ignore_files::IgnoreFiles;
+use super::ignore_files::{IgnoreFiles, is_absence};
 use super::journal::{Journal, LOCK_FILE};
-use super::scan::{Abilities, NANOS_PER_SECOND, Scanner, local_file};
+use super::privacy::{Privacy, close_to_others, is_in_private_folder};
+use super::scan::{Abilities, Scanner};
 use super::sides::{DISPLACED_SUFFIX, LocalListing, LocalSide, STAGING, changed};
+use crate::local::{NANOS_PER_SECOND, local_file};
+use crate::snapshot;
 
 /// Beyond this many files, one sync of the file system is faster than one of each file.
 const SINGLE_SYNCS_MAX: usize = 16;
@@ -42,8 +46,8 @@ pub(super) struct Directory<'a> {
     journal: Option<Journal>,
     filter: &'a Filter,
     abilities: Abilities,
-    /// The ignore files as they were last read, and their rules.
-    rules: RefCell<Option<(IgnoreFiles, Arc<IgnoreRules>)>>,
+    pub(super) ignore_files: Rc<RefCell<IgnoreFiles>>,
+    pub(super) privacy: Rc<RefCell<Privacy>>,
 }
 
 /// Returns `mode` with the executable bits set wherever it allows reading, or cleared.
@@ -63,8 +67,19 @@ pub(super) fn resolve(root: &Path, path: &str) -> Result<PathBuf, Fault> {
     }
 }
 
-fn is_absence(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+/// Hashes a file. If it grows meanwhile, as a log does, hashes what it held at the start.
+fn hash_file(root: &Path, path: &str, has_modes: bool) -> Result<(LocalFile, Cid), Fault> {
+    let source = Source::file(&resolve(root, path)?)?;
+    let file = local_file(source.metadata().ok_or_else(|| changed(path))?, has_modes);
+    let hashed = match source.root() {
+        Err(_) if source.path().metadata().is_ok_and(|now| now.len() > file.size) => {
+            snapshot::copy_start(source.path(), file.size).and_then(|copy| copy.root())
+        }
+        hashed => hashed,
+    };
+    let hashed =
+        hashed.map_err(|fault| if source.has_changed() { changed(path) } else { fault })?;
+    Ok((file, hashed.cid))
 }
 
 /// Returns whether each directory on a path lists the next name with the same spelling.
@@ -104,7 +119,19 @@ fn probe(root: &Path) -> Abilities {
 impl<'a> Directory<'a> {
     pub(super) fn new(root: &Path, journal: Option<Journal>, filter: &'a Filter) -> Self {
         let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
-        Self { abilities: probe(&root), root, journal, filter, rules: RefCell::default() }
+        let privacy = Rc::new(RefCell::new(Privacy::load(&root)));
+        Self {
+            abilities: probe(&root),
+            root,
+            journal,
+            filter,
+            ignore_files: Rc::default(),
+            privacy,
+        }
+    }
+
+    pub(super) const fn has_modes(&self) -> bool {
+        self.abilities.has_modes
     }
 
     /// Fails if the directory is no longer the one that was opened.
@@ -141,21 +168,20 @@ impl<'a> Directory<'a> {
 
 impl LocalSide for Directory<'_> {
     fn ignore_rules(&self) -> Result<Arc<IgnoreRules>, Fault> {
-        let files = IgnoreFiles::read(&self.root)?;
-        let mut cached = self.rules.borrow_mut();
-        if let Some((_, rules)) = cached.as_ref().filter(|(old, _)| *old == files) {
-            return Ok(Arc::clone(rules));
-        }
-        let mut rules = files.parse()?;
-        rules.exclude(self.filter.patterns.iter().cloned());
-        rules.exclude(self.filter.no_hidden.then(|| ".*".parse().ok()).flatten());
-        // The cache changes in every round, and the profiles hold this computer's tokens.
-        let own = [cache::directory().ok(), profile::directory()].into_iter().flatten();
-        let relative = |it: PathBuf| {
-            Some(platform::relative_key(fs::canonicalize(it).ok()?.strip_prefix(&self.root).ok()?))
-        };
-        rules.private = own.filter_map(relative).collect();
-        Ok(Arc::clone(&cached.insert((files, Arc::new(rules))).1))
+        self.ignore_files.borrow_mut().rules(&self.root, || {
+            let mut rules = IgnoreRules::default();
+            rules.exclude(self.filter.patterns.iter().cloned());
+            rules.exclude(self.filter.no_hidden.then(|| ".*".parse().ok()).flatten());
+            // The cache changes in every round, and the profiles hold this computer's tokens.
+            let own = [cache::directory().ok(), profile::directory()].into_iter().flatten();
+            let relative = |it: PathBuf| {
+                Some(platform::relative_key(
+                    fs::canonicalize(it).ok()?.strip_prefix(&self.root).ok()?,
+                ))
+            };
+            rules.private = own.filter_map(relative).collect();
+            rules
+        })
     }
 
     async fn scan(
@@ -174,7 +200,9 @@ impl LocalSide for Directory<'_> {
             rules: Arc::clone(rules),
             abilities: self.abilities,
         };
-        let listing = blocking(move || scanner.run()).await?;
+        let mut listing = blocking(move || scanner.run()).await?;
+        self.ignore_files.borrow_mut().discover(&self.root, scope, &mut listing);
+        self.privacy.borrow_mut().pending.append(&mut listing.private);
         // The disk may have been unmounted meanwhile.
         self.check().map(|()| listing)
     }
@@ -184,14 +212,7 @@ impl LocalSide for Directory<'_> {
         let batches = stream::iter(paths.chunks(HASHING_BATCH_FILES)).map(|batch| {
             let root = self.root.clone();
             let batch = batch.to_vec();
-            let hash = move |path: &String| {
-                let source = Source::file(&resolve(&root, path)?)?;
-                let file = local_file(source.metadata().ok_or_else(|| changed(path))?, has_modes);
-                let root = source
-                    .root()
-                    .map_err(|fault| if source.has_changed() { changed(path) } else { fault })?;
-                Ok((file, root.cid))
-            };
+            let hash = move |path: &String| hash_file(&root, path, has_modes);
             blocking(move || Ok(batch.iter().map(hash).collect::<Vec<_>>()))
         });
         batches.buffered(HASHING_THREADS).try_concat().await
@@ -217,6 +238,19 @@ impl LocalSide for Directory<'_> {
             .map_err(|error| io_fault("cannot read", &self.root.join(path), &error))
     }
 
+    async fn open_for_writing(&self, mut paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
+        let root = self.root.clone();
+        if System::CURRENT != System::MacOs {
+            return blocking(move || Ok(platform::open_for_writing(&root, &paths))).await;
+        }
+        // macOS does not show writers, but a database removes or empties its log when it closes.
+        paths.retain(|path| {
+            (path.ends_with("-wal") || path.ends_with("-journal"))
+                && root.join(path).metadata().is_ok_and(|found| found.len() > 0)
+        });
+        Ok(paths.into_iter().collect())
+    }
+
     async fn flush(&self, paths: Vec<String>) -> Result<(), Fault> {
         let root = self.root.clone();
         blocking(move || {
@@ -228,6 +262,15 @@ impl LocalSide for Directory<'_> {
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
         let source = resolve(&self.root, from)?;
         parents(to).last().map_or(Ok(()), |parent| self.create_folder(parent))?;
+        // What a private folder has protected needs its own protection outside it.
+        if self.has_modes()
+            && !from.starts_with(STAGING)
+            && is_in_private_folder(&self.root, from)
+            && !to.starts_with(STAGING)
+            && !is_in_private_folder(&self.root, to)
+        {
+            close_to_others(&source).map_err(|error| self.write_fault(from, &error))?;
+        }
         let shown = if to.starts_with(STAGING) { from } else { to };
         platform::rename_new(&source, &self.root.join(to))
             .map_err(|error| self.write_fault(shown, &error))
@@ -265,9 +308,10 @@ impl LocalSide for Directory<'_> {
             .map_err(|error| self.write_fault(path, &error))
     }
 
-    fn discard(&self, displaced: &str, name: &str) -> Result<String, Fault> {
+    fn discard(&self, displaced: &str, name: &str, is_synced: bool) -> Result<String, Fault> {
         let trash = Trash::new(&self.root);
-        let kept = trash.take(&self.root.join(displaced), name);
+        let take = if is_synced { Trash::take_synced } else { Trash::take };
+        let kept = take(&trash, &self.root.join(displaced), name);
         let kept = kept.map_err(|error| io_fault("cannot write to", &trash.directory(), &error))?;
         Ok(platform::relative_key(kept.strip_prefix(&self.root).unwrap_or(&kept)))
     }
@@ -283,7 +327,20 @@ impl LocalSide for Directory<'_> {
     }
 
     fn remove_folder(&self, path: &str) -> Result<bool, Fault> {
-        match fs::remove_dir(resolve(&self.root, path)?) {
+        let directory = resolve(&self.root, path)?;
+        let disposable = |entry: fs::DirEntry| {
+            let file = format!("{path}/{}", entry.file_name().to_str()?);
+            (is_disposable(&file) && entry.file_type().ok()?.is_file()).then_some(file)
+        };
+        let entries = fs::read_dir(&directory).into_iter().flatten();
+        let litter: Option<Vec<String>> = entries.map(|entry| disposable(entry.ok()?)).collect();
+        for file in litter.unwrap_or_default() {
+            if self.ignore_rules()?.ignores(&file, false) {
+                let taken = Trash::new(&self.root).take(&resolve(&self.root, &file)?, &file);
+                taken.map_err(|error| self.write_fault(&file, &error))?;
+            }
+        }
+        match fs::remove_dir(directory) {
             Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(false),
             Err(error) if !is_absence(&error) => Err(self.write_fault(path, &error)),
             _ => Ok(true),

@@ -18,14 +18,16 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 use reqwest::Method;
 
-use super::scan::to_nanos;
 use super::sides::{Continuity, Refreshed, RemoteListing};
-use crate::execute::describe;
-use crate::mirror::Side;
-use crate::unreadable;
+use crate::local::to_nanos;
+use crate::remote::{Follower, Side, unreadable};
 
+/// The user metadata that holds [`RemoteObject::seal`], in hexadecimal.
+pub(super) const SEAL_ENTRY: &str = "shoal-seal";
 /// How long a bucket that the sync creates keeps deleted files.
 const TRASH_PERIOD: Duration = Duration::from_hours(30 * 24);
+/// A deletion is often noticed days later, so a first sync warns of a shorter period.
+const SHORT_TRASH_PERIOD: Duration = Duration::from_hours(7 * 24);
 /// How often one refresh lists the folder again, if the feed cannot keep up.
 const LISTINGS_MAX: usize = 3;
 
@@ -34,8 +36,8 @@ pub(super) struct LiveListing<'a> {
     side: Side<'a>,
     is_dry_run: bool,
     objects: RefCell<RemoteListing>,
-    /// The feed position of `objects`, or `None` if the folder must be listed.
-    cursor: RefCell<Option<String>>,
+    /// The feed position of `objects`. It has none if the folder must be listed.
+    pub(super) follower: Follower<'a>,
     changed: RefCell<Option<BTreeSet<String>>>,
     /// A cursor of the ledger that the bucket's history does not include.
     rolled_back: RefCell<Option<String>>,
@@ -49,7 +51,7 @@ impl<'a> LiveListing<'a> {
             side,
             is_dry_run,
             objects: RefCell::default(),
-            cursor: RefCell::default(),
+            follower: Follower::new(side),
             changed: RefCell::default(),
             rolled_back: RefCell::default(),
             checks_losses: Cell::new(true),
@@ -60,16 +62,22 @@ impl<'a> LiveListing<'a> {
         self.objects.borrow()
     }
 
+    /// Drops a key that this client has vacated, before the feed reports it.
+    pub(super) fn remove(&self, key: &str) {
+        self.objects.borrow_mut().remove(key);
+    }
+
     pub(super) async fn refresh(&self, saved: &str) -> Result<Refreshed, Fault> {
         let Side { endpoints, folder } = self.side;
         let unavailable =
             |reason| Fault::new(Kind::Unavailable, format!("cannot sync {folder}: {reason}"));
         for _ in 0..=LISTINGS_MAX {
             let stale_reads = endpoints.stale_reads();
-            let has_listing = self.cursor.borrow().is_some() || Box::pin(self.list(saved)).await?;
+            let has_listing =
+                self.follower.cursor().is_some() || Box::pin(self.list(saved)).await?;
             let caught_up = if has_listing { Box::pin(self.catch_up()).await } else { Ok(None) };
             if endpoints.stale_reads() != stale_reads {
-                self.cursor.take();
+                self.follower.set_cursor(None);
                 return Err(unavailable("its cluster has no quorum"));
             }
             if !has_listing {
@@ -87,26 +95,9 @@ impl<'a> LiveListing<'a> {
                     changed: self.changed.replace(Some(BTreeSet::new())),
                 });
             }
-            self.cursor.take();
+            self.follower.set_cursor(None);
         }
         Err(unavailable("the cluster changes faster than it can be listed"))
-    }
-
-    /// Returns when a refresh has something to find, or the feed fails. Cancel-safe.
-    pub(super) async fn wait(&self) -> Result<(), Fault> {
-        let Some(cursor) = self.cursor.borrow().clone() else {
-            return std::future::pending().await;
-        };
-        let mut feed = self.feed(cursor).first_change_only();
-        while matches!(feed.next().await?, FeedEvent::Changes(changes) if changes.is_empty()) {
-            // An old cursor would expire because of other folders' changes.
-            self.cursor.replace(Some(feed.cursor().to_owned()));
-        }
-        Ok(())
-    }
-
-    fn feed(&self, cursor: String) -> Feed<'a> {
-        Feed::resume(self.side.endpoints, self.side.folder.location(), cursor)
     }
 
     /// Lists the folder. Returns false if the bucket is missing or is not that of the `saved` cursor.
@@ -126,8 +117,12 @@ impl<'a> LiveListing<'a> {
             feed => feed?,
         };
         if !saved.is_empty()
-            && let FeedEvent::ListAgain(reset) =
-                self.feed(saved.to_owned()).first_change_only().next_within(Duration::ZERO).await?
+            && let FeedEvent::ListAgain(reset) = self
+                .follower
+                .feed_at(saved.to_owned())
+                .first_change_only()
+                .next_within(Duration::ZERO)
+                .await?
         {
             match reset.reason.as_str() {
                 "other_cluster" | "bucket_replaced" => return Ok(false),
@@ -144,7 +139,7 @@ impl<'a> LiveListing<'a> {
         self.objects.replace(objects);
         self.changed.take();
         self.checks_losses.set(true);
-        self.cursor.replace(Some(feed.cursor().to_owned()));
+        self.follower.set_cursor(Some(feed.cursor().to_owned()));
         Ok(true)
     }
 
@@ -159,6 +154,13 @@ impl<'a> LiveListing<'a> {
                 if matches!(info.versioning.as_str(), "unversioned" | "suspended") {
                     output::warning(&format!(
                         "bucket {name} keeps no earlier versions, so only the trash of another computer can undo a change"
+                    ));
+                } else if let Some(period) =
+                    info.trash_period_ms.filter(|it| *it < millis(SHORT_TRASH_PERIOD))
+                {
+                    output::warning(&format!(
+                        "bucket {name} keeps deleted files for only {}; `shoal bucket set {name} --keep-deleted 30d` changes that",
+                        output::duration_text(period)
                     ));
                 }
                 return Ok(true);
@@ -202,26 +204,28 @@ impl<'a> LiveListing<'a> {
             }
             self.checks_losses.set(false);
         }
-        let mut feed = self.feed(self.cursor.borrow().clone().unwrap_or_default());
         loop {
-            match feed.next_within(Duration::ZERO).await {
-                Ok(FeedEvent::Changes(changes)) => {
-                    changes.iter().try_for_each(|it| self.apply(it))?
+            match self.follower.next(Duration::ZERO).await {
+                Ok((FeedEvent::Changes(changes), has_more)) => {
+                    let applied = changes.iter().try_for_each(|it| self.apply(it));
+                    // The cursor is already past these changes.
+                    applied.inspect_err(|_| self.follower.set_cursor(None))?;
+                    if !has_more {
+                        return Ok(self.follower.cursor());
+                    }
                 }
                 Err(fault) if fault.kind != Kind::NotFound => return Err(fault),
-                Ok(FeedEvent::ListAgain(_)) | Err(_) => return Ok(None),
-            }
-            self.cursor.replace(Some(feed.cursor().to_owned()));
-            if !feed.has_more() {
-                return Ok(Some(feed.cursor().to_owned()));
+                Ok((FeedEvent::ListAgain(_), _)) | Err(_) => return Ok(None),
             }
         }
     }
 
     fn apply(&self, change: &ObjectChange) -> Result<(), Fault> {
         let folder = self.side.folder;
-        let key = change.key.strip_prefix(&folder.location().prefix);
-        let Some(key) = key.filter(|key| !key.is_empty()) else { return Ok(()) };
+        let key = change.key.as_str();
+        if key.is_empty() {
+            return Ok(());
+        }
         let mut objects = self.objects.borrow_mut();
         match &change.object {
             Some(_) if objects.len() > LISTING_ENTRIES_MAX => return Err(too_large(folder)),
@@ -241,7 +245,7 @@ impl<'a> LiveListing<'a> {
     }
 }
 
-fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
+pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
     // Other programs give these names other formats, which is no reason to leave out the file.
     let attribute = |entry: &str| {
         let value = object.metadata.get(entry)?;
@@ -265,6 +269,7 @@ fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
         written: written.and_then(|time| time.timestamp_nanos_opt()).unwrap_or_default(),
         mode: attribute("mode").and_then(FileAttributes::mode),
         is_lost: false,
-        obstacle: obstacle.map(describe),
+        seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),
+        obstacle: obstacle.map(Uncopyable::describe),
     }))
 }

@@ -55,3 +55,12 @@ pub fn inherit(new: &File, old: &Path) {
 
 /// Hides an entry whose name starts with a dot. On Unix the dot is enough.
 pub fn hide(_path: &Path) {}
+
+/// Gives a file the group that it would get from a set-group-ID directory if it were created at
+/// `target`, provided that the user is in that group.
+pub fn inherit_group(new: &File, target: &Path) {
+    let directory = target.ancestors().skip(1).find_map(|parent| parent.metadata().ok());
+    if let Some(directory) = directory.filter(|it| it.mode() & 0o2000 != 0) {
+        drop(fchown(new, None, Some(directory.gid())));
+    }
+}

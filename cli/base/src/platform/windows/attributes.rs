@@ -49,3 +49,5 @@ pub fn hide(path: &Path) {
         drop(system_command("attrib.exe").arg("+H").arg(path.replace('/', r"\")).output());
     }
 }
+
+pub fn inherit_group(_new: &File, _target: &Path) {}

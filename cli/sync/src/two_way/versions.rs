@@ -1,0 +1,119 @@
+//! Finds and restores earlier versions of the objects in the remote folder.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli_base::target::segment;
+use cli_client::listing::Pages;
+use cli_client::moves::move_object;
+use cli_client::request::ApiRequest;
+use cli_transfer::JOBS_DEFAULT;
+use cli_transfer::scan::LISTING_ENTRIES_MAX;
+use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol_api::{Object, ObjectOp, TrashList};
+use protocol_base::{Cid, Fault, Kind};
+
+use super::bucket::Bucket;
+use super::listing::object_of;
+use crate::local::local_file;
+use crate::remote::{Side, replacing};
+
+/// The most objects whose histories are searched for a file that was renamed and then changed.
+const RENAMED_OBJECTS_MAX: usize = 1000;
+
+/// Returns those of the local files that equal an earlier version of an object.
+pub(super) async fn find_outdated(
+    bucket: &Bucket<'_>,
+    files: &BTreeMap<String, Cid>,
+) -> Result<BTreeSet<String>, Fault> {
+    let Side { endpoints, folder } = bucket.side;
+    let mut keys = deleted_keys(bucket.side).await?;
+    keys.extend(bucket.listing.objects().keys().cloned());
+    let (own, mut others): (BTreeSet<_>, BTreeSet<_>) =
+        keys.into_iter().partition(|key| files.contains_key(key));
+    let may_be_renamed = own.len() < files.len();
+    others.retain(|key| may_be_renamed && !key.ends_with('/') && !bucket.root.join(key).exists());
+    // A move leaves nothing at the old name, so the content and its time must identify the file.
+    let current = |key: &String| bucket.listing.objects().get(key).map(|it| (it.cid, it.modified));
+    let mut elsewhere: BTreeSet<(Cid, Option<i64>)> = others.iter().filter_map(current).collect();
+    let keys = own.iter().chain(others.iter().take(RENAMED_OBJECTS_MAX));
+    let histories = stream::iter(keys.filter(|key| folder.name(key).is_ok()))
+        .map(|key| async move { folder.versions(endpoints, key).await.map(|it| (key, it)) });
+    let mut histories = histories.buffer_unordered(JOBS_DEFAULT.into());
+    let mut outdated = BTreeSet::new();
+    while let Some((key, versions)) = histories.try_next().await? {
+        let name = folder.listed_name(key);
+        let mut versions = versions.iter().filter_map(|version| object_of(&name, version).ok());
+        match files.get(key) {
+            Some(cid) => outdated.extend(versions.any(|it| it.cid == *cid).then(|| key.clone())),
+            None => elsewhere.extend(versions.map(|it| (it.cid, it.modified))),
+        }
+    }
+    let was_renamed = |(path, cid): &(&String, &Cid)| {
+        !elsewhere.is_empty()
+            && bucket.root.join(path).metadata().is_ok_and(|found| {
+                elsewhere.contains(&(**cid, Some(local_file(&found, false).modified)))
+                    || (found.len() > 0 && elsewhere.contains(&(**cid, None)))
+            })
+    };
+    outdated.extend(files.iter().filter(was_renamed).map(|(path, _)| path.clone()));
+    Ok(outdated)
+}
+
+/// Returns the relative keys in the bucket's trash, if the user may list it.
+async fn deleted_keys(side: Side<'_>) -> Result<Vec<String>, Fault> {
+    let location = side.folder.location();
+    let path = format!("trash/{}", segment(&location.bucket));
+    let request = ApiRequest::get(path, format!("list the trash of {location}"))
+        .parameter("prefix", &location.prefix);
+    let mut pages = Pages::new(side.endpoints, request, Some(LISTING_ENTRIES_MAX as u64), None);
+    let mut keys = Vec::new();
+    loop {
+        let entries = match pages.next::<TrashList>().await {
+            Ok(Some(page)) => page.objects,
+            Err(fault) if !matches!(fault.kind, Kind::NotFound | Kind::Denied) => {
+                return Err(fault);
+            }
+            Ok(None) | Err(_) => return Ok(keys),
+        };
+        keys.extend(
+            entries
+                .iter()
+                .filter_map(|it| it.key.strip_prefix(&location.prefix))
+                .map(str::to_owned),
+        );
+    }
+}
+
+/// Restores the version with this content. If a move took it to `renamed`, moves the object back.
+/// Unlike a copy, that needs no room and keeps the history and the links.
+pub(super) async fn restore(
+    bucket: &Bucket<'_>,
+    path: &str,
+    cid: Cid,
+    renamed: Option<&str>,
+) -> Result<(), Fault> {
+    let Side { endpoints, folder } = bucket.side;
+    let listed = |key: &str| bucket.listing.objects().get(key).map(|it| it.version.to_string());
+    let target = folder.name(path)?;
+    let cid = Some(cid.to_string());
+    for key in [path].into_iter().chain(renamed.filter(|_| listed(path).is_none())) {
+        let conditions = replacing(listed(key).as_deref());
+        let found = folder.versions(endpoints, key).await?.into_iter().find(|it| it.cid == cid);
+        let Some(version) = found.and_then(|it| it.version) else { continue };
+        let name = folder.name(key)?;
+        let request = ApiRequest::on_object(
+            &name,
+            &ObjectOp::Restore { version },
+            format!("restore {target}"),
+        );
+        let restored: Object = request.conditions(&conditions).send(endpoints).await?;
+        if key != path {
+            let version = restored.version.unwrap_or_default();
+            move_object(endpoints, &name, &version, &target, &replacing(None)).await?;
+            bucket.listing.remove(key);
+        }
+        return Ok(());
+    }
+    let detail = format!("cannot restore {target}: the bucket no longer has the earlier version");
+    Err(Fault::new(Kind::NotFound, detail))
+}
