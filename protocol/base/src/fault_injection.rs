@@ -97,6 +97,14 @@ pub enum Bug {
     KeepRemovedFriend,
     /// A follow trims the versions that it replaces.
     TrimOnFollow,
+    /// A two-way sync replaces and deletes files that are open for writing.
+    ReplaceOpenFiles,
+    /// A two-way sync sends the deletions that were made while its folder was removed.
+    SendOldDeletions,
+    /// A two-way sync takes a directory for the one that had its name before.
+    TrustFolderName,
+    /// A restore brings an earlier folder's files into a shared one.
+    RestoreIntoShare,
 }
 
 /// A set of bugs, empty by default.

@@ -5,8 +5,13 @@
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
+use super::Target;
+
+/// The remote time of a base whose local content was never uploaded.
+pub(super) const NEVER_SYNCED: Option<i64> = Some(i64::MIN);
+
 /// The metadata of a local file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalFile {
     pub size: u64,
     pub modified: i64,
@@ -35,6 +40,8 @@ pub struct RemoteObject {
     pub is_lost: bool,
     /// Why the object cannot become a file.
     pub obstacle: Option<&'static str>,
+    /// What the writer stored to tell whether the object's [group](super::groups) is complete.
+    pub seal: Option<u64>,
 }
 
 /// A file when both sides last agreed. Each side is compared with its own values, because other
@@ -50,7 +57,7 @@ pub struct Base {
     pub was_ignored: bool,
 }
 
-/// The deletions that count towards a mass deletion.
+/// How version 0.4 counted the deletions of a burst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeletionCount {
     /// Files deleted since the folder was last quiet.
@@ -89,6 +96,18 @@ impl Base {
         }
     }
 
+    pub const fn cid(&self, side: Target) -> Cid {
+        match side {
+            Target::Local => self.local_cid,
+            Target::Remote => self.remote_cid,
+        }
+    }
+
+    /// Whether the bucket has had the local content.
+    pub fn is_synced(&self) -> bool {
+        self.remote_modified != NEVER_SYNCED
+    }
+
     /// Makes the next round read the file again.
     pub const fn unverified(mut self) -> Self {
         self.local.is_conclusive = false;
@@ -98,14 +117,5 @@ impl Base {
     /// Whether the object has this content and modification time.
     pub fn describes(&self, remote: &RemoteObject) -> bool {
         remote.cid == self.remote_cid && remote.modified == self.remote_modified
-    }
-}
-
-impl DeletionCount {
-    pub const fn after(self, deleted: usize) -> Self {
-        Self {
-            recent: self.recent.saturating_add(deleted.saturating_sub(self.confirmed)),
-            confirmed: self.confirmed.saturating_sub(deleted),
-        }
     }
 }

@@ -1,13 +1,16 @@
-//! Recognises the folders that were renamed locally, so that their shares and links can follow.
+//! Recognises renamed folders, so that shares follow them in the bucket, and modes and ignored files
+//! follow them on other computers.
 //!
 //! A share must not follow content that was only moved into another folder. The paths look the same
-//! in both cases, so a rename needs proof from the file system.
+//! in both cases, so a local rename needs proof from the file system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 
-use super::{Draft, FileAction, FolderAction, Target};
+use super::ledger::Record;
+use super::{Draft, FileAction, FileTask, FolderAction, RoundPlan, Target, View, below, subtree};
+use crate::renames::{Likeness, Renames};
 
 #[derive(Debug)]
 pub struct FolderMove {
@@ -16,6 +19,14 @@ pub struct FolderMove {
     /// Whether `from` must first get a marker. Unless a marker has moved, the cluster takes other
     /// writes to the new folder for a merge, which ends the folder's links.
     pub needs_marker: bool,
+}
+
+/// The rename of a local directory, with the moves that it amounts to.
+#[derive(Clone, Debug)]
+pub struct DirectoryMove {
+    pub from: String,
+    pub to: String,
+    pub tasks: Vec<FileTask>,
 }
 
 /// The old path of each renamed folder, by its new path.
@@ -48,18 +59,6 @@ impl Draft<'_> {
         moves
     }
 
-    /// Returns the directory identities that differ from the base. A directory that has replaced
-    /// another becomes the synced folder only when its files are synced.
-    pub(super) fn new_folder_ids(&self) -> Vec<(String, u64)> {
-        let paused = self.view.files.iter().filter(|(_, state)| state.is_paused);
-        let unsynced: BTreeSet<&str> = paused.flat_map(|(path, _)| parents(path)).collect();
-        let changed = self.view.folders.iter().filter(|(path, state)| {
-            state.id != state.base_id
-                && (state.base_id.is_none() || !unsynced.contains(path.as_str()))
-        });
-        changed.filter_map(|(path, state)| Some((path.clone(), state.id?))).collect()
-    }
-
     /// Pairs each folder that is leaving the bucket with the new folder that is the same directory.
     fn renames_by_identity(&self) -> OldPaths<'_> {
         let mut leaving: BTreeMap<u64, &str> = BTreeMap::new();
@@ -82,7 +81,7 @@ impl Draft<'_> {
     /// change time, and renaming its folder does not, so an unchanged stamp proves the rename.
     fn renames_by_stamp(&self) -> OldPaths<'_> {
         let renames = self.files.iter().filter_map(|(path, action)| {
-            let FileAction::Move { target: Target::Remote, from, base } = action else {
+            let FileAction::Move { target: Target::Remote, from, base, .. } = action else {
                 return None;
             };
             let (old, _) = from.rsplit_once('/')?;
@@ -110,5 +109,87 @@ impl Draft<'_> {
         }
         extended.extend(self.creations(Target::Remote).into_iter().flat_map(parents));
         extended
+    }
+}
+
+impl RoundPlan {
+    /// Returns the changes to the identities of the synced directories.
+    pub(super) fn new_folder_ids(&self, view: &View) -> Vec<Record> {
+        let tasks = self.files.iter().chain(self.installs.iter().flat_map(|(_, tasks)| tasks));
+        let arriving = tasks.filter(|task| task.action.target() == Some(Target::Local));
+        let created = self.folders.iter().filter(|it| it.1 == FolderAction::Create(Target::Local));
+        let created: BTreeSet<&str> = arriving
+            .flat_map(|it| parents(&it.path))
+            .chain(created.map(|it| it.0.as_str()))
+            .collect();
+        let changed = view.folders.iter().filter(|(_, folder)| folder.id != folder.base_id);
+        let records = changed.filter_map(|(path, folder)| match folder.id {
+            Some(_) if folder.is_paused && folder.is_replaced() => None,
+            Some(id) => Some(Record::FolderId(path.clone(), id)),
+            // A directory that the sync brings back is the same folder.
+            None => created.contains(path.as_str()).then(|| Record::NoFolderId(path.clone())),
+        });
+        records.collect()
+    }
+}
+
+impl View {
+    /// Finds the folders that were renamed in the bucket. Their objects move one by one, so this
+    /// returns the paths of the renames that may not have ended.
+    pub fn find_directory_moves(&mut self) -> Vec<String> {
+        let leaving = self.files.iter().filter(|(_, it)| it.local.is_some() && it.remote.is_none());
+        let old_names: Renames<'_> = leaving
+            .filter_map(|(path, it)| Some((Likeness::Content(it.base?.remote_cid), path.as_str())))
+            .collect();
+        let mut candidates: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
+        for (new, file) in
+            self.files.iter().filter(|(_, it)| it.local.is_none() && it.base.is_none())
+        {
+            let old = file.remote.and_then(|it| old_names.closest(Likeness::Content(it.cid), new));
+            let Some(old) = old else { continue };
+            for from in parents(old) {
+                if let Some(to) = new.strip_suffix(&old[from.len()..])
+                    && self.folders.get(to).is_some_and(|it| !it.is_local && !it.has_base)
+                {
+                    let paths = candidates.entry((from.to_owned(), to.to_owned())).or_default();
+                    paths.extend([old, new].map(str::to_owned));
+                }
+            }
+        }
+        let mut unfinished = Vec::new();
+        for ((from, to), paths) in candidates {
+            if self.folders.get(&from).is_none_or(|it| it.is_remote) {
+                unfinished.extend(paths.into_iter().chain([to]));
+            } else if let Some(tasks) = self.moves_between(&from, &to) {
+                self.pause_subtree(&from);
+                self.pause_subtree(&to);
+                self.directory_moves.push(DirectoryMove { from, to, tasks });
+            }
+        }
+        unfinished
+    }
+
+    /// Returns `None` unless every file in `from` is unchanged and has its name in `to`.
+    fn moves_between(&self, from: &str, to: &str) -> Option<Vec<FileTask>> {
+        let folded: Vec<String> = parents(to).chain([to]).map(|it| self.folding.fold(it)).collect();
+        let mut others = self.spellings.iter().filter(|it| !parents(to).any(|above| above == *it));
+        if self.has_local_file_at_or_above(to)
+            || others.any(|other| folded.contains(&self.folding.fold(other)))
+            || subtree(&self.folders, from).any(|(_, it)| it.is_paused || !it.has_base)
+            || subtree(&self.folders, to).any(|(_, it)| it.is_paused)
+            || self.folders[to].refuses_move
+        {
+            return None;
+        }
+        let tasks = self.files.range(below(from)).map(|(old, file)| {
+            let path = format!("{to}{}", &old[from.len()..]);
+            let state = **self.files.get(&path).filter(|it| !it.is_paused && !file.is_paused)?;
+            let base = Box::new(file.base?.unverified());
+            let action =
+                FileAction::Move { target: Target::Local, from: old.clone(), version: 0, base };
+            let is_unchanged = file.wanted(self.bugs) == Some(FileAction::Delete(Target::Local));
+            is_unchanged.then_some(FileTask { path, action, state, similar: None })
+        });
+        tasks.collect()
     }
 }

@@ -11,6 +11,8 @@ use protocol_base::{Cid, Codec};
 use serde::{Deserialize, Serialize};
 
 use super::base::{Base, DeletionCount};
+use super::burst::BurstFile;
+use super::ignore::IgnoreSources;
 
 /// The most records in a frame. Each has at most two paths.
 pub const FRAME_RECORDS_MAX: usize = 1024;
@@ -52,6 +54,31 @@ pub enum LocalIntent {
     Relabel {
         base: Base,
     },
+    /// Renames the side file `id` to `to`, once its database has become the conflict copy `after`.
+    Follow {
+        after: String,
+        to: String,
+        id: Option<u64>,
+    },
+}
+
+/// Why a local path may not be uploaded without consent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Withheld {
+    Unignored,
+    /// The file has this content, which the bucket had earlier.
+    Outdated(Cid),
+}
+
+/// Something that the next scan of the whole folder must take into account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Flag {
+    /// The folder has no base, and may be an old copy.
+    Merging,
+    /// The user could only read the remote folder.
+    ReadOnly,
+    /// The sync itself has changed an ignore file.
+    RemoteRules,
 }
 
 /// Where a file waits to be compared before it goes to the trash.
@@ -97,6 +124,17 @@ pub enum Record {
     FolderIntent(String, FolderIntent),
     /// Sets the identity of a synced folder's directory.
     FolderId(String, u64),
+    NoFolderId(String),
+    /// Makes whatever is missing on one side count as new on the other.
+    ForgetDeletions,
+    Claims(String, Option<Vec<u64>>),
+    Burst(String, Option<BurstFile>),
+    Approved(String, Option<Cid>),
+    /// Forgets the burst and the approvals.
+    Rest,
+    Withheld(String, Option<Withheld>),
+    Rules(IgnoreSources),
+    Flag(Flag, bool),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,6 +151,15 @@ pub struct Ledger {
     pub local_intents: BTreeMap<String, LocalIntent>,
     pub folder_intents: BTreeMap<String, FolderIntent>,
     pub deletions: DeletionCount,
+    /// The roots of the groups in transit, each with the seals under which this computer may write.
+    pub claims: BTreeMap<String, Vec<u64>>,
+    pub burst: BTreeMap<String, BurstFile>,
+    /// The changes that the user has agreed to: the new content, or `None` for a deletion.
+    pub approved: BTreeMap<String, Option<Cid>>,
+    pub withheld: BTreeMap<String, Withheld>,
+    /// The ignore files of the last round, or `None` if version 0.4 ran it.
+    pub rules: Option<IgnoreSources>,
+    pub flags: BTreeSet<Flag>,
 }
 
 /// The valid frames at the start of a log.
@@ -132,16 +179,17 @@ impl Ledger {
         match record {
             Record::Revision(revision) => self.revision = revision,
             Record::Restart { location } => {
-                *self = Self { revision: self.revision.clone(), location, ..Self::default() };
+                let Self { revision, withheld, rules, flags, .. } = std::mem::take(self);
+                *self = Self { revision, location, withheld, rules, flags, ..Self::default() };
             }
             Record::Cursor(cursor) => self.cursor = cursor,
             Record::File(path, base) => {
                 self.remote_intents.remove(&path);
                 self.local_intents.remove(&path);
-                match base {
-                    Some(base) => self.files.insert(path, Box::new(base)),
-                    None => self.files.remove(&path),
-                };
+                if base.is_none() {
+                    self.approved.remove(&path);
+                }
+                set(&mut self.files, path, base.map(Box::new));
             }
             Record::Folder(path, exists) => {
                 self.folder_intents.remove(&path);
@@ -162,11 +210,27 @@ impl Ledger {
                 }
                 intents.push(intent);
             }
-            Record::LocalIntent(path, Some(intent)) => {
-                drop(self.local_intents.insert(path, intent))
-            }
-            Record::LocalIntent(path, None) => drop(self.local_intents.remove(&path)),
+            Record::LocalIntent(path, intent) => set(&mut self.local_intents, path, intent),
             Record::Deletions(count) => self.deletions = count,
+            Record::NoFolderId(path) => drop(self.folder_ids.remove(&path)),
+            Record::ForgetDeletions => {
+                self.files.values_mut().for_each(|base| base.was_ignored = true);
+                self.folders.clear();
+                self.folder_intents.clear();
+                let intents = self.remote_intents.values_mut().flatten();
+                intents.flat_map(|it| &mut it.base).for_each(|base| base.was_ignored = true);
+            }
+            Record::Claims(root, seals) => set(&mut self.claims, root, seals),
+            Record::Burst(path, file) => set(&mut self.burst, path, file),
+            Record::Approved(path, content) => drop(self.approved.insert(path, content)),
+            Record::Rest => {
+                self.burst.clear();
+                self.approved.clear();
+            }
+            Record::Withheld(path, why) => set(&mut self.withheld, path, why),
+            Record::Rules(sources) => self.rules = Some(sources),
+            Record::Flag(flag, true) => drop(self.flags.insert(flag)),
+            Record::Flag(flag, false) => drop(self.flags.remove(&flag)),
         }
     }
 
@@ -183,16 +247,34 @@ impl Ledger {
         let remote = self.remote_intents.iter().flat_map(|(path, intents)| {
             intents.iter().map(|intent| Record::RemoteIntent(path.clone(), intent.clone()))
         });
-        let local = self
-            .local_intents
-            .iter()
-            .map(|(path, it)| Record::LocalIntent(path.clone(), Some(it.clone())));
+        let local = entries(&self.local_intents, Record::LocalIntent);
         let of_folders =
             self.folder_intents.iter().map(|(path, it)| Record::FolderIntent(path.clone(), *it));
         let intents = remote.chain(local).chain(of_folders);
+        let waits = entries(&self.claims, Record::Claims)
+            .chain(entries(&self.burst, Record::Burst))
+            .chain(self.approved.iter().map(|(path, it)| Record::Approved(path.clone(), *it)))
+            .chain(entries(&self.withheld, Record::Withheld))
+            .chain(self.rules.clone().map(Record::Rules))
+            .chain(self.flags.iter().map(|flag| Record::Flag(*flag, true)));
+        let bases = files.chain(folders).chain(ids);
         let revision = [Record::Revision(self.revision.clone())];
-        header.into_iter().chain(files).chain(folders).chain(ids).chain(intents).chain(revision)
+        header.into_iter().chain(bases).chain(intents).chain(waits).chain(revision)
     }
+}
+
+fn set<T>(map: &mut BTreeMap<String, T>, path: String, value: Option<T>) {
+    match value {
+        Some(value) => map.insert(path, value),
+        None => map.remove(&path),
+    };
+}
+
+fn entries<T: Clone>(
+    map: &BTreeMap<String, T>,
+    record: fn(String, Option<T>) -> Record,
+) -> impl Iterator<Item = Record> {
+    map.iter().map(move |(path, value)| record(path.clone(), Some(value.clone())))
 }
 
 pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {

@@ -3,8 +3,10 @@
 use protocol_base::{Cid, Codec};
 
 use super::base::{Base, DeletionCount, LocalFile};
+use super::burst::BurstFile;
 use super::ledger::{
-    Displaced, FolderIntent, LocalIntent, Record, RemoteIntent, Revision, Staged, frame, replay,
+    Displaced, Flag, FolderIntent, LocalIntent, Record, RemoteIntent, Revision, Staged, Withheld,
+    frame, replay,
 };
 
 fn records() -> Vec<Record> {
@@ -53,6 +55,37 @@ fn the_format_is_stable_and_a_snapshot_has_every_record() {
         Cid::of(Codec::Raw, &bytes).to_string(),
         "bafkreietck4ghwnqor63c2ssyzhhadsb75fihgv6rdekfgudytkcxxxvtu"
     );
+}
+
+#[test]
+fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
+    let Record::File(_, Some(before)) = records()[3] else { panic!("the fourth record is a base") };
+    let successor = Some("b.locked".into());
+    let file = BurstFile {
+        is_outgoing: true,
+        before,
+        is_gone: true,
+        is_deleted: false,
+        is_rewritten: true,
+        successor,
+    };
+    let follow = LocalIntent::Follow { after: "z".into(), to: "z-wal".into(), id: Some(1) };
+    let records = [
+        Record::NoFolderId("a".into()),
+        Record::ForgetDeletions,
+        Record::Rest,
+        Record::LocalIntent("a-wal".into(), Some(follow)),
+        Record::Claims("a".into(), Some(vec![2])),
+        Record::Burst("b".into(), Some(file)),
+        Record::Approved("c".into(), None),
+        Record::Withheld("d".into(), Some(Withheld::Outdated(before.local_cid))),
+        Record::Rules([("e".into(), "f".into())].into()),
+        Record::Flag(Flag::RemoteRules, true),
+    ];
+    let bytes = frame(&records).unwrap();
+    let snapshot = Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot());
+    assert_eq!(snapshot[3..records.len()], records[3..]);
+    assert_eq!(Cid::of(Codec::Raw, &bytes).to_string(), "GOLDEN");
 }
 
 #[test]

@@ -1,11 +1,13 @@
 //! Plans one round of a two-way sync, by comparing each side with the base.
 //!
-//! `path` decides for each path alone. This module adds what depends on other paths: names that are
-//! in each other's way, `renames`, and mass deletions. An action that needs another one first waits
-//! for the next round, which looks at both sides again.
+//! `path` decides for each path alone. `reused_names`, `groups`, `burst` and `waiting` first adjust the
+//! view. [`plan`] then adds `renames` and the names that are in each other's way. An action that needs
+//! another one first waits for the next round, which looks at both sides again.
 
 pub mod base;
+pub mod burst;
 mod folder_moves;
+pub mod groups;
 pub mod ignore;
 pub mod ledger;
 #[cfg(test)]
@@ -13,6 +15,8 @@ mod ledger_test;
 mod path;
 mod read_only;
 mod renames;
+mod reused_names;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,21 +24,18 @@ use cli_base::platform::names::Folding;
 use cli_base::target::parents;
 use protocol_base::fault_injection::Bugs;
 
-use self::base::DeletionCount;
+pub use self::folder_moves::DirectoryMove;
 use self::folder_moves::FolderMove;
-pub use self::path::{FileAction, FileState, FolderAction, FolderState, Target};
-
-/// Deleting more files than this is a mass deletion in any folder.
-const DELETIONS_MAX: usize = 500;
-/// From this many files, deleting over half of the folder is a mass deletion.
-const MAJORITY_FILES_MIN: usize = 10;
-/// From this many files, emptying the folder is a mass deletion.
-const EMPTIED_FILES_MIN: usize = 3;
+use self::groups::{Group, Install};
+use self::ledger::Record;
+pub use self::path::{FileAction, FileState, FolderAction, FolderState};
+pub use self::waiting::{Reason, below, subtree};
+pub use crate::direction::Target;
 
 /// The part of both sides that a round looks at. It has no ignored or skipped paths.
 #[derive(Debug, Default)]
 pub struct View {
-    /// A file that needs nothing may be left out, unless a folder has its name.
+    /// A file that needs nothing may be left out, unless it is in a group or a folder has its name.
     /// The states are boxed, because sorted insertions leave the tree's nodes half empty.
     pub files: BTreeMap<String, Box<FileState>>,
     pub folders: BTreeMap<String, FolderState>,
@@ -43,18 +44,39 @@ pub struct View {
     pub spellings: Vec<String>,
     /// The number of files in the whole base.
     pub synced_files: usize,
-    pub deletions: DeletionCount,
     pub max_delete: Option<usize>,
+    /// Whether the view has only the ignore files, and so may lack paths that wait.
+    pub is_preliminary: bool,
     pub bugs: Bugs,
+    /// The groups, by their roots.
+    pub groups: BTreeMap<String, Group>,
+    pub held: BTreeMap<String, Reason>,
+    /// The mass changes among the reasons in `held`.
+    pub bursts: BTreeSet<Reason>,
+    /// The paths that the next round must look at again.
+    pub revisited: BTreeSet<String>,
+    /// The keys whose shares must end before the round writes anything.
+    pub replaced: Vec<String>,
+    pub directory_moves: Vec<DirectoryMove>,
+    /// What the ledger must have before the round acts.
+    pub records: Vec<Record>,
 }
 
-#[derive(Debug)]
-pub enum TwoWayStep {
-    /// Set the `local_cid` of these files, or pause them.
-    Hash(Vec<String>),
-    /// Set `is_equal` for these files, or pause them.
-    Compare(Vec<String>),
-    Act(RoundPlan),
+impl View {
+    /// Returns the files that need their `local_cid`, or a pause, before the round is planned.
+    pub fn unhashed(&self) -> Vec<String> {
+        self.paths_that(|state| state.local.is_some() && state.local_cid.is_none())
+    }
+
+    /// Returns the hashed files that need `is_equal`, or a pause.
+    pub fn uncompared(&self) -> Vec<String> {
+        self.paths_that(FileState::needs_comparison)
+    }
+
+    fn paths_that(&self, needs: fn(&FileState) -> bool) -> Vec<String> {
+        let files = self.files.iter().filter(|(_, state)| !state.is_paused && needs(state));
+        files.map(|(path, _)| path.clone()).collect()
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -67,6 +89,12 @@ pub struct FileTask {
 }
 
 impl FileTask {
+    /// Yields the path, and the old name of a move.
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        let from = if let FileAction::Move { from, .. } = &self.action { Some(from) } else { None };
+        [&self.path].into_iter().chain(from).map(String::as_str)
+    }
+
     /// Returns the size of a transfer, or `None` for another task.
     pub fn transfer_bytes(&self) -> Option<u64> {
         let FileAction::Copy(target) = self.action else { return None };
@@ -81,54 +109,50 @@ pub struct RoundPlan {
     pub folders: Vec<(String, FolderAction)>,
     /// The folders that were renamed locally, in the order of their new paths.
     pub folder_moves: Vec<FolderMove>,
-    /// The directory identities to record after the round.
-    pub folder_ids: Vec<(String, u64)>,
+    pub directory_moves: Vec<DirectoryMove>,
+    /// The groups to download, each with its changes. The anchor's is first.
+    pub installs: Vec<(Install, Vec<FileTask>)>,
+    /// For the anchor of each group to upload, the room that the other members need.
+    pub announced_bytes: BTreeMap<String, u64>,
+    /// The keys whose shares must end first.
+    pub replaced: Vec<String>,
+    /// The directory identities to record once those shares have ended.
+    pub folder_ids: Vec<Record>,
     /// The actions that must wait for another one.
     pub deferred: Vec<FileTask>,
     /// The paths that depend on each other, which the next round must look at together.
     pub waiting: BTreeSet<String>,
     /// Remote paths that cannot be created, each with the local path that counts as the same name.
     pub collisions: Vec<(String, String)>,
-    /// The files to delete, now or after waiting, whose content gets no other name.
-    pub local_losses: Vec<String>,
-    pub remote_losses: Vec<String>,
-    /// If set, nothing may be done until the user decides.
-    pub is_mass_deletion: bool,
+    /// The folders whose removal waits for held files.
+    pub kept_folders: Vec<(String, Target)>,
 }
 
-/// Returns the next step of a round. Its cost is that of sorting the paths.
-pub fn plan(view: &View) -> TwoWayStep {
-    let paths_that = |needs: fn(&FileState) -> bool| -> Vec<String> {
-        let files = view.files.iter().filter(|(_, state)| !state.is_paused && needs(state));
-        files.map(|(path, _)| path.clone()).collect()
-    };
-    let unhashed = paths_that(|state| state.local.is_some() && state.local_cid.is_none());
-    if !unhashed.is_empty() {
-        return TwoWayStep::Hash(unhashed);
-    }
-    let uncompared = paths_that(FileState::needs_comparison);
-    if !uncompared.is_empty() {
-        return TwoWayStep::Compare(uncompared);
-    }
+/// Plans a round. Its cost is that of sorting the paths.
+pub fn plan(view: &View) -> RoundPlan {
     let mut draft = Draft::new(view);
     draft.find_obstacles();
     if let Some(respelling) = draft.find_collisions() {
         let waiting = view.files.keys().chain(view.folders.keys()).cloned().collect();
-        return TwoWayStep::Act(RoundPlan {
-            folders: vec![respelling],
-            waiting,
-            ..RoundPlan::default()
-        });
+        return RoundPlan { folders: vec![respelling], waiting, ..RoundPlan::default() };
     }
     draft.pair_moves(Target::Local);
     draft.pair_moves(Target::Remote);
-    draft.plan.local_losses = draft.losses(Target::Local);
-    draft.plan.remote_losses = draft.losses(Target::Remote);
     draft.delay_deletions(Target::Local);
     draft.delay_deletions(Target::Remote);
     draft.plan.folder_moves = draft.folder_moves();
-    draft.plan.folder_ids = draft.new_folder_ids();
-    TwoWayStep::Act(draft.finish())
+    let mut plan = draft.finish();
+    if !view.groups.is_empty() {
+        plan.await_claims(view);
+        plan.collect_installs(view);
+    }
+    plan.folder_ids = plan.new_folder_ids(view);
+    plan.waiting.extend(view.revisited.iter().cloned());
+    RoundPlan {
+        replaced: view.replaced.clone(),
+        directory_moves: view.directory_moves.clone(),
+        ..plan
+    }
 }
 
 /// A plan while its rules are applied.
@@ -249,8 +273,10 @@ impl<'a> Draft<'a> {
         for (path, action) in files {
             let is_obstructed = matches!(action, FileAction::Copy(_)) && obstructed.contains(path);
             let similar = old_names.get(path).map(|name| (*name).to_owned());
-            let task =
+            let mut task =
                 FileTask { path: path.to_owned(), action, state: *view.files[path], similar };
+            let is_vacated = task.paths().any(|path| view.files[path].is_vacated);
+            task.state.is_vacated = is_vacated;
             if is_obstructed {
                 plan.deferred.push(task);
             } else if !task.state.is_paused {
@@ -262,33 +288,16 @@ impl<'a> Draft<'a> {
                 matches!(action, FolderAction::Create(_)) && obstructed.contains(path);
             let state = view.folders[path];
             let is_kept = action == FolderAction::RemoveDirectory && state.is_pinned;
-            if !is_obstructed && !is_kept && !state.is_paused {
+            let side = if state.is_local { Target::Local } else { Target::Remote };
+            if action.is_removal() && view.keeps_folder(path, side) {
+                plan.waiting.insert(path.to_owned());
+                plan.kept_folders.push((path.to_owned(), side));
+            } else if !is_obstructed && !is_kept && !state.is_paused {
                 plan.folders.push((path.to_owned(), action));
             }
         }
         plan.waiting.extend(obstructed.into_iter().map(str::to_owned));
-        plan.is_mass_deletion =
-            is_mass_deletion(view, plan.local_losses.len() + plan.remote_losses.len());
         plan
-    }
-}
-
-fn is_mass_deletion(view: &View, planned: usize) -> bool {
-    if planned <= view.deletions.confirmed {
-        return false;
-    }
-    let count = view.deletions.after(planned).recent;
-    let total = view
-        .synced_files
-        .saturating_add(view.deletions.recent)
-        .saturating_sub(view.deletions.confirmed);
-    match view.max_delete {
-        Some(limit) => count > limit,
-        None => {
-            count > DELETIONS_MAX
-                || (count >= MAJORITY_FILES_MIN && count > total / 2)
-                || (count >= EMPTIED_FILES_MIN && count >= total)
-        }
     }
 }
 

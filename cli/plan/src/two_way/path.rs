@@ -3,13 +3,16 @@
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{Cid, Codec};
 
-use super::base::{Base, LocalFile, RemoteObject};
+use super::base::{Base, LocalFile, NEVER_SYNCED, RemoteObject};
+use crate::direction::{Direction, Presence, Target, Verdict};
 
-/// The side that an action changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Target {
-    Local,
-    Remote,
+impl Target {
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Local => Self::Remote,
+            Self::Remote => Self::Local,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,10 +27,25 @@ pub enum FileAction {
     Move {
         target: Target,
         from: String,
+        /// The version of the object at `from`, in a remote move.
+        version: u64,
         base: Box<Base>,
     },
     /// Rename the file to a conflict copy. The next round syncs both names.
     SetAside(Target),
+}
+
+impl FileAction {
+    pub const fn target(&self) -> Option<Target> {
+        match self {
+            Self::Record => None,
+            Self::Copy(target)
+            | Self::Relabel(target)
+            | Self::Delete(target)
+            | Self::SetAside(target)
+            | Self::Move { target, .. } => Some(*target),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +64,12 @@ pub enum FolderAction {
     },
 }
 
+impl FolderAction {
+    pub const fn is_removal(&self) -> bool {
+        matches!(self, Self::RemoveDirectory | Self::RemoveMarker { .. })
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileState {
     pub local: Option<LocalFile>,
@@ -56,8 +80,16 @@ pub struct FileState {
     pub is_equal: Option<bool>,
     /// Whether the path must be left for a later round.
     pub is_paused: bool,
-    /// Whether an attempt to move a file to this path has failed.
+    /// Whether a rename to or from this path must be a copy and a deletion.
     pub refuses_move: bool,
+    /// Whether the round disregards a local file that has taken this name, or a move's old name.
+    pub is_vacated: bool,
+    /// Whether a deletion may not wait for a possible new name, because its group needs it.
+    pub is_urgent: bool,
+    /// The side that gets a copy even if it has the content.
+    pub forced: Option<Target>,
+    /// What an upload stores as [`RemoteObject::seal`]. It is set for the members of a group.
+    pub seal: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +108,8 @@ pub struct FolderState {
     pub base_id: Option<u64>,
     /// Whether the folder holds something that the sync may not remove.
     pub is_pinned: bool,
+    /// Whether an attempt to rename a directory to this path has failed.
+    pub refuses_move: bool,
     pub is_paused: bool,
 }
 
@@ -138,6 +172,45 @@ impl FileState {
         self.base.is_none_or(|base| Some(base.remote_cid) != self.cid_towards(Target::Local))
     }
 
+    fn has_equal_content(&self) -> bool {
+        self.local_cid == self.cid_towards(Target::Local) || self.is_equal == Some(true)
+    }
+
+    /// Whether one side lacks the file or may have other content.
+    pub fn differs(&self) -> bool {
+        self.local.is_some() != self.remote.is_some()
+            || (!self.has_equal_content()
+                && (self.is_edited_locally() || self.is_edited_remotely()))
+    }
+
+    /// Whether this side has created, edited or deleted the file, and the other has not done the same.
+    pub fn has_changed(&self, side: Target) -> bool {
+        let base = self
+            .base
+            .filter(|it| !it.was_ignored || (self.local.is_some() && self.remote.is_some()));
+        self.differs() && base.map(|base| base.cid(side)) != self.cid_towards(side.other())
+    }
+
+    /// Returns a base by which `side` is unchanged, so that it follows the other side.
+    pub fn base_that_overrules(&self, side: Target) -> Option<Base> {
+        let cid = self.cid_towards(side.other())?;
+        let (local, remote_modified, executable) = match side {
+            Target::Local => (self.local?, NEVER_SYNCED, self.local?.executable),
+            Target::Remote => {
+                (LocalFile::default(), self.remote?.modified, self.remote?.executable())
+            }
+        };
+        let executable = executable.unwrap_or(false);
+        Some(Base {
+            local,
+            local_cid: cid,
+            remote_cid: cid,
+            remote_modified,
+            executable,
+            was_ignored: false,
+        })
+    }
+
     /// Whether two edits may have produced the same bytes in different chunks.
     pub(super) fn needs_comparison(&self) -> bool {
         let (Some(local), Some(cid), Some(remote)) = (self.local, self.local_cid, self.remote)
@@ -154,34 +227,35 @@ impl FileState {
 
     /// Returns what this file needs, without regard to other paths.
     pub fn wanted(&self, bugs: Bugs) -> Option<FileAction> {
+        if let Some(target) = self.forced {
+            return Some(FileAction::Copy(target));
+        }
+        // Against a deletion, a new time or executable bit counts as a change too.
         let deletable =
             self.base.filter(|base| !base.was_ignored && base.executable == self.executable());
-        Some(match (self.local, self.remote) {
-            (None, None) => self.base.map(|_| FileAction::Record)?,
-            (Some(local), None) => match deletable {
-                Some(base)
-                    if !self.is_edited_locally() && local.modified == base.local.modified =>
-                {
-                    FileAction::Delete(Target::Local)
-                }
-                _ => FileAction::Copy(Target::Remote),
+        let local_changed = self.local.map(|local| {
+            let keeps_labels = deletable.is_some_and(|base| local.modified == base.local.modified);
+            self.is_edited_locally() || (self.remote.is_none() && !keeps_labels)
+        });
+        let remote_changed = self.remote.map(|remote| match self.local {
+            Some(_) => self.is_edited_remotely(),
+            None => !deletable
+                .is_some_and(|it| it.describes(&remote) || bugs.has(Bug::DeletionBeatsEdit)),
+        });
+        let [local, remote] = [local_changed, remote_changed].map(|changed| match changed {
+            None => Presence::Absent,
+            Some(false) => Presence::Unchanged,
+            Some(true) => Presence::Changed,
+        });
+        match Direction::Both.decide(local, remote, self.has_equal_content()) {
+            Verdict::Copy(target) => Some(FileAction::Copy(target)),
+            Verdict::Delete(target) => Some(FileAction::Delete(target)),
+            Verdict::Conflict => Some(FileAction::SetAside(Target::Local)),
+            Verdict::Agree => match self.local.zip(self.remote) {
+                Some((local, remote)) => self.wanted_for_equal_content(local, remote),
+                None => self.base.map(|_| FileAction::Record),
             },
-            (None, Some(remote)) => match deletable {
-                Some(base) if base.describes(&remote) || bugs.has(Bug::DeletionBeatsEdit) => {
-                    FileAction::Delete(Target::Remote)
-                }
-                _ => FileAction::Copy(Target::Local),
-            },
-            (Some(local), Some(remote)) => {
-                let is_equal = self.local_cid == Some(remote.cid) || self.is_equal == Some(true);
-                match (self.is_edited_locally(), self.is_edited_remotely()) {
-                    (true, false) if !is_equal => FileAction::Copy(Target::Remote),
-                    (false, true) if !is_equal => FileAction::Copy(Target::Local),
-                    (true, true) if !is_equal => FileAction::SetAside(Target::Local),
-                    _ => self.wanted_for_equal_content(local, remote)?,
-                }
-            }
-        })
+        }
     }
 
     fn wanted_for_equal_content(
@@ -210,6 +284,11 @@ impl FolderState {
             Target::Local => self.is_local,
             Target::Remote => self.is_remote,
         }
+    }
+
+    /// Whether the directory is not the one that was synced at this path.
+    pub fn is_replaced(&self) -> bool {
+        self.id.zip(self.base_id).is_some_and(|(now, then)| now != then)
     }
 
     /// Whether the folder remains after the sync. `has_content` says that something in it does.

@@ -1,16 +1,21 @@
 //! Adapts a round to a remote folder that the user may only read.
 
-use super::{FileAction, FileTask, FolderAction, RoundPlan, Target, View};
+use super::ledger::Record;
+use super::{FileTask, FolderAction, RoundPlan, Target, View};
 
 impl View {
     /// Makes the plan download what was deleted locally. A deletion that stayed pending would remove
     /// the owner's file as soon as the user got write access.
     pub fn forget_local_deletions(&mut self) {
-        for file in self.files.values_mut().filter(|it| it.local.is_none() && it.remote.is_some()) {
-            file.base = None;
+        for (path, file) in &mut self.files {
+            if file.local.is_none() && file.remote.is_some() && file.base.take().is_some() {
+                self.records.push(Record::File(path.clone(), None));
+            }
         }
-        for folder in self.folders.values_mut().filter(|it| !it.is_local && it.is_remote) {
-            folder.has_base = false;
+        for (path, folder) in &mut self.folders {
+            if !folder.is_local && folder.is_remote && std::mem::take(&mut folder.has_base) {
+                self.records.push(Record::Folder(path.clone(), false));
+            }
         }
     }
 }
@@ -18,6 +23,7 @@ impl View {
 impl RoundPlan {
     /// Removes the actions that change the remote folder, and returns their paths.
     pub fn withhold_remote_changes(&mut self) -> Vec<String> {
+        self.folder_moves.clear();
         let files = self.files.extract_if(.., |task| is_remote(task));
         let deferred = self.deferred.extract_if(.., |task| is_remote(task));
         let folders = self.folders.extract_if(.., |(_, action)| {
@@ -31,12 +37,5 @@ impl RoundPlan {
 }
 
 fn is_remote(task: &FileTask) -> bool {
-    match task.action {
-        FileAction::Record => false,
-        FileAction::Copy(target)
-        | FileAction::Relabel(target)
-        | FileAction::Delete(target)
-        | FileAction::SetAside(target)
-        | FileAction::Move { target, .. } => target == Target::Remote,
-    }
+    task.action.target() == Some(Target::Remote)
 }

@@ -1,42 +1,27 @@
 //! Recognises renames: a deletion and a copy in the same direction that concern the same file.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-
 use protocol_base::Cid;
-use protocol_base::limits::CHUNK_BYTES;
 
 use super::{Draft, FileAction, FileState, FileTask, Target};
-
-/// Something that an old name and a new name have in common.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Likeness<'a> {
-    Identity(u64),
-    ContentAndName(Cid, &'a str),
-    Content(Cid),
-    Name(&'a str),
-    Size(u64),
-}
+use crate::renames::{Likeness, Renames};
 
 /// The likenesses of a file, strongest first.
-type Likenesses<'a> = [Option<Likeness<'a>>; 5];
+type Likenesses<'a> = [Option<Likeness<'a>>; 4];
 
-/// How many of the [`Likenesses`] prove a rename. A move takes the history and the share links
-/// along, so the others only delay a deletion.
-const PROOFS: usize = 3;
+/// How many of the [`Likenesses`] can justify a move. The others only delay a deletion.
+const PROOFS: usize = 2;
+
+fn name_of(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
 
 fn likenesses(path: &str, id: Option<u64>, cid: Option<Cid>, size: u64) -> Likenesses<'_> {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    [
-        id.map(Likeness::Identity),
-        cid.map(|cid| Likeness::ContentAndName(cid, name)),
-        cid.filter(|_| size > 0).map(Likeness::Content),
-        Some(Likeness::Name(name)),
-        (size > u64::from(CHUNK_BYTES)).then_some(Likeness::Size(size)),
-    ]
+    let name = Likeness::Name(name_of(path));
+    [id.map(Likeness::Identity), cid.map(Likeness::Content), Some(name), Likeness::of_size(size)]
 }
 
 fn of_deletion<'a>(path: &'a str, state: &FileState, target: Target) -> Likenesses<'a> {
-    state.base.map_or([None; 5], |base| match target {
+    state.base.map_or([None; 4], |base| match target {
         Target::Local => likenesses(path, None, Some(base.remote_cid), base.local.size),
         Target::Remote => likenesses(path, base.local.id, Some(base.local_cid), base.local.size),
     })
@@ -56,48 +41,42 @@ impl<'a> Draft<'a> {
     /// Replaces the deletion and the copy of each proven rename with a move.
     pub(super) fn pair_moves(&mut self, target: Target) {
         for rank in 0..PROOFS {
-            let mut old_names: BTreeMap<Likeness<'_>, VecDeque<_>> = BTreeMap::new();
-            for (path, state) in self.paths_with(&FileAction::Delete(target)) {
-                if let Some((likeness, base)) =
-                    of_deletion(path, state, target)[rank].zip(state.base)
-                {
-                    old_names.entry(likeness).or_default().push_back((path, base));
-                }
-            }
+            let deletions = self.paths_with(&FileAction::Delete(target)).into_iter();
+            let mut old_names: Renames<'_> = deletions
+                .filter(|(_, state)| !state.refuses_move)
+                .filter_map(|(path, state)| Some((of_deletion(path, state, target)[rank]?, path)))
+                .collect();
             for (path, state) in self.paths_with(&FileAction::Copy(target)) {
                 if state.exists(target) || state.refuses_move || self.obstructed.contains(path) {
                     continue;
                 }
-                let likeness = of_copy(path, state, target)[rank];
-                let Some((from, base)) =
-                    likeness.and_then(|it| old_names.get_mut(&it)?.pop_front())
-                else {
+                let Some(likeness) = of_copy(path, state, target)[rank] else { continue };
+                let Some(from) = old_names.closest(likeness, path) else { continue };
+                let Some(base) = self.view.files[from].base else { continue };
+                // A remote move takes the links along, so equal content is not enough. Where files
+                // have no identity, the modification time stands in for it.
+                let is_same_file = state
+                    .local
+                    .is_none_or(|it| it.id == base.local.id && it.modified == base.local.modified);
+                let is_telling = base.local.size > 0 || name_of(from) == name_of(path);
+                if matches!(likeness, Likeness::Content(_)) && !(is_same_file && is_telling) {
                     continue;
-                };
+                }
+                old_names.take(likeness, path);
                 self.files.remove(from);
                 if state.is_paused || self.view.files[from].is_paused {
                     self.files.remove(path);
                     self.plan.waiting.extend([from, path].map(str::to_owned));
                 } else {
                     let base = Box::new(base.unverified());
-                    self.files
-                        .insert(path, FileAction::Move { target, from: from.to_owned(), base });
+                    let version = self.view.files[from].remote.map_or(0, |object| object.version);
+                    self.files.insert(
+                        path,
+                        FileAction::Move { target, from: from.to_owned(), version, base },
+                    );
                 }
             }
         }
-    }
-
-    /// Returns the files to delete whose content gets no other name.
-    pub(super) fn losses(&self, target: Target) -> Vec<String> {
-        let copies = self.paths_with(&FileAction::Copy(target)).into_iter();
-        let arriving: BTreeSet<Likeness<'_>> =
-            copies.flat_map(|(path, state)| of_copy(path, state, target)).flatten().collect();
-        let is_loss = |(path, state): &(&str, &FileState)| {
-            let mut proofs = of_deletion(path, state, target).into_iter().take(PROOFS).flatten();
-            !state.is_paused && !proofs.any(|proof| arriving.contains(&proof))
-        };
-        let deletions = self.paths_with(&FileAction::Delete(target)).into_iter();
-        deletions.filter(is_loss).map(|(path, _)| path.to_owned()).collect()
     }
 
     /// Keeps each file that may be the old name of another until that one is stored.
@@ -106,18 +85,19 @@ impl<'a> Draft<'a> {
         if deletions.is_empty() {
             return;
         }
-        let mut new_names = BTreeMap::new();
+        let mut new_names = Vec::new();
         for (path, state) in self.paths_with(&FileAction::Copy(target)) {
             // An obstructed copy may itself be waiting for the deletion.
-            if !self.obstructed.contains(path) {
+            if !self.obstructed.contains(path) && state.size_towards(target) > 0 {
                 let count = if state.exists(target) { PROOFS } else { usize::MAX };
                 let all = of_copy(path, state, target).into_iter().take(count).flatten();
                 new_names.extend(all.map(|likeness| (likeness, path)));
             }
         }
-        for (path, state) in deletions {
+        let new_names = Renames::from_iter(new_names);
+        for (path, state) in deletions.into_iter().filter(|(_, state)| !state.is_urgent) {
             let mut all = of_deletion(path, state, target).into_iter().flatten();
-            if let Some(new_name) = all.find_map(|likeness| new_names.get(&likeness)) {
+            if let Some(new_name) = all.find_map(|likeness| new_names.closest(likeness, path)) {
                 self.files.remove(path);
                 self.plan.deferred.push(FileTask {
                     path: path.to_owned(),

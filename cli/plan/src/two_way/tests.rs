@@ -3,10 +3,11 @@
 use cli_base::platform::names::Folding;
 use protocol_base::{Cid, Codec};
 
-use super::base::{Base, DeletionCount, LocalFile, RemoteObject};
+use super::base::{Base, LocalFile, RemoteObject};
+use super::groups::Group;
+use super::ledger::{Ledger, Record};
 use super::{
-    FileAction, FileState, FolderAction, FolderState, RoundPlan, Target, TwoWayStep, View,
-    is_mass_deletion, plan,
+    FileAction, FileState, FolderAction, FolderState, Reason, Target, View, plan as planned,
 };
 
 /// Describes a file by its local, base and remote content. `-` means that there is none.
@@ -31,6 +32,7 @@ fn file(contents: [&str; 3]) -> FileState {
             mode: None,
             is_lost: false,
             obstacle: None,
+            seal: None,
         };
         (text != "-").then_some((file, object))
     });
@@ -48,11 +50,6 @@ fn view(files: &[(&str, [&str; 3])]) -> View {
         files: files.iter().map(|(path, it)| ((*path).to_owned(), Box::new(file(*it)))).collect(),
         ..View::default()
     }
-}
-
-fn planned(view: &View) -> RoundPlan {
-    let TwoWayStep::Act(plan) = plan(view) else { panic!("every file is hashed") };
-    plan
 }
 
 fn actions(view: &View) -> Vec<FileAction> {
@@ -116,7 +113,7 @@ fn names_that_the_file_system_confuses_are_never_written_over_each_other() {
         [FileAction::Delete(Target::Local)],
         "the old spelling goes first"
     );
-    assert!(planned(&renamed).collisions.is_empty() && planned(&renamed).local_losses.is_empty());
+    assert!(planned(&renamed).collisions.is_empty());
 }
 
 #[test]
@@ -134,25 +131,59 @@ fn a_folder_that_changes_only_its_case_is_renamed_whole() {
     assert_eq!(plan.folders, [("D".into(), FolderAction::Respell { from: "d".into() })]);
 }
 
+/// Returns the reasons for which a round holds files, and updates the ledger as the round would.
+fn held(mut view: View, ledger: &mut Ledger) -> Vec<Reason> {
+    view.files
+        .iter()
+        .for_each(|(path, it)| ledger.files.extend(it.base.map(|it| (path.clone(), it.into()))));
+    view.hold_bursts(ledger);
+    view.records.drain(..).for_each(|record| ledger.apply(record));
+    std::collections::BTreeSet::from_iter(view.held.into_values()).into_iter().collect()
+}
+
+/// Returns a view in which the files with these numbers have the local content `new`.
+fn changed(numbers: std::ops::Range<usize>, new: &str, synced_files: usize) -> View {
+    let files = numbers.map(|number| (format!("p/{number}"), Box::new(file([new, "x", "x"]))));
+    View { files: files.collect(), synced_files, ..View::default() }
+}
+
 #[test]
-fn a_mass_deletion_counts_recent_deletions_but_not_confirmed_ones() {
+fn a_mass_change_counts_recent_files_but_not_confirmed_ones() {
     for (synced_files, recent, confirmed, planned, expected) in [
         (2, 0, 0, 2, false),
         (3, 0, 0, 3, true),
         (20, 0, 0, 10, false),
         (19, 0, 0, 10, true),
-        (10, 10, 0, 1, true),
+        (20, 10, 0, 1, true),
         (9000, 0, 0, 500, false),
         (9000, 500, 0, 1, true),
         (9000, 900, 0, 0, false),
         (900, 0, 900, 900, false),
         (9000, 0, 900, 2000, true),
     ] {
-        let view = View {
-            synced_files,
-            deletions: DeletionCount { recent, confirmed },
-            ..View::default()
-        };
-        assert_eq!(is_mass_deletion(&view, planned), expected, "{view:?} {planned}");
+        for (new, reason) in
+            [("-", Reason::Deletions(Target::Remote)), ("y", Reason::Rewrites(Target::Remote))]
+        {
+            let mut ledger = Ledger::default();
+            held(changed(planned..planned + recent, new, synced_files), &mut ledger);
+            for (path, file) in changed(0..confirmed, new, 0).files {
+                ledger.apply(Record::Approved(path, file.local_cid));
+            }
+            let expected = (expected && (new == "-" || synced_files > 3)).then_some(reason);
+            let found = held(changed(0..planned, new, synced_files), &mut ledger);
+            assert_eq!(found, expected.as_slice(), "{planned} of {synced_files}");
+        }
+    }
+}
+
+#[test]
+fn a_branch_switch_is_no_mass_change_unless_git_objects_are_rewritten_too() {
+    for (head, object, is_held) in [("b", "-", false), ("a", "a", true), ("b", "b", true)] {
+        let mut work = changed(0..12, "y", 14);
+        let git =
+            view(&[("p/.git/HEAD", [head, "a", "a"]), ("p/.git/objects/1", [object, "a", "a"])]);
+        work.files.extend(git.files);
+        work.groups.insert("p/.git/".into(), Group::default());
+        assert_eq!(!held(work, &mut Ledger::default()).is_empty(), is_held, "{head} {object}");
     }
 }

@@ -1,8 +1,13 @@
 //! Names conflict copies: `NAME (conflict HOST DATE).EXT`.
 
+use cli_base::target::parents;
+use cli_plan::two_way::groups::database_of;
+
 const MARK: &str = " (conflict ";
 /// The longest file name on common file systems.
 const NAME_BYTES_MAX: usize = 255;
+/// The room that the copy of a database needs for its side files.
+const SIDE_ENDING_BYTES: usize = "-journal".len();
 /// A longer ending is treated as part of the name.
 const EXTENSION_BYTES_MAX: usize = 16;
 const HOST_CHARS_MAX: usize = 24;
@@ -27,7 +32,7 @@ pub(super) fn copy_path(path: &str, label: &str, number: u32, path_bytes_max: us
     let ending = format!("{MARK}{label}{counter}){extension}");
     let room = NAME_BYTES_MAX
         .min(path_bytes_max.saturating_sub(folder.len()))
-        .saturating_sub(ending.len());
+        .saturating_sub(ending.len() + SIDE_ENDING_BYTES);
     if room == 0 && !folder.is_empty() {
         return copy_path(name, label, number, path_bytes_max);
     }
@@ -37,6 +42,12 @@ pub(super) fn copy_path(path: &str, label: &str, number: u32, path_bytes_max: us
 /// Returns the start that a conflict copy shares with other computers' copies of the same file.
 pub(super) fn common_start(copy: &str) -> &str {
     copy.rfind(MARK).map_or(copy, |at| &copy[..at + MARK.len()])
+}
+
+/// Returns the conflict copy that a path is or belongs to.
+pub(super) fn copy_of(path: &str) -> Option<&str> {
+    path.find(MARK)?;
+    parents(path).chain(database_of(path)).chain([path]).find(|it| is_copy(it))
 }
 
 pub(super) fn is_copy(path: &str) -> bool {

@@ -15,8 +15,8 @@ use cli_transfer::trash::STATE_DIRECTORY;
 use protocol_base::{Fault, Kind};
 
 use super::home::HomeRecord;
-use super::scan::{birth, local_file};
 use super::sides::STAGING;
+use crate::local::{birth, local_file};
 
 const STATE_FILE: &str = ".shoal/state";
 const NEW_STATE_FILE: &str = ".shoal/state.new";
@@ -68,9 +68,9 @@ pub(super) fn load(directory: &Path) -> Result<StoredLedger, Fault> {
     if !stored.id.is_empty() && stored.birth == birth && is_latest && is_whole {
         return Ok(StoredLedger { replay, is_new: false, has_lost_base: false });
     }
-    let Ledger { location, cursor, .. } = replay.ledger;
+    let Ledger { location, cursor, withheld, rules, .. } = replay.ledger;
     let revision = Revision { id: random_hex(), birth, sequence: 0 };
-    let ledger = Ledger { revision, location, cursor, ..Ledger::default() };
+    let ledger = Ledger { revision, location, cursor, withheld, rules, ..Ledger::default() };
     Ok(StoredLedger {
         replay: Replay { ledger, ..Replay::default() },
         is_new: true,

@@ -6,8 +6,10 @@
 use std::cell::Ref;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use cli_base::platform::names::Folding;
+use cli_plan::two_way::Target;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::ledger::{Ledger, Record};
@@ -33,6 +35,8 @@ pub(super) struct LocalListing {
     pub(super) entries: BTreeMap<String, LocalEntry>,
     /// What identifies each listed directory across renames, if the file system can.
     pub(super) folder_ids: BTreeMap<String, u64>,
+    /// The listed files, and directories as `DIR/`, that only their owner may use.
+    pub(super) private: BTreeSet<String>,
     pub(super) folding: Folding,
     /// Every path in the listed directories, if the file system folds names.
     pub(super) spellings: Vec<String>,
@@ -63,10 +67,19 @@ pub(super) trait LocalSide {
         Ok(self.stat(path)?.is_some())
     }
 
+    /// Returns those of the files that a program has open for writing.
+    async fn open_for_writing(&self, paths: Vec<String>) -> Result<BTreeSet<String>, Fault>;
+
+    /// Returns the time, or `None` if the engine must never wait for it to pass.
+    #[expect(clippy::disallowed_methods, reason = "the model replaces this method")]
+    fn now(&self) -> Option<Instant> {
+        Some(Instant::now())
+    }
+
     /// Makes these files, or their absence, durable.
     async fn flush(&self, paths: Vec<String>) -> Result<(), Fault>;
 
-    /// Creates the parents of `to`, and never replaces anything.
+    /// Renames a file or a directory. Creates the parents of `to`, and never replaces anything.
     fn rename(&self, from: &str, to: &str) -> Result<(), Fault>;
 
     fn respell(&self, from: &str, to: &str) -> Result<(), Fault>;
@@ -74,7 +87,8 @@ pub(super) trait LocalSide {
     fn relabel(&self, path: &str, modified: Option<i64>, executable: bool) -> Result<(), Fault>;
 
     /// Moves a displaced file to the trash under its former name, and returns its path there.
-    fn discard(&self, displaced: &str, name: &str) -> Result<String, Fault>;
+    /// `is_synced` is false for content that was never uploaded.
+    fn discard(&self, displaced: &str, name: &str, is_synced: bool) -> Result<String, Fault>;
 
     fn create_folder(&self, path: &str) -> Result<(), Fault>;
 
@@ -109,7 +123,11 @@ pub(super) struct Refreshed {
 #[derive(Debug)]
 pub(super) struct Upload<'a> {
     pub(super) path: &'a str,
-    /// The upload fails if the file no longer has this stamp.
+    /// The upload stores exactly this content, or fails.
+    pub(super) cid: Cid,
+    /// Becomes [`RemoteObject::seal`].
+    pub(super) seal: Option<u64>,
+    /// The file's metadata while it had that content.
     pub(super) local: LocalFile,
     pub(super) executable: bool,
     /// The upload fails unless this is the current version.
@@ -144,17 +162,33 @@ pub(super) trait RemoteSide {
     /// Updates the listing to include every acknowledged write. `cursor` is empty at the first sync.
     async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault>;
 
+    /// Returns where the folder is now, if it is empty because it was renamed.
+    async fn moved_to(&self) -> Result<Option<String>, Fault> {
+        Ok(None)
+    }
+
     fn listing(&self) -> Ref<'_, RemoteListing>;
 
     async fn is_available(&self) -> bool;
 
     async fn has_same_bytes(&self, path: &str, object: &RemoteObject) -> Result<bool, Fault>;
 
+    /// Returns those of the paths that had this content earlier, before an edit, deletion or move.
+    async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault>;
+
+    /// Makes the latest version of `path` with this content current again, with its metadata. A
+    /// move may have taken that version to `renamed`.
+    async fn restore(&self, path: &str, cid: Cid, renamed: Option<&str>) -> Result<(), Fault>;
+
+    /// Fails with [`Kind::Full`] unless a transfer of `bytes` to `path` on that side fits.
+    async fn check_room(&self, target: Target, path: &str, bytes: u64) -> Result<(), Fault>;
+
     /// Returns the CID of what was stored.
     async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault>;
 
     async fn download(&self, download: Download<'_>) -> Result<(), Fault>;
 
+    /// Keeps the seal.
     async fn relabel(
         &self,
         path: &str,
@@ -163,8 +197,11 @@ pub(super) trait RemoteSide {
         executable: bool,
     ) -> Result<(), Fault>;
 
-    /// Moves the current version of `from` with its history, unless `to` exists.
-    async fn rename(&self, from: &str, to: &str) -> Result<(), Fault>;
+    /// Moves `from` with its history, unless it has another version or `to` exists.
+    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault>;
+
+    /// Ends the shares and links of a file, or those at and below a key that ends in a slash.
+    async fn end_sharing(&self, key: &str) -> Result<(), Fault>;
 
     /// Announces that the files of a folder will be moved, so that its shares follow them.
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault>;

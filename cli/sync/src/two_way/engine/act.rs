@@ -1,14 +1,17 @@
 //! Orders the actions of a plan and divides them into batches, which share their disk syncs.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cli_plan::two_way::groups::{Install, extent};
+use cli_plan::two_way::ignore::is_ignore_file;
 use cli_plan::two_way::ledger::{FolderIntent, Record};
-use cli_plan::two_way::{FileAction, FileTask, FolderAction, RoundPlan, Target};
+use cli_plan::two_way::{FileAction, FileTask, FolderAction, RoundPlan, Target, subtree};
 use cli_transfer::is_transient;
-use futures::stream::{self, StreamExt, TryStreamExt};
+use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, Fault};
 
+use super::agenda::Batch;
 use super::remote_changes::emptying;
 use super::{Engine, Event, Round};
 use crate::two_way::conflict;
@@ -16,6 +19,8 @@ use crate::two_way::sides::{LocalSide, RemoteSide, changed};
 
 const BATCH_FILES_MAX: usize = 256;
 const BATCH_BYTES_MAX: u64 = 64 << 20;
+/// The most batches of the backlog that run at once, each from another round.
+const LANES_MAX: usize = 3;
 /// The most conflict copies of one file that a computer makes in a day.
 const COPIES_MAX: u32 = 10_000;
 
@@ -59,7 +64,27 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         plan: RoundPlan,
         bytes_max: Option<u64>,
     ) -> Result<Round, Fault> {
-        let RoundPlan { mut files, folders, folder_moves, mut folder_ids, .. } = plan;
+        let RoundPlan { mut files, folders, folder_moves, mut installs, .. } = plan;
+        for key in &plan.replaced {
+            let ended = Box::pin(self.remote.end_sharing(key)).await;
+            if self.unless_failed(key.trim_end_matches('/'), ended).await?.is_none() {
+                return Ok(Round::Acted);
+            }
+        }
+        self.commit(plan.folder_ids)?;
+        // A group that does not fit would stay incomplete, and so hold up the other computers.
+        for task in &files {
+            let Some(bytes) = plan.announced_bytes.get(&task.path) else { continue };
+            let bytes = bytes.saturating_add(task.transfer_bytes().unwrap_or(0));
+            let room = Box::pin(self.remote.check_room(Target::Remote, &task.path, bytes)).await;
+            if self.unless_failed(&task.path, room).await?.is_none() {
+                self.agenda.borrow_mut().note_room(task);
+                return Ok(Round::Acted);
+            }
+        }
+        for folder in &plan.directory_moves {
+            Box::pin(self.move_directory(folder)).await?;
+        }
         for folder in folder_moves {
             // If the marker is refused, the files must still move.
             if folder.needs_marker
@@ -71,65 +96,111 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             Box::pin(self.remote.begin_folder_move(&folder.from, &folder.to)).await?;
         }
-        let mut has_acted = files.iter().any(|task| task.action != FileAction::Record);
-        self.find_similar(&mut files);
-        files.sort_by_cached_key(|task| (phase(task), task.transfer_bytes()));
+        let mut has_acted = files.iter().any(|task| task.action != FileAction::Record)
+            || !installs.is_empty()
+            || !plan.directory_moves.is_empty();
+        self.find_similar(
+            files.iter_mut().chain(installs.iter_mut().flat_map(|it| &mut it.1)).collect(),
+        );
+        files.sort_by_cached_key(|task| {
+            (phase(task), task.state.forced.is_none(), task.transfer_bytes())
+        });
         let (mut removals, additions): (Vec<_>, Vec<_>) =
-            folders.into_iter().partition(|(_, action)| {
-                matches!(action, FolderAction::RemoveDirectory | FolderAction::RemoveMarker { .. })
-            });
+            folders.into_iter().partition(|(_, action)| action.is_removal());
         // A folder needs its marker before its last object is deleted.
         has_acted |= self.change_folders(&additions).await?;
-        let mut queue = self.defer_transfers(files, bytes_max);
-        while let Some(batch) = next_batch(&mut queue) {
+        for batch in self.defer_transfers(files, installs, bytes_max) {
             self.run_batch(&batch).await?;
         }
         removals.reverse();
         has_acted |= self.change_folders(&removals).await?;
-        folder_ids.retain(|(path, _)| self.ledger.borrow().folders.contains(path));
-        self.commit(folder_ids.into_iter().map(|(path, id)| Record::FolderId(path, id)).collect())?;
+        self.commit(self.unsaved.take())?;
         Ok(if has_acted { Round::Acted } else { Round::Quiet })
     }
 
-    /// Runs one batch of the transfers that rounds have left. It may overlap with a round. Returns false
-    /// if there is none.
+    /// Runs a batch of the transfers that rounds have left, and beside it those of other rounds, so that
+    /// a new file passes a long queue. It may overlap with a round. Returns false if there is none.
     pub(crate) async fn transfer_backlog(&self) -> Result<bool, Fault> {
         let _running = self.backlog_lock.lock().await;
-        let Some(batch) = next_batch(&mut self.agenda.borrow_mut().backlog) else {
-            return Ok(false);
-        };
-        let result = self.run_batch(&batch).await;
-        let mut agenda = self.agenda.borrow_mut();
-        agenda.landed.extend(batch.into_iter().map(|task| task.path));
-        result.map(|()| true).inspect_err(|_| agenda.drop_backlog())
+        let mut lanes = FuturesUnordered::new();
+        let mut rounds = BTreeSet::new();
+        let mut outcome = Ok(false);
+        loop {
+            while rounds.len() < LANES_MAX {
+                let backlog = &mut self.agenda.borrow_mut().backlog;
+                // The first lane takes the oldest round, and the others the newest.
+                let mut free = backlog.iter().map(|it| it.round).filter(|it| !rounds.contains(it));
+                let is_oldest_running =
+                    rounds.first().zip(backlog.front()).is_some_and(|(it, next)| *it <= next.round);
+                let round = if is_oldest_running { free.next_back() } else { free.next() };
+                let at = backlog.iter().position(|batch| Some(batch.round) == round);
+                let Some(batch) = at.and_then(|at| backlog.remove(at)) else { break };
+                rounds.insert(batch.round);
+                lanes.push(async move { (self.run_batch(&batch).await, batch) });
+            }
+            let landed = tokio::select! {
+                biased; // a new batch can start after this one too
+                landed = lanes.next() => landed,
+                () = self.has_new_backlog.notified() => continue,
+            };
+            if let Some((result, batch)) = landed {
+                let mut agenda = self.agenda.borrow_mut();
+                rounds.remove(&batch.round);
+                agenda.landed.extend(batch.paths());
+                outcome = outcome.and(result.map(|()| true).inspect_err(|_| agenda.drop_backlog()));
+            }
+            if lanes.is_empty() {
+                return outcome;
+            }
+        }
     }
 
     /// Moves the transfers that would delay the next round to the backlog, and returns the other tasks.
-    fn defer_transfers(&self, tasks: Vec<FileTask>, bytes_max: Option<u64>) -> VecDeque<FileTask> {
+    fn defer_transfers(
+        &self,
+        tasks: Vec<FileTask>,
+        installs: Vec<(Install, Vec<FileTask>)>,
+        bytes_max: Option<u64>,
+    ) -> Vec<Batch> {
         let mut agenda = self.agenda.borrow_mut();
-        let mut kept = VecDeque::new();
+        let round = agenda.round;
         let mut kept_bytes = 0_u64;
         let mut kept_files = 0;
-        for task in tasks {
-            if let Some(bytes) = task.transfer_bytes() {
-                agenda.pending_files += 1;
-                agenda.planned_bytes = agenda.planned_bytes.saturating_add(bytes);
-                let total = kept_bytes.saturating_add(bytes);
-                if bytes_max.is_some_and(|max| total > max || kept_files == BATCH_FILES_MAX) {
-                    agenda.in_flight.insert(task.path.clone());
-                    agenda.backlog.push_back(task);
-                    continue;
-                }
+        let mut is_kept = |tasks: &[FileTask]| {
+            let files = tasks.iter().filter_map(FileTask::transfer_bytes).count();
+            let bytes =
+                tasks.iter().filter_map(FileTask::transfer_bytes).fold(0, u64::saturating_add);
+            agenda.pending_files += files as u64;
+            agenda.planned_bytes = agenda.planned_bytes.saturating_add(bytes);
+            let total = kept_bytes.saturating_add(bytes);
+            let fits =
+                bytes_max.is_none_or(|max| total <= max && kept_files + files <= BATCH_FILES_MAX);
+            if fits {
                 kept_bytes = total;
-                kept_files += 1;
+                kept_files += files;
             }
-            kept.push_back(task);
-        }
+            // The rules must not change while a later round runs.
+            fits || tasks.iter().any(|task| is_ignore_file(&task.path))
+        };
+        let tasks: (VecDeque<_>, _) =
+            tasks.into_iter().partition(|it| is_kept(std::slice::from_ref(it)));
+        let installs: (Vec<_>, _) = installs.into_iter().partition(|(_, tasks)| is_kept(tasks));
+        let [kept, deferred] =
+            [(tasks.0, installs.0), (tasks.1, installs.1)].map(|(mut queue, installs)| {
+                let single =
+                    std::iter::from_fn(|| next_batch(&mut queue)).map(|tasks| (None, tasks));
+                let all = single
+                    .chain(installs.into_iter().map(|(install, tasks)| (Some(install), tasks)));
+                Vec::from_iter(all.map(|(install, tasks)| Batch { tasks, install, round }))
+            });
+        agenda.in_flight.extend(deferred.iter().flat_map(Batch::paths));
+        agenda.backlog.extend(deferred);
+        self.has_new_backlog.notify_one();
         kept
     }
 
     /// Points each transfer to a file on its target side that has the same content, if there is one.
-    fn find_similar(&self, tasks: &mut [FileTask]) {
+    fn find_similar(&self, tasks: Vec<&mut FileTask>) {
         let content = |task: &FileTask| {
             let FileAction::Copy(target) = task.action else { return None };
             Some((target, task.state.cid_towards(target)?))
@@ -137,7 +208,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let ledger = self.ledger.borrow();
         let discarded = self.discarded.borrow();
         let mut found: BTreeMap<(Target, Cid), Option<&String>> =
-            tasks.iter().filter_map(content).map(|key| (key, None)).collect();
+            tasks.iter().filter_map(|task| content(task)).map(|key| (key, None)).collect();
         if found.is_empty() {
             return;
         }
@@ -155,9 +226,20 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
     }
 
-    async fn run_batch(&self, batch: &[FileTask]) -> Result<(), Fault> {
+    async fn run_batch(&self, batch: &Batch) -> Result<(), Fault> {
+        let result = match &batch.install {
+            Some(install) => Box::pin(self.install(install, &batch.tasks)).await,
+            None => self.run_tasks(&batch.tasks).await,
+        };
+        let mut agenda = self.agenda.borrow_mut();
+        agenda.pending_files = agenda.pending_files.saturating_sub(batch.transfers());
+        batch.tasks.iter().for_each(|task| agenda.note_room(task));
+        result
+    }
+
+    async fn run_tasks(&self, batch: &[FileTask]) -> Result<(), Fault> {
         let Some(phase) = batch.first().map(phase) else { return Ok(()) };
-        let result = match phase {
+        match phase {
             Phase::Record => {
                 let records =
                     batch.iter().map(|it| Record::File(it.path.clone(), it.state.agreement()));
@@ -175,12 +257,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 Target::Local => Box::pin(self.change_files(batch)).await,
                 Target::Remote => Box::pin(self.change_objects(batch)).await,
             },
-        };
-        if matches!(phase, Phase::Copy(_)) {
-            let mut agenda = self.agenda.borrow_mut();
-            agenda.pending_files = agenda.pending_files.saturating_sub(batch.len() as u64);
         }
-        result
     }
 
     /// Runs `work` on several items at once. Returns those that succeeded, and records the failures.
@@ -192,12 +269,21 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     ) -> Result<Vec<(&'t T, V)>, Fault> {
         let work = &work;
         let results = stream::iter(items).map(|item| async move {
-            let result = self.unless_outage(Box::pin(work(item)).await).await?;
-            let value = result.map_err(|fault| self.agenda.borrow_mut().fail(path(item), fault));
-            Ok::<_, Fault>(value.ok().map(|value| (item, value)))
+            let value = self.unless_failed(path(item), Box::pin(work(item)).await).await?;
+            Ok::<_, Fault>(value.map(|value| (item, value)))
         });
         let results: Vec<_> = results.buffer_unordered(self.settings.jobs).try_collect().await?;
         Ok(results.into_iter().flatten().collect())
+    }
+
+    /// Returns the value, or records the failure of this path.
+    pub(super) async fn unless_failed<V>(
+        &self,
+        path: &str,
+        result: Result<V, Fault>,
+    ) -> Result<Option<V>, Fault> {
+        let result = self.unless_outage(result).await?;
+        Ok(result.map_err(|fault| self.agenda.borrow_mut().fail(path, fault)).ok())
     }
 
     /// Turns the error of one path into that of the round, if every other path would time out too.
@@ -274,12 +360,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             // The vacated name must not look like a deletion.
             self.commit(batch.iter().map(|task| Record::File(task.path.clone(), None)).collect())?;
         }
+        let local = batch.iter().filter(|_| target == Target::Local);
+        let open = self.open_files(local.map(|task| task.path.clone()).collect()).await?;
         let rename = async |task: &FileTask| {
             let content = task.state.local_cid.filter(|_| target == Target::Local);
             let copy = self.conflict_path(&task.path, content)?;
-            if target == Target::Remote {
-                self.remote.rename(&task.path, &copy).await?;
+            if let Some(object) = task.state.remote.filter(|_| target == Target::Remote) {
+                self.remote.rename(&task.path, object.version, &copy).await?;
             } else {
+                self.check_closed(task, &open)?;
                 self.check_unchanged(task)?;
                 self.local.rename(&task.path, &copy)?;
                 // Two edits of one file usually share most of their blocks.
@@ -287,10 +376,17 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     .borrow_mut()
                     .extend(task.state.remote.map(|it| (it.cid, copy.clone())));
             }
-            self.report_conflict(&task.path, copy, target);
-            Ok(())
+            Ok(copy)
         };
-        self.for_each(batch, |task| &task.path, rename).await.map(drop)
+        let copies = self.for_each(batch, |task| &task.path, rename).await?;
+        // A program that has opened a file meanwhile looks for its side files under the old name.
+        let open = self.open_files(copies.iter().map(|(_, copy)| copy.clone()).collect()).await?;
+        for (task, copy) in copies {
+            if !open.contains(&copy) || self.local.rename(&copy, &task.path).is_err() {
+                self.report_conflict(&task.path, copy, target);
+            }
+        }
+        Ok(())
     }
 
     /// Returns a free name for a conflict copy, or the name under which another computer has already
@@ -303,23 +399,28 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let name = |number| conflict::copy_path(path, &label, number, bytes_max);
         let start = conflict::common_start(&name(1)).to_owned();
         let saved = remote.range(start.clone()..).take_while(|(key, _)| key.starts_with(&start));
-        let saved =
-            saved.filter(|(key, object)| Some(object.cid) == content && conflict::is_copy(key));
-        let unused = (1..=COPIES_MAX)
-            .map(name)
-            .filter(|it| !remote.contains_key(it) && !ledger.folders.contains(it));
+        let saved = saved.filter(|(key, object)| {
+            Some(object.cid) == content && object.seal.is_none() && conflict::is_copy(key)
+        });
+        let unused = (1..=COPIES_MAX).map(name).filter(|it| {
+            extent(it).iter().all(|name| subtree(&remote, name).next().is_none())
+                && !ledger.folders.contains(it)
+        });
         let is_free = |copy: &String| {
             !ledger.files.contains_key(copy)
                 && !self.agenda.borrow().in_flight.contains(copy)
                 && self.local.exists(copy).is_ok_and(|exists| !exists)
         };
-        saved.map(|(key, _)| key.clone()).chain(unused).find(is_free).ok_or_else(|| changed(path))
+        saved
+            .map(|(key, _)| key.clone())
+            .chain(unused)
+            .find(|copy| extent(copy).iter().all(is_free))
+            .ok_or_else(|| changed(path))
     }
 
     pub(super) fn report_conflict(&self, path: &str, copy: String, side: Target) {
         let mut agenda = self.agenda.borrow_mut();
-        agenda.revisit(&copy);
-        agenda.postponed.insert(copy.clone());
+        agenda.postpone(copy.clone());
         agenda.events.push(Event::Conflict { path: path.to_owned(), copy, side });
     }
 
@@ -327,13 +428,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) fn check_unchanged(&self, task: &FileTask) -> Result<(), Fault> {
         let is_unchanged = match task.state.local {
             Some(seen) => self.local.stat(&task.path)?.is_some_and(|file| file.stamp == seen.stamp),
-            None => !self.local.has_file(&task.path)?,
+            None => task.state.is_vacated || !self.local.has_file(&task.path)?,
         };
         if is_unchanged { Ok(()) } else { Err(changed(&task.path)) }
-    }
-
-    /// Returns the record that counts these deletions towards a mass deletion.
-    pub(super) fn count_deletions(&self, deleted: usize) -> Option<Record> {
-        (deleted > 0).then(|| Record::Deletions(self.ledger.borrow().deletions.after(deleted)))
     }
 }

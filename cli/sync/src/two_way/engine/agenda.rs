@@ -2,14 +2,41 @@
 //! because the first round looks at everything.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use cli_base::target::parents;
-use cli_plan::two_way::{FileAction, FileTask, Target};
+use cli_plan::two_way::groups::{Group, Install};
+use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target};
 use cli_transfer::scope::Scope;
 use cli_transfer::{FILE_ATTEMPTS_MAX, is_transient};
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
 
 use crate::two_way::sides::is_race;
+
+/// How often to look whether a program has finished with a file, in case no event says so.
+const OPEN_RECHECK: Duration = Duration::from_secs(5);
+/// How long related changes wait for the next of their kind.
+const GATHER_TIME: Duration = Duration::from_secs(2);
+
+/// Tasks that share their disk syncs.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) tasks: Vec<FileTask>,
+    pub(super) install: Option<Install>,
+    /// The number of the round that planned it.
+    pub(super) round: u64,
+}
+
+impl Batch {
+    pub(super) fn transfers(&self) -> u64 {
+        self.tasks.iter().filter_map(FileTask::transfer_bytes).count() as u64
+    }
+
+    pub(super) fn paths(&self) -> impl Iterator<Item = String> {
+        let members = self.install.iter().flat_map(|install| install.seen.keys());
+        self.tasks.iter().map(|task| &task.path).chain(members).cloned()
+    }
+}
 
 #[derive(Debug)]
 pub(crate) enum Event {
@@ -25,6 +52,8 @@ pub(crate) enum Event {
         side: Target,
     },
     RolledBack,
+    /// A file of an undone burst could not be brought back.
+    NotRestored(Fault),
 }
 
 /// Why a path is not synced, although it is not ignored.
@@ -55,13 +84,22 @@ pub(crate) struct Agenda {
     pub(crate) pending_files: u64,
     /// The bytes of all transfers since the last time that none was pending.
     pub(crate) planned_bytes: u64,
-    pub(super) backlog: VecDeque<FileTask>,
+    pub(super) backlog: VecDeque<Batch>,
+    pub(super) round: u64,
+    /// What the last round held, and saw there. Every round looks at these paths again.
+    pub(super) held: BTreeMap<String, (Reason, Box<FileState>)>,
+    pub(super) incomplete: BTreeMap<String, Group>,
+    pub(super) kept_folders: Vec<(String, Target)>,
+    /// The side that had no room, for each such failure.
+    without_room: BTreeMap<String, Target>,
+    /// How many related changes are waiting for more, and when the last one came.
+    gathered: Option<(usize, Instant)>,
     /// The paths that belong to the backlog. A round leaves them alone.
-    pub(super) in_flight: BTreeSet<String>,
+    pub(crate) in_flight: BTreeSet<String>,
     /// The paths that leave `in_flight` at the next round. The current one has outdated facts about them.
     pub(super) landed: Vec<String>,
     /// The paths that the current round has paused for only a short time.
-    pub(super) postponed: BTreeSet<String>,
+    pub(crate) postponed: BTreeSet<String>,
     pub(super) refused_moves: BTreeSet<String>,
     attempts: BTreeMap<String, u32>,
 }
@@ -81,6 +119,7 @@ impl Agenda {
         for path in std::mem::take(&mut self.failures).into_keys().chain(unreadable) {
             self.revisit(&path);
         }
+        self.without_room.clear();
         self.attempts.clear();
         self.refused_moves.clear();
     }
@@ -93,7 +132,52 @@ impl Agenda {
         !self.has_backlog() && self.unsettled == 0 && self.failures.is_empty()
     }
 
+    /// Returns the sorted paths that wait for each reason.
+    pub(crate) fn waiting(&self) -> BTreeMap<Reason, Vec<String>> {
+        let held = self.held.iter().map(|(path, (reason, _))| (path, *reason));
+        let full = self.without_room.iter().filter(|(path, _)| self.is_full(path));
+        let mut waiting: BTreeMap<Reason, Vec<String>> = BTreeMap::new();
+        for (path, reason) in held.chain(full.map(|(path, side)| (path, Reason::NoRoom(*side)))) {
+            waiting.entry(reason).or_default().push(path.clone());
+        }
+        waiting
+    }
+
+    /// Returns when a round is due although nothing has changed.
+    pub(crate) fn recheck_after(&self) -> Option<Duration> {
+        self.held.values().any(|(reason, _)| *reason == Reason::Open).then_some(OPEN_RECHECK)
+    }
+
+    pub(super) fn bursts(&self) -> BTreeSet<Reason> {
+        self.held.values().map(|(reason, _)| *reason).filter(|reason| reason.is_burst()).collect()
+    }
+
+    fn is_full(&self, path: &str) -> bool {
+        self.failures.get(path).is_some_and(|fault| fault.kind == Kind::Full)
+    }
+
+    /// Notes the side of a task that has failed for lack of room.
+    pub(super) fn note_room(&mut self, task: &FileTask) {
+        if let Some(side) = task.action.target().filter(|_| self.is_full(&task.path)) {
+            self.without_room.insert(task.path.clone(), side);
+        }
+    }
+
+    /// Returns whether this many related changes should wait, because their number is still growing.
+    pub(super) fn gathers(&mut self, count: usize, now: Instant) -> bool {
+        let since = self.gathered.filter(|(known, _)| count <= *known).map_or(now, |(_, at)| at);
+        self.gathered = (count > 0).then_some((count, since));
+        now < since + GATHER_TIME
+    }
+
+    /// Makes the next round look at a path, even if the current one has yet to narrow the scope.
+    pub(super) fn postpone(&mut self, path: String) {
+        self.revisit(&path);
+        self.postponed.insert(path);
+    }
+
     pub(super) fn begin_round(&mut self) {
+        self.round += 1;
         for path in std::mem::take(&mut self.landed) {
             self.in_flight.remove(&path);
             self.revisit(&path);
@@ -121,9 +205,9 @@ impl Agenda {
 
     /// Returns the transfers that have not begun to the planner.
     pub(super) fn drop_backlog(&mut self) {
-        for task in std::mem::take(&mut self.backlog) {
-            self.pending_files = self.pending_files.saturating_sub(1);
-            self.landed.push(task.path);
+        for batch in std::mem::take(&mut self.backlog) {
+            self.pending_files = self.pending_files.saturating_sub(batch.transfers());
+            self.landed.extend(batch.paths());
         }
     }
 
@@ -137,6 +221,12 @@ impl Agenda {
 
     pub(super) fn succeed(&mut self, task: &FileTask) {
         self.attempts.remove(&task.path);
+        if let FileAction::Delete(side) = task.action {
+            // The deletion may have made room.
+            for (path, _) in Vec::from_iter(self.without_room.extract_if(.., |_, it| *it == side)) {
+                self.change(&path);
+            }
+        }
         let bytes = task.transfer_bytes().unwrap_or(0);
         self.events.push(Event::Done {
             path: task.path.clone(),

@@ -1,32 +1,19 @@
 //! Downloads, moves, relabels and deletes local files.
 //!
 //! A program can write to a file at any moment, so a check before replacing it proves nothing. The
-//! engine first moves the file out of the folder and compares it there. The code that completes a
-//! change looks only at the disk, so it also serves after a crash.
+//! engine first moves the file out of the folder and compares it there, in `completion`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use cli_plan::two_way::base::{Base, RemoteObject};
-use cli_plan::two_way::ledger::{Displaced, LocalIntent, Record, Staged};
-use cli_plan::two_way::{FileAction, FileState, FileTask, Target};
-use protocol_base::fault_injection::Bug;
+use cli_plan::two_way::ignore::is_ignore_file;
+use cli_plan::two_way::ledger::{Displaced, Flag, LocalIntent, Record, Staged};
+use cli_plan::two_way::{FileAction, FileState, FileTask};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault};
 
 use super::Engine;
 use crate::two_way::sides::{DISPLACED_SUFFIX, Download, LocalSide, RemoteSide, STAGING, changed};
-
-/// The most discarded files to remember as sources of blocks.
-const DISCARDED_MAX: usize = 10_000;
-
-/// What has become of the file that was to replace a displaced one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Successor {
-    /// The change is a deletion.
-    None,
-    Installed,
-    Abandoned,
-}
 
 fn staging_path(key: &str, suffix: &str) -> String {
     format!("{STAGING}/{}{suffix}", Cid::of(Codec::Raw, key.as_bytes()))
@@ -34,19 +21,45 @@ fn staging_path(key: &str, suffix: &str) -> String {
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) async fn change_files(&self, batch: &[FileTask]) -> Result<(), Fault> {
-        let prepared =
-            self.for_each(batch, |task| &task.path, async |task| self.prepare(task).await).await?;
+        let prepare = async |task: &FileTask| {
+            self.check_unchanged(task)?;
+            self.prepare(task).await
+        };
+        self.make_changes(self.for_each(batch, |task| &task.path, prepare).await?).await
+    }
+
+    pub(super) async fn record_intents(
+        &self,
+        prepared: &[(&FileTask, LocalIntent)],
+    ) -> Result<(), Fault> {
         let staged = prepared.iter().filter_map(|(_, intent)| match intent {
             LocalIntent::Replace { new, .. } => new.as_ref().map(|new| new.path.clone()),
-            LocalIntent::Move { .. } | LocalIntent::Relabel { .. } => None,
+            LocalIntent::Move { .. } | LocalIntent::Relabel { .. } | LocalIntent::Follow { .. } => {
+                None
+            }
         });
         let records = prepared
             .iter()
             .map(|(task, it)| Record::LocalIntent(task.path.clone(), Some(it.clone())));
-        self.flush_and_commit(staged.collect(), records.collect()).await?;
+        let changes_rules = prepared.iter().any(|(task, _)| task.paths().any(is_ignore_file));
+        let flag = changes_rules.then_some(Record::Flag(Flag::RemoteRules, true));
+        self.flush_and_commit(staged.collect(), flag.into_iter().chain(records).collect()).await
+    }
+
+    pub(super) async fn make_changes(
+        &self,
+        prepared: Vec<(&FileTask, LocalIntent)>,
+    ) -> Result<(), Fault> {
+        self.record_intents(&prepared).await?;
+        let existing = prepared
+            .iter()
+            .flat_map(|(it, _)| it.paths().skip(usize::from(it.state.local.is_none())));
+        let open = self.open_files(existing.map(str::to_owned).collect()).await?;
         let mut intents = Vec::new();
         for (task, mut intent) in prepared {
-            match self.begin_change(task, &mut intent) {
+            let is_relabel = matches!(intent, LocalIntent::Relabel { .. });
+            let checked = if is_relabel { Ok(()) } else { self.check_closed(task, &open) };
+            match checked.and_then(|()| self.begin_change(task, &mut intent)) {
                 Ok(()) => self.agenda.borrow_mut().succeed(task),
                 Err(fault) => self.agenda.borrow_mut().fail(&task.path, fault),
             }
@@ -55,7 +68,18 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.complete_changes(intents).await
     }
 
-    async fn prepare(&self, task: &FileTask) -> Result<LocalIntent, Fault> {
+    pub(super) fn check_closed(
+        &self,
+        task: &FileTask,
+        open: &BTreeSet<String>,
+    ) -> Result<(), Fault> {
+        match task.paths().find(|path| open.contains(*path)) {
+            Some(path) => Err(changed(path)),
+            None => self.check_alone(task),
+        }
+    }
+
+    pub(super) async fn prepare(&self, task: &FileTask) -> Result<LocalIntent, Fault> {
         if let FileAction::Move { from, base, .. } = &task.action {
             return Ok(LocalIntent::Move { from: from.clone(), base: **base });
         }
@@ -64,27 +88,29 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 base: relabelled(&task.state).ok_or_else(|| changed(&task.path))?,
             });
         }
-        self.check_unchanged(task)?;
         let new = match task.state.remote {
             Some(object) => Some(self.stage(task, object).await?),
             None => None,
         };
+        Ok(LocalIntent::Replace { old: self.displacement(task), new })
+    }
+
+    pub(super) fn displacement(&self, task: &FileTask) -> Option<Displaced> {
         let revision = self.ledger.borrow().revision.clone();
         let path = staging_path(
             &format!("{} {} {}", revision.id, revision.sequence, task.path),
             DISPLACED_SUFFIX,
         );
-        Ok(LocalIntent::Replace {
-            old: task.state.local_cid.map(|expected| Displaced { path, expected }),
-            new,
-        })
+        task.state.local_cid.map(|expected| Displaced { path, expected })
     }
 
     async fn stage(&self, task: &FileTask, object: RemoteObject) -> Result<Staged, Fault> {
         let FileTask { path, state, .. } = task;
         // The name is the same in every run, so that an interrupted download resumes.
         let staged = staging_path(&format!("{} {path}", object.cid), ".new");
-        let seed = task.similar.as_deref().or(state.local.map(|_| path.as_str()));
+        // The state of a group in conflict has no local files, but they are still in place.
+        let has_old = state.local.is_some() || state.seal.is_some();
+        let seed = task.similar.as_deref().or(has_old.then_some(path.as_str()));
         self.remote.download(Download { path, object, staged: &staged, seed }).await?;
         self.local.relabel(
             &staged,
@@ -128,115 +154,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 old.iter().try_for_each(|old| self.local.rename(path, &old.path))?;
                 new.iter().try_for_each(|new| self.local.rename(&new.path, path))
             }
+            LocalIntent::Follow { to, .. } => self.local.rename(path, to),
         }
-    }
-
-    pub(super) async fn complete_interrupted_changes(&self) -> Result<(), Fault> {
-        let mut intents = Vec::from_iter(self.ledger.borrow().local_intents.clone());
-        intents.retain(|(path, _)| !self.agenda.borrow().in_flight.contains(path));
-        self.complete_changes(intents).await
-    }
-
-    /// Finds out how far each change has come, disposes of the displaced files, and records the bases.
-    async fn complete_changes(&self, intents: Vec<(String, LocalIntent)>) -> Result<(), Fault> {
-        let mut displaced = Vec::new();
-        for (_, intent) in &intents {
-            if let LocalIntent::Replace { old: Some(old), .. } = intent
-                && self.local.exists(&old.path)?
-            {
-                displaced.push(old.path.clone());
-            }
-        }
-        let cids =
-            self.local.hash(&displaced).await?.into_iter().map(|it| it.ok().map(|(_, cid)| cid));
-        let displaced: BTreeMap<String, Option<Cid>> = displaced.into_iter().zip(cids).collect();
-        let mut touched = Vec::new();
-        let mut records = Vec::new();
-        let mut deleted = 0;
-        for (path, intent) in intents {
-            let mut record = Record::LocalIntent(path.clone(), None);
-            match intent {
-                LocalIntent::Relabel { base } => {
-                    let file = self.local.stat(&path)?;
-                    if file.is_some_and(|it| {
-                        it.modified == base.local.modified && it.executable == base.local.executable
-                    }) {
-                        record = Record::File(path.clone(), Some(base));
-                    }
-                }
-                LocalIntent::Move { from, base } => {
-                    let has_arrived = self.local.stat(&path)?.is_some_and(|file| {
-                        file.id.map_or(file.modified == base.local.modified, |_| {
-                            file.id == base.local.id
-                        })
-                    });
-                    if has_arrived {
-                        records.push(Record::File(from.clone(), None));
-                        record = Record::File(path.clone(), Some(base));
-                    }
-                    touched.push(from);
-                }
-                LocalIntent::Replace { old, new } => {
-                    let successor = match &new {
-                        Some(new) if self.local.exists(&new.path)? => Successor::Abandoned,
-                        Some(_) => Successor::Installed,
-                        None => Successor::None,
-                    };
-                    if let Some(old) = old
-                        && let Some(cid) = displaced.get(&old.path)
-                    {
-                        touched.push(self.dispose(&path, &old, *cid, successor)?);
-                    }
-                    if new.is_none() && !self.local.exists(&path)? {
-                        deleted += 1;
-                        record = Record::File(path.clone(), None);
-                    } else if let Some(new) = new.filter(|_| successor == Successor::Installed) {
-                        // If the staged file was removed instead, the name must not look deleted.
-                        record = Record::File(
-                            path.clone(),
-                            self.local.exists(&path)?.then_some(new.base),
-                        );
-                    }
-                }
-            }
-            records.push(record);
-            touched.push(path);
-        }
-        records.extend(self.count_deletions(deleted));
-        self.flush_and_commit(touched, records).await
-    }
-
-    /// Moves a displaced file, whose content is `cid`, to the trash or back into the folder. Returns its new path.
-    fn dispose(
-        &self,
-        path: &str,
-        old: &Displaced,
-        cid: Option<Cid>,
-        successor: Successor,
-    ) -> Result<String, Fault> {
-        let is_expected = cid == Some(old.expected) || self.bugs.has(Bug::DiscardUnchecked);
-        let belongs_at_path =
-            successor == Successor::Abandoned || (successor == Successor::None && !is_expected);
-        if belongs_at_path && self.local.rename(&old.path, path).is_ok() {
-            return Ok(path.to_owned());
-        }
-        if is_expected {
-            let in_trash = self.local.discard(&old.path, path)?;
-            let mut discarded = self.discarded.borrow_mut();
-            if discarded.len() < DISCARDED_MAX {
-                discarded.insert(old.expected, in_trash.clone());
-            }
-            return Ok(in_trash);
-        }
-        let keep_beside = |path: &str| {
-            let copy = self.conflict_path(path, None)?;
-            self.local.rename(&old.path, &copy).map(|()| copy)
-        };
-        // A file may have taken the name of a parent directory.
-        let copy =
-            keep_beside(path).or_else(|_| keep_beside(path.rsplit('/').next().unwrap_or(path)))?;
-        self.report_conflict(path, copy.clone(), Target::Local);
-        Ok(copy)
     }
 }
 

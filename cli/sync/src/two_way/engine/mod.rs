@@ -8,9 +8,15 @@
 //! - Without a base, both sides are merged and nothing is deleted.
 //! - An ignored, skipped or unreadable path is never a deletion.
 //! - The listing of a shared folder counts only if the share is still in place after it.
+//! - A file that is open for writing keeps its name.
+//! - A group changes locally as a whole, and only to a set that one writer has stored.
+//! - Nothing is written under a reused name until the shares of the old item have moved or ended.
 
 mod act;
 mod agenda;
+mod completion;
+mod consent;
+mod groups;
 mod local_changes;
 mod observe;
 mod remote_changes;
@@ -20,10 +26,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cli_base::target::parents;
-use cli_plan::two_way::base::{DeletionCount, LocalFile};
-use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules};
-use cli_plan::two_way::ledger::{Ledger, Record, Revision};
-use cli_plan::two_way::{FileAction, RoundPlan, Target};
+use cli_plan::two_way::base::LocalFile;
+use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules, is_ignore_file};
+use cli_plan::two_way::ledger::{Flag, Ledger, Record, Revision};
+use cli_plan::two_way::{FileAction, FileTask, RoundPlan, Target};
 use cli_transfer::is_transient;
 use cli_transfer::scope::Scope;
 use protocol_base::fault_injection::{Bug, Bugs};
@@ -78,8 +84,11 @@ pub(super) struct Engine<L, R> {
     hashes: RefCell<BTreeMap<String, (LocalFile, Cid)>>,
     /// Where recently discarded content is, in case another name needs it.
     discarded: RefCell<BTreeMap<Cid, String>>,
-    /// The files of the mass deletion that holds the sync.
-    held_files: RefCell<Vec<String>>,
+    /// Where the recent contents of each path are in the trash.
+    trashed: RefCell<BTreeMap<(String, Cid), String>>,
+    /// Records that go with the next commit, which saves a disk sync.
+    unsaved: RefCell<Vec<Record>>,
+    has_new_backlog: tokio::sync::Notify,
     /// Held while a batch of the backlog runs.
     backlog_lock: tokio::sync::Mutex<()>,
     bugs: Bugs,
@@ -96,7 +105,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             settings,
             hashes: RefCell::default(),
             discarded: RefCell::default(),
-            held_files: RefCell::default(),
+            trashed: RefCell::default(),
+            unsaved: RefCell::default(),
+            has_new_backlog: tokio::sync::Notify::new(),
             backlog_lock: tokio::sync::Mutex::default(),
             bugs: Bugs::injected(),
         }
@@ -107,36 +118,34 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.agenda.borrow_mut().begin_round();
         self.complete_interrupted_changes().await?;
         if !self.refresh().await? {
-            return Ok(self.hold(Hold::OtherBucket));
+            let mut agenda = self.agenda.borrow_mut();
+            agenda.drop_backlog();
+            agenda.held.clear();
+            return Ok(Round::Held(Hold::OtherBucket));
         }
         // An ignore file that is half saved would let ignored files through.
-        if is_unsettled(IGNORE_FILE) {
+        if is_unsettled(IGNORE_FILE)
+            || self.ledger.borrow().rules.iter().flatten().any(|(path, _)| is_unsettled(path))
+        {
             self.agenda.borrow_mut().unsettled += 1;
             return Ok(Round::Quiet);
         }
         let loaded = self.load_rules();
-        if loaded.is_err() || self.has_new_remote_rules() {
-            let scope = Scope { paths: [IGNORE_FILE.to_owned()].into() };
-            let mut plan = self.examine(Some(scope), is_unsettled).await?;
-            // An ignore file with an error would stop the other computers too.
-            plan.files.retain(|it| loaded.is_ok() || it.action != FileAction::Copy(Target::Remote));
-            if !plan.is_mass_deletion && self.act(plan, None).await? == Round::Acted {
+        let mut paths = self.new_remote_rules();
+        paths.extend(loaded.is_err().then(|| IGNORE_FILE.to_owned()));
+        if !paths.is_empty() {
+            let plan = Box::pin(self.examine(Some(Scope { paths }), is_unsettled)).await?;
+            if Box::pin(self.act(plan, None)).await? == Round::Acted {
                 return Ok(Round::Acted);
             }
         }
         loaded?;
-        let scope = self.agenda.borrow().scope.clone();
-        let plan = self.examine(scope, is_unsettled).await?;
-        if plan.is_mass_deletion {
-            let hold = Hold::Deletions {
-                local: plan.local_losses.len(),
-                remote: plan.remote_losses.len(),
-            };
-            self.held_files.replace([plan.local_losses, plan.remote_losses].concat());
-            return Ok(self.hold(hold));
-        }
+        let plan = Box::pin(self.examine(None, is_unsettled)).await?;
         self.agenda.borrow_mut().narrow(paths_to_revisit(&plan));
-        self.act(plan, self.settings.round_bytes_max).await
+        if Box::pin(self.put_back()).await? {
+            return Ok(Round::Acted);
+        }
+        Box::pin(self.act(plan, self.settings.round_bytes_max)).await
     }
 
     /// Returns the plan of a first round, or `None` if the bucket is not the one that was synced.
@@ -145,7 +154,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             return Ok(None);
         }
         self.load_rules()?;
-        self.examine(None, &|_| false).await.map(Some)
+        let mut plan = self.examine(None, &|_| false).await?;
+        plan.files.extend(plan.directory_moves.drain(..).flat_map(|folder| folder.tasks));
+        for (install, mut tasks) in plan.installs.drain(..) {
+            if let Some(anchor) = tasks.first_mut().filter(|_| install.is_conflict) {
+                anchor.action = FileAction::SetAside(Target::Local);
+            }
+            plan.files.extend(tasks);
+        }
+        Ok(Some(plan))
     }
 
     /// Brings the remote listing up to date. Returns false if the base belongs to another bucket.
@@ -154,6 +171,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let cursor = self.ledger.borrow().cursor.clone();
         if !cursor.is_empty() && self.ledger.borrow().location != location {
             return Ok(false);
+        }
+        if self.ledger.borrow().revision.sequence == 0 {
+            self.commit(vec![Record::Flag(Flag::Merging, true)])?;
         }
         let refreshed = self.remote.refresh(&cursor).await;
         if !refreshed.as_ref().is_err_and(is_transient)
@@ -172,11 +192,18 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             None => self.agenda.borrow_mut().scope = None,
         }
         let is_rolled_back = refreshed.continuity == Continuity::RolledBack;
-        if refreshed.continuity == Continuity::Replaced {
+        let has_base = !self.ledger.borrow().files.is_empty();
+        if refreshed.continuity == Continuity::Replaced
+            || (has_base && Box::pin(self.remote.moved_to()).await?.is_some())
+        {
             return Ok(false);
         }
         if cursor.is_empty() || (is_rolled_back && !self.bugs.has(Bug::KeepBaseAfterRecovery)) {
             self.forget_base().await?;
+            // After a recovery, the directory is the newer side.
+            self.commit(Vec::from_iter(
+                is_rolled_back.then_some(Record::Flag(Flag::Merging, false)),
+            ))?;
             self.agenda.borrow_mut().events.extend(is_rolled_back.then_some(Event::RolledBack));
         }
         if has_changes || self.ledger.borrow().cursor.is_empty() {
@@ -193,41 +220,46 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.agenda.borrow_mut().begin_round();
         self.complete_interrupted_changes().await?;
         self.agenda.borrow_mut().scope = None;
-        self.commit(vec![Record::Restart { location: self.remote.location() }])
-    }
-
-    /// Allows this many deletions beyond the usual limit.
-    pub(super) fn confirm_deletions(&self, confirmed: usize) -> Result<(), Fault> {
-        self.commit(vec![Record::Deletions(DeletionCount { recent: 0, confirmed })])
-    }
-
-    /// Makes the next round copy back the files of the held deletion, and any deleted folders.
-    pub(super) fn undo_deletions(&self) -> Result<(), Fault> {
-        let mut records: Vec<Record> =
-            self.held_files.take().into_iter().map(|path| Record::File(path, None)).collect();
-        records.extend(
-            self.ledger.borrow().folders.iter().map(|path| Record::Folder(path.clone(), false)),
-        );
-        records.push(Record::Deletions(DeletionCount::default()));
-        self.agenda.borrow_mut().scope = None;
+        let mut records = vec![
+            Record::Restart { location: self.remote.location() },
+            Record::Flag(Flag::Merging, true),
+        ];
+        // No earlier release has skipped anything in a folder that was never synced.
+        let is_new = self.ledger.borrow().location.is_empty();
+        records.extend(is_new.then(|| Record::Rules(BTreeMap::new())));
         self.commit(records)
     }
 
-    /// Ends a burst of changes, so that later deletions are counted afresh.
+    /// Makes the next round copy back whatever either side has deleted since the last one.
+    pub(super) fn forget_deletions(&self) -> Result<(), Fault> {
+        if self.ledger.borrow().revision.sequence == 0 || self.bugs.has(Bug::SendOldDeletions) {
+            return Ok(());
+        }
+        self.agenda.borrow_mut().scope = None;
+        self.commit(vec![Record::ForgetDeletions, Record::Rest])
+    }
+
+    /// Ends a burst of changes, so that later ones are counted afresh. A held burst does not end.
     pub(super) fn rest(&self) -> Result<(), Fault> {
         self.discarded.take();
+        self.trashed.take();
         if self.agenda.borrow().is_done() {
             self.hashes.take();
         }
-        if self.ledger.borrow().deletions == DeletionCount::default() {
-            return Ok(());
-        }
-        self.confirm_deletions(0)
+        let agenda = self.agenda.borrow();
+        let has_approvals = !self.ledger.borrow().approved.is_empty();
+        let has_ended = if has_approvals {
+            !agenda.has_backlog()
+        } else {
+            !self.ledger.borrow().burst.is_empty()
+        };
+        self.commit(Vec::from_iter(
+            (has_ended && agenda.bursts().is_empty()).then_some(Record::Rest),
+        ))
     }
 
-    fn hold(&self, hold: Hold) -> Round {
-        self.agenda.borrow_mut().drop_backlog();
-        Round::Held(hold)
+    fn has_flag(&self, flag: Flag) -> bool {
+        self.ledger.borrow().flags.contains(&flag)
     }
 
     fn load_rules(&self) -> Result<(), Fault> {
@@ -241,15 +273,27 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(())
     }
 
-    fn has_new_remote_rules(&self) -> bool {
-        let synced_cid = self.ledger.borrow().base(IGNORE_FILE).map(|base| base.remote_cid);
-        self.remote.listing().get(IGNORE_FILE).is_some_and(|object| Some(object.cid) != synced_cid)
+    /// Returns the ignore files that must be downloaded before anything is uploaded.
+    fn new_remote_rules(&self) -> BTreeSet<String> {
+        let ledger = self.ledger.borrow();
+        let remote = self.remote.listing();
+        let agenda = self.agenda.borrow();
+        let keys =
+            observe::keys_within(&remote, agenda.scope.as_ref()).filter(|it| is_ignore_file(it));
+        let new = keys.filter(|key| {
+            // A folder that is only in the bucket has nothing to upload, and may be a renamed one.
+            let is_local = |folder| self.local.exists(folder).unwrap_or(true);
+            ledger.base(key).is_none_or(|base| base.remote_cid != remote[*key].cid)
+                && parents(key).all(is_local)
+        });
+        new.map(str::to_owned).collect()
     }
 
     fn commit(&self, mut records: Vec<Record>) -> Result<(), Fault> {
         if records.is_empty() {
             return Ok(());
         }
+        records.splice(..0, self.unsaved.take());
         let mut ledger = self.ledger.borrow_mut();
         // Both sides have the folders above a path that they agree on.
         let mut folders = BTreeSet::new();
@@ -285,11 +329,6 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 fn paths_to_revisit(plan: &RoundPlan) -> BTreeSet<String> {
     let mut paths = plan.waiting.clone();
     paths.extend(plan.folders.iter().map(|(path, _)| path.clone()));
-    for task in &plan.files {
-        paths.insert(task.path.clone());
-        if let FileAction::Move { from, .. } = &task.action {
-            paths.insert(from.clone());
-        }
-    }
+    paths.extend(plan.files.iter().flat_map(FileTask::paths).map(str::to_owned));
     paths
 }

@@ -1,70 +1,185 @@
 //! Builds the planner's view from both listings and the ledger, and reads what the planner asks for.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cli_base::platform::names::{System, check_path};
 use cli_base::target::parents;
 use cli_plan::two_way::base::Base;
-use cli_plan::two_way::ledger::Record;
-use cli_plan::two_way::{FileAction, FileState, FolderState, RoundPlan, TwoWayStep, View, plan};
+use cli_plan::two_way::ignore::{is_disposable, is_ignore_file};
+use cli_plan::two_way::ledger::{Flag, Record};
+use cli_plan::two_way::{
+    FileAction, FileState, FolderState, Reason, RoundPlan, Target, View, plan, subtree,
+};
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
 
 use super::{Engine, IsUnsettled, Omission};
-use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
+use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide, changed};
 
 /// The most hash results to hold at once.
 const HASHED_FILES_MAX: usize = 4096;
+/// The most scans of a round. Each may find ignore files that change the next.
+const SCANS_MAX: usize = 8;
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
+    /// Plans the paths on the agenda, or only `ignore_files`.
     pub(super) async fn examine(
         &self,
-        mut scope: Option<Scope>,
+        ignore_files: Option<Scope>,
         is_unsettled: IsUnsettled<'_>,
     ) -> Result<RoundPlan, Fault> {
-        let rules = self.rules.borrow().clone();
+        self.unsaved.take();
         let (paths, records) = self.resolve_folder_intents()?.into_iter().unzip();
         self.flush_and_commit(paths, records).await?;
-        let local = self.local.scan(scope.as_ref(), &rules).await?;
-        if let Some(scope) = &mut scope {
-            widen(scope, &local);
-        }
-        self.commit(self.resolve_remote_intents(scope.as_ref(), &local))?;
-        let (mut view, ignored) = self.view(scope.as_ref(), local);
+        let is_preliminary = ignore_files.is_some();
+        let (scope, local) = self.scan(ignore_files).await?;
+        let scope = scope.as_ref();
+        self.commit(self.resolve_remote_intents(scope, &local))?;
+        let (mut view, ignored) = self.view(scope, &local);
+        view.is_preliminary = is_preliminary;
         self.commit(ignored)?;
         self.pause(&mut view, is_unsettled);
+        let open = self.hold_busy_groups(&mut view, &local.entries).await?;
+        drop(local);
+        view.pause_whole_groups();
+        for batch in view.unhashed().chunks(HASHED_FILES_MAX) {
+            self.hash(&mut view, batch).await?;
+        }
+        self.compare(&mut view).await?;
+        if !is_preliminary && self.has_flag(Flag::Merging) {
+            self.find_outdated(&view).await?;
+        }
+        self.adjust(&mut view, scope, &open);
+        let mut plan = plan(&view);
+        let records = std::mem::take(&mut view.records);
+        if view.bursts.is_empty() && records.iter().all(|it| matches!(it, Record::Burst(..))) {
+            self.unsaved.replace(records);
+        } else {
+            self.commit(records)?;
+        }
+        self.report(view, &mut plan);
+        Ok(plan)
+    }
+
+    /// Lists the directory, and returns the scope that the listing covers.
+    async fn scan(
+        &self,
+        ignore_files: Option<Scope>,
+    ) -> Result<(Option<Scope>, LocalListing), Fault> {
+        if self.has_flag(Flag::RemoteRules) {
+            self.agenda.borrow_mut().scope = None;
+        }
+        for _ in 0..SCANS_MAX {
+            let rules = self.rules.borrow().clone();
+            let mut scope = ignore_files.clone().or_else(|| self.agenda.borrow().scope.clone());
+            scope.iter_mut().for_each(|scope| self.include_groups(scope));
+            let local = self.local.scan(scope.as_ref(), &rules).await?;
+            if ignore_files.is_some() {
+                return Ok((scope, local));
+            }
+            self.load_rules()?;
+            if !Arc::ptr_eq(&rules, &self.rules.borrow()) {
+                continue;
+            }
+            let Some(mut scope) = scope else {
+                return self.adopt_rules(&local).map(|()| (None, local));
+            };
+            widen(&mut scope, &local);
+            // Only a wider scan shows what has become of a directory that another has replaced.
+            let ledger = self.ledger.borrow();
+            let mut above = local.folder_ids.iter().filter(|(path, _)| !scope.contains(path));
+            if above.all(|(path, id)| ledger.folder_ids.get(path).is_none_or(|old| old == id)) {
+                return Ok((Some(scope), local));
+            }
+            self.agenda.borrow_mut().scope = None;
+        }
+        Err(changed("an ignore file"))
+    }
+
+    /// Applies the rules that concern several paths at once.
+    fn adjust(&self, view: &mut View, scope: Option<&Scope>, open: &BTreeSet<String>) {
+        let ledger = self.ledger.borrow();
+        let mut agenda = self.agenda.borrow_mut();
+        let is_preliminary = view.is_preliminary;
+        let is_listed =
+            |path: &str| !is_preliminary && scope.is_none_or(|scope| scope.contains(path));
         let is_read_only = self.remote.is_read_only();
-        if is_read_only {
+        let was_read_only = self.has_flag(Flag::ReadOnly);
+        if is_read_only || was_read_only {
             view.forget_local_deletions();
         }
-        loop {
-            match plan(&view) {
-                TwoWayStep::Hash(paths) => {
-                    for batch in paths.chunks(HASHED_FILES_MAX) {
-                        self.hash(&mut view, batch).await?;
-                    }
-                }
-                TwoWayStep::Compare(paths) => self.compare(&mut view, paths).await?,
-                TwoWayStep::Act(mut plan) => {
-                    let mut agenda = self.agenda.borrow_mut();
-                    if is_read_only {
-                        let withheld = plan.withhold_remote_changes().into_iter();
-                        agenda.omissions.extend(withheld.map(|path| (path, Omission::ReadOnly)));
-                    }
-                    let is_equal = |file: &&FileState| {
-                        file.local.is_some()
-                            && matches!(file.wanted(self.bugs), None | Some(FileAction::Record))
-                    };
-                    agenda.unchanged +=
-                        view.files.values().map(Box::as_ref).filter(is_equal).count() as u64;
-                    for (path, other) in &plan.collisions {
-                        let reason = format!("this file system cannot tell it from {other}");
-                        agenda.omissions.insert(path.clone(), Omission::Unwritable(reason));
-                    }
-                    return Ok(plan);
-                }
+        if is_read_only != was_read_only && (is_read_only || scope.is_none()) {
+            view.records.push(Record::Flag(Flag::ReadOnly, is_read_only));
+        }
+        view.hold_withheld(&ledger, |path| {
+            let above = parents(path).filter_map(|it| agenda.omissions.get_key_value(it));
+            is_listed(path) && above.chain(subtree(&agenda.omissions, path)).next().is_none()
+        });
+        if !is_read_only && !self.bugs.has(Bug::TrustFolderName) {
+            view.separate_reused_names();
+        }
+        view.hold_open_files(open);
+        view.resolve_groups(&ledger);
+        let ended = ledger.claims.keys().filter(|root| {
+            !view.groups.contains_key(*root)
+                && is_listed(root)
+                && !ledger.remote_intents.contains_key(*root)
+        });
+        view.records.extend(ended.map(|root| Record::Claims(root.clone(), None)));
+        let mut related = view.hold_bursts(&ledger);
+        view.pause_whole_groups();
+        related.extend(view.find_directory_moves());
+        // A single run sees no further changes, so only a watch waits for them.
+        let now =
+            self.local.now().filter(|_| self.settings.round_bytes_max.is_some() && !is_preliminary);
+        if now.is_some_and(|now| agenda.gathers(related.len(), now)) {
+            for path in related {
+                view.pause_subtree(&path);
+                agenda.unsettled += usize::from(agenda.postponed.insert(path));
             }
+            view.pause_whole_groups();
+        }
+    }
+
+    /// Puts what the user must know about a plan on the agenda.
+    fn report(&self, mut view: View, plan: &mut RoundPlan) {
+        let mut agenda = self.agenda.borrow_mut();
+        if self.remote.is_read_only() {
+            let withheld = plan.withhold_remote_changes().into_iter();
+            agenda.omissions.extend(withheld.map(|path| (path, Omission::ReadOnly)));
+        }
+        let is_equal = |file: &&FileState| {
+            file.local.is_some()
+                && matches!(file.wanted(self.bugs), None | Some(FileAction::Record))
+        };
+        agenda.unchanged += view.files.values().map(Box::as_ref).filter(is_equal).count() as u64;
+        for (path, other) in &plan.collisions {
+            let reason = format!("this file system cannot tell it from {other}");
+            agenda.omissions.insert(path.clone(), Omission::Unwritable(reason));
+        }
+        if view.is_preliminary {
+            // An ignore file with an error must not be sent, or it would stop the other computers too.
+            plan.files.retain(|task| {
+                task.action.target() == Some(Target::Local) && is_ignore_file(&task.path)
+            });
+            *plan = RoundPlan { files: std::mem::take(&mut plan.files), ..RoundPlan::default() };
+            return;
+        }
+        if agenda.bursts().is_empty() && view.held.values().any(|reason| reason.is_burst()) {
+            // The burst's first files may still be queued.
+            agenda.drop_backlog();
+        }
+        view.groups.retain(|_, group| {
+            group.members.iter().any(|it| view.held.get(it) == Some(&Reason::Incomplete))
+        });
+        agenda.incomplete = view.groups;
+        agenda.kept_folders = std::mem::take(&mut plan.kept_folders);
+        agenda.held.clear();
+        for (path, reason) in view.held {
+            let file = view.files.remove(&path).unwrap_or_default();
+            agenda.held.insert(path, (reason, file));
         }
     }
 
@@ -83,7 +198,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         resolved.collect()
     }
 
-    fn has_remote_folder(&self, path: &str) -> bool {
+    pub(super) fn has_remote_folder(&self, path: &str) -> bool {
         keys_below(&self.remote.listing(), path).any(|key| !self.rules.borrow().ignores_key(key))
     }
 
@@ -120,22 +235,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     }
 
     /// Returns the view, and the records for the synced paths that are now ignored.
-    fn view(&self, scope: Option<&Scope>, local: LocalListing) -> (View, Vec<Record>) {
+    fn view(&self, scope: Option<&Scope>, local: &LocalListing) -> (View, Vec<Record>) {
         let ledger = self.ledger.borrow();
         let remote = self.remote.listing();
         let rules = self.rules.borrow();
         let mut agenda = self.agenda.borrow_mut();
         agenda.omissions.retain(|path, _| scope.is_some_and(|scope| !scope.touches(path)));
         agenda.unchanged = 0;
-        let LocalListing { entries, folder_ids, folding, spellings } = local;
+        let LocalListing { entries, folder_ids, folding, spellings, .. } = local;
         let mut files: BTreeSet<&str> = keys_within(&ledger.files, scope).collect();
         let known_folders = ledger.folders.iter().map(String::as_str);
         let mut folders: BTreeSet<&str> =
             known_folders.filter(|it| scope.is_none_or(|scope| scope.touches(it))).collect();
         folders.extend(scope.iter().flat_map(|scope| &scope.paths).flat_map(|path| parents(path)));
         // The paths that the sync must not touch, with everything below them.
-        let mut opaque = BTreeSet::new();
-        for (path, entry) in &entries {
+        let mut opaque: BTreeSet<&str> = BTreeSet::new();
+        for (path, entry) in entries {
             let (set, omission) = match entry {
                 LocalEntry::File(_) => (&mut files, None),
                 LocalEntry::Folder { .. } => (&mut folders, None),
@@ -148,7 +263,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             set.insert(path);
             agenda.omissions.extend(omission.map(|omission| (path.clone(), omission)));
         }
-        let mut pinned: BTreeSet<&str> = opaque.iter().flat_map(|path| parents(path)).collect();
+        let mut pinned: BTreeSet<&str> = opaque
+            .iter()
+            .filter(|path| !is_disposable(path))
+            .flat_map(|path| parents(path))
+            .collect();
         for key in keys_within(&remote, scope).filter(|key| !rules.ignores_key(key)) {
             let object = &remote[key];
             let marked = key.strip_suffix('/').filter(|_| object.size == 0);
@@ -165,10 +284,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         let is_opaque = |path: &str| parents(path).chain([path]).any(|it| opaque.contains(it));
         let mut view = View {
-            folding,
-            spellings,
+            folding: *folding,
+            spellings: spellings.clone(),
             synced_files: ledger.files.values().filter(|base| !base.was_ignored).count(),
-            deletions: ledger.deletions,
             max_delete: self.settings.max_delete,
             bugs: self.bugs,
             ..View::default()
@@ -193,10 +311,23 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 id: folder_ids.get(path).copied(),
                 base_id: ledger.folder_ids.get(path).copied(),
                 is_pinned: pinned.contains(path),
+                refuses_move: agenda.refused_moves.contains(path),
                 is_paused: false,
             };
             view.folders.insert(path.to_owned(), state);
         }
+        let is_ignored = |path: &&str| {
+            is_opaque(path)
+                || (!matches!(entries.get(*path), Some(LocalEntry::File(_)))
+                    && rules.ignores_key(path))
+        };
+        for path in files.extract_if(.., is_ignored).filter(|it| !agenda.in_flight.contains(*it)) {
+            if let Some(base) = ledger.base(path).filter(|base| !base.was_ignored) {
+                ignored
+                    .push(Record::File(path.to_owned(), Some(Base { was_ignored: true, ..base })));
+            }
+        }
+        self.find_groups(&mut view, &files, entries);
         let mut hashes = self.hashes.borrow_mut();
         for path in files {
             let base = ledger.base(path);
@@ -205,14 +336,6 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             } else {
                 None
             };
-            if is_opaque(path) || (local.is_none() && rules.ignores_key(path)) {
-                let base =
-                    base.filter(|base| !base.was_ignored && !agenda.in_flight.contains(path));
-                ignored.extend(base.map(|base| {
-                    Record::File(path.to_owned(), Some(Base { was_ignored: true, ..base }))
-                }));
-                continue;
-            }
             let stored =
                 base.filter(|_| !self.settings.checksum).map(|base| (base.local, base.local_cid));
             let mut cached_hashes = hashes.get(path).copied().into_iter().chain(stored);
@@ -226,7 +349,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 refuses_move: agenda.refused_moves.contains(path),
                 ..FileState::default()
             };
-            if state.wanted(self.bugs).is_some() || view.folders.contains_key(path) {
+            if state.wanted(self.bugs).is_some()
+                || view.folders.contains_key(path)
+                || view.groups.contains_key(view.root_of(path))
+            {
                 view.files.insert(path.to_owned(), Box::new(state));
             } else {
                 hashes.remove(path);
@@ -257,15 +383,28 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             file.is_paused = check(path, is_local_change);
         }
         for (path, folder) in &mut view.folders {
-            folder.is_paused = check(path, folder.is_local != folder.has_base || folder.is_empty);
+            folder.is_paused = check(
+                path,
+                folder.is_local != folder.has_base || folder.is_empty || folder.is_replaced(),
+            );
         }
     }
 
     async fn hash(&self, view: &mut View, paths: &[String]) -> Result<(), Fault> {
         let results = self.local.hash(paths).await?;
         for (path, result) in paths.iter().cloned().zip(results) {
+            let is_member = view.groups.contains_key(view.root_of(&path));
             let Some(state) = view.files.get_mut(&path) else { continue };
             match result {
+                // The scan decides what was renamed, and shows a group at one moment.
+                Ok((file, _))
+                    if state.local.is_some_and(|it| {
+                        it.id != file.id || (is_member && it.stamp != file.stamp)
+                    }) =>
+                {
+                    let fault = changed(&path);
+                    self.postpone(path, state, fault);
+                }
                 Ok((file, cid)) => {
                     state.local = Some(file);
                     state.local_cid = Some(cid);
@@ -277,8 +416,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(())
     }
 
-    async fn compare(&self, view: &mut View, paths: Vec<String>) -> Result<(), Fault> {
-        for path in paths {
+    async fn compare(&self, view: &mut View) -> Result<(), Fault> {
+        for path in view.uncompared() {
             let Some(state) = view.files.get_mut(&path) else { continue };
             let Some(object) = state.remote else { continue };
             match self.unless_outage(self.remote.has_same_bytes(&path, &object).await).await? {
@@ -324,7 +463,7 @@ fn keys_below<'a, T>(
 }
 
 /// Yields the keys in the scope, and those that have the name of a folder above it. Keys may repeat.
-fn keys_within<'a, T>(
+pub(super) fn keys_within<'a, T>(
     map: &'a BTreeMap<String, T>,
     scope: Option<&'a Scope>,
 ) -> Box<dyn Iterator<Item = &'a str> + 'a> {

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use cli_base::target::parents;
 use cli_plan::two_way::base::Base;
+use cli_plan::two_way::groups::{MEMBER_SEAL, root_of};
 use cli_plan::two_way::ledger::{FolderIntent, Record, RemoteIntent};
 use cli_plan::two_way::{FileAction, FileTask};
 use cli_transfer::is_transient;
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
 
 use super::Engine;
 use crate::two_way::sides::{LocalSide, RemoteSide, Upload, changed, is_race};
@@ -23,12 +24,27 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             task.state.local.is_none().then_some(task.path.as_str())
         });
-        self.flush_and_commit(paths, intents.chain(emptying(vacated)).collect()).await?;
+        // A seal may not fit the group that its object moves to. This computer then replaces it.
+        let claims = batch.iter().filter_map(|task| {
+            let seal = self.remote.listing().get(task.paths().nth(1)?)?.seal?;
+            let ledger = self.ledger.borrow();
+            let root = root_of(&task.path, |prefix| ledger.claims.contains_key(prefix));
+            let known = ledger.claims.get(root).cloned().unwrap_or_default();
+            (task.state.seal != Some(MEMBER_SEAL) && !known.contains(&seal))
+                .then(|| Record::Claims(root.to_owned(), Some([known, vec![seal]].concat())))
+        });
+        self.flush_and_commit(paths, intents.chain(claims).chain(emptying(vacated)).collect())
+            .await?;
         let done = self
             .for_each(batch, |task| &task.path, async |task| self.change_object(task).await)
             .await?;
-        let deleted = done.iter().filter(|(_, result)| result.base.is_none()).count();
-        let mut records = Vec::from_iter(self.count_deletions(deleted));
+        // A refused deletion must not take effect when the user gets more rights.
+        let refused = batch.iter().filter(|task| {
+            let fault = self.agenda.borrow().failures.get(&task.path).map(|fault| fault.kind);
+            fault == Some(Kind::Denied) && matches!(task.action, FileAction::Delete(_))
+        });
+        let mut records: Vec<Record> =
+            refused.map(|it| Record::File(it.path.clone(), None)).collect();
         for (task, result) in done {
             records.extend(result.moved_from.map(|from| Record::File(from, None)));
             records.push(Record::File(task.path.clone(), result.base));
@@ -39,13 +55,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     async fn change_object(&self, task: &FileTask) -> Result<RemoteIntent, Fault> {
         let FileTask { path, state, .. } = task;
-        self.check_unchanged(task)?;
+        // An upload checks the content itself, so that a file that only grows is still sent.
+        if task.transfer_bytes().is_none() {
+            self.check_unchanged(task)?;
+        }
+        if !matches!(task.action, FileAction::Relabel(_)) {
+            self.check_alone(task)?;
+        }
         let mut result = intent(task);
-        if let Some(from) = &result.moved_from {
-            if self.local.has_file(from)? {
+        if let FileAction::Move { from, version, .. } = &task.action {
+            if !state.is_vacated && self.local.has_file(from)? {
                 return Err(changed(from));
             }
-            self.remote.rename(from, path).await.map_err(|fault| self.refuse_move(path, fault))?;
+            self.remote
+                .rename(from, *version, path)
+                .await
+                .map_err(|fault| self.refuse_move(path, fault))?;
         } else if let (FileAction::Relabel(_), Some(object), Some(modified)) =
             (&task.action, state.remote, result.base.and_then(|it| it.remote_modified))
         {
@@ -56,6 +81,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let basis = similar.or(state.remote.map(|object| (path.as_str(), object)));
             let upload = Upload {
                 path,
+                cid: base.local_cid,
+                seal: state.seal,
                 local: base.local,
                 executable: state.executable(),
                 replaces: state.remote,

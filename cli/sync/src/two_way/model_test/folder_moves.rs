@@ -8,23 +8,7 @@ use super::world::{Computer, Request, World, object};
 
 const SEEDS: u64 = 24;
 
-fn create_file(world: &mut World, path: &str) {
-    let content = world.new_content();
-    let file = world.new_file(content);
-    world.wanted.insert(content);
-    world.computers[0].put(path, Some(file)).unwrap();
-}
-
-/// Gives the owner's new directories their identities, and syncs all computers.
 fn sync(run: &mut Run) {
-    let mut world = run.world.borrow_mut();
-    for (path, entry) in world.computers[0].disk.clone() {
-        if entry.is_none() {
-            let id = world.next_number();
-            world.computers[0].folder_ids.entry(path).or_insert(id);
-        }
-    }
-    drop(world);
     let result = run.converge();
     assert_eq!(result, Ok(()), "{}", run.world.borrow().trace.join("\n"));
 }
@@ -35,7 +19,7 @@ fn check(expected: Option<&str>, change: fn(&mut Computer)) {
         let mut world = World::new(seed, true);
         for number in 0..=world.random.below(3) {
             let path = format!("old/sub/{}{number}", world.any_path());
-            create_file(&mut world, &path);
+            world.save(0, &path);
         }
         if world.random.chance(1, 2) {
             let marker = RemoteObject { size: 0, ..object(Cid::of(Codec::Raw, b""), None, None) };
@@ -53,7 +37,7 @@ fn check(expected: Option<&str>, change: fn(&mut Computer)) {
         }
         change(&mut run.world.borrow_mut().computers[0]);
         if adds_file {
-            create_file(&mut run.world.borrow_mut(), "new/added");
+            run.world.borrow_mut().save(0, "new/added");
         }
         sync(&mut run);
         let world = run.world.borrow();

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use cli_base::target::parents;
+use cli_plan::two_way::Reason;
 use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::ledger::Ledger;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protocol_base::Cid;
 
-use super::super::engine::{Engine, EngineSettings, Hold, Round};
+use super::super::engine::{Engine, EngineSettings, Round};
 use super::sides::ModelSide;
 use super::world::{COMPUTERS, World, is_within};
 
@@ -25,6 +26,10 @@ pub(super) enum Violation {
     LostContent,
     NeverQuiet,
     Diverged,
+    /// A group has files that no program left together.
+    MixedGroup,
+    /// Someone can read content that was never shared with them.
+    Exposed,
     /// Only one computer was edited, yet the sync made a conflict copy there or undid a change.
     DisturbedOnlyWriter,
 }
@@ -42,6 +47,11 @@ pub(super) struct Run {
 
 async fn round(engine: Rc<Engine<ModelSide, ModelSide>>) -> bool {
     let ModelSide { world, index, .. } = &engine.local;
+    if world.borrow().computers[*index].was_removed {
+        let is_failed = engine.forget_deletions().is_err();
+        world.borrow_mut().computers[*index].was_removed = is_failed;
+        return true;
+    }
     let events = std::mem::take(&mut world.borrow_mut().computers[*index].events);
     for path in events {
         let mut world = world.borrow_mut();
@@ -55,23 +65,38 @@ async fn round(engine: Rc<Engine<ModelSide, ModelSide>>) -> bool {
     let is_unsettled = |path: &str| {
         !is_blind && world.borrow().computers[*index].events.iter().any(|it| is_within(path, it))
     };
-    match Box::pin(engine.round(&is_unsettled)).await {
-        Ok(Round::Quiet) => {
-            let is_done = engine.agenda.borrow().is_done();
-            engine.agenda.borrow_mut().retry_failures();
-            return engine.rest().is_err() || !is_done;
-        }
-        Ok(Round::Held(Hold::Deletions { local, remote })) => {
-            let is_undone = !world.borrow().has_one_writer && world.borrow_mut().misfortune(2);
-            drop(if is_undone {
-                engine.undo_deletions()
-            } else {
-                engine.confirm_deletions(local + remote)
-            });
-        }
-        _ => {}
+    let Ok(round) = Box::pin(engine.round(&is_unsettled)).await else { return true };
+    let waiting = engine.agenda.borrow().waiting();
+    world.borrow_mut().trace.extend(waiting.iter().map(|it| format!("sync {index} holds {it:?}")));
+    let answer =
+        waiting.into_keys().find_map(|it| Some((it, answer(&mut world.borrow_mut(), it)?)));
+    if let Some((reason, is_confirmed)) = answer {
+        world.borrow_mut().trace.push(format!("user {index} confirms {reason:?}: {is_confirmed}"));
+        drop(Box::pin(engine.decide(reason, is_confirmed)).await);
     }
-    true
+    if answer.is_some() || round != Round::Quiet {
+        return true;
+    }
+    for (path, fault) in &engine.agenda.borrow().failures {
+        world.borrow_mut().trace.push(format!("sync {index} fails at {path}: {fault}"));
+    }
+    let is_done = engine.agenda.borrow().is_done();
+    engine.agenda.borrow_mut().retry_failures();
+    let rests = world.borrow().unanswered.is_empty();
+    (rests && engine.rest().is_err()) || !is_done
+}
+
+/// Returns whether the user confirms or merges, if the user answers.
+fn answer(world: &mut World, reason: Reason) -> Option<bool> {
+    match reason {
+        _ if world.unanswered.contains(&reason) => None,
+        Reason::Open | Reason::NoRoom(_) => None,
+        Reason::Incomplete => world.accepts_incomplete.then_some(true),
+        Reason::Deletions(_) if !world.has_one_writer && world.misfortune(2) => Some(false),
+        Reason::Deletions(_) | Reason::Rewrites(_) => Some(!world.undoes_bursts),
+        Reason::Unignored => Some(true),
+        Reason::Outdated => Some(false),
+    }
 }
 
 impl Run {
@@ -115,6 +140,7 @@ impl Run {
         let computer = &mut world.computers[index];
         computer.is_killed = false;
         if is_power_cut {
+            computer.handle = None;
             let before = std::mem::replace(&mut computer.disk, computer.durable.clone());
             // No sync can keep a save that reached neither the disk nor the cluster.
             let is_kept = |cid: Cid| {
@@ -127,6 +153,11 @@ impl Run {
         }
     }
 
+    pub(super) fn steps(&mut self, count: u64) -> Result<(), Violation> {
+        self.world.borrow_mut().has_faults = true;
+        (0..count).try_for_each(|_| self.step())
+    }
+
     /// Lets one random thing happen.
     pub(super) fn step(&mut self) -> Result<(), Violation> {
         let mut world = self.world.borrow_mut();
@@ -136,7 +167,7 @@ impl Run {
             0..30 => world.edit(if is_shared { index } else { 0 }, None),
             30..36 if is_shared => world.edit_bucket(),
             36..48 => world.computers[index].is_offline = world.random.chance(1, 4),
-            48..60 if is_shared => {
+            48..60 if is_shared && world.has_disasters => {
                 drop(world.delayed.pop().map(|request| world.apply("a late request", request)))
             }
             60 if is_shared => {
@@ -152,7 +183,8 @@ impl Run {
                     .map(|(path, it)| (path.clone(), *it))
                     .collect();
             }
-            64 if is_shared => {
+            65..68 => world.computers[index].capacity = world.random.index(12).filter(|it| *it < 6),
+            64 if is_shared && world.has_disasters => {
                 drop(world);
                 self.disaster(index)?;
             }
@@ -182,7 +214,7 @@ impl Run {
             world.delayed.clear();
         } else {
             computer.ledger = Ledger::default();
-            computer.disk.retain(|path, _| !path.starts_with('.'));
+            computer.disk.retain(|path, _| !path.starts_with(".shoal"));
             if kind == "restores the folder" {
                 computer.disk = computer.backup.clone();
             }
@@ -199,11 +231,23 @@ impl Run {
 
     /// Ends the faults, and checks that the watches converge without a restart or a full scan.
     pub(super) fn converge(&mut self) -> Result<(), Violation> {
+        self.settle()?;
+        if self.world.borrow().has_disasters {
+            self.world.borrow_mut().accepts_incomplete = true;
+            self.settle()?;
+        }
+        check_equal(&mut self.world.borrow_mut())
+    }
+
+    /// Ends the faults, and runs the watches until they are quiet.
+    pub(super) fn settle(&mut self) -> Result<(), Violation> {
         let mut world = self.world.borrow_mut();
         world.has_faults = false;
         world.trace.push("the faults end".to_owned());
         for computer in &mut world.computers {
             computer.is_offline = false;
+            computer.handle = None;
+            computer.capacity = None;
             if computer.rules.ignores_key("a/b") {
                 computer.rules = Arc::default();
             }
@@ -221,7 +265,7 @@ impl Run {
             }
             quiet_rounds = if has_acted { 0 } else { quiet_rounds + 1 };
             if quiet_rounds == 2 {
-                return check_equal(&mut self.world.borrow_mut());
+                return self.world.borrow().violation.map_or(Ok(()), Err);
             }
         }
         Err(Violation::NeverQuiet)

@@ -1,7 +1,11 @@
-//! Histories in which the folder is a share that moves, is revoked or is read-only.
+//! Histories in which the folder is a share that moves, is revoked or is read-only, or in which
+//! its subfolders are shared.
 
+use cli_plan::two_way::base::RemoteObject;
+
+use super::check;
 use super::run::{Run, Violation};
-use super::world::World;
+use super::world::{Request, Share, World, object};
 
 const SEEDS: u64 = 40;
 const STEPS: usize = 400;
@@ -45,17 +49,30 @@ fn simulate_reader(run: &mut Run) -> Result<(), Violation> {
     run.converge()
 }
 
-fn check(has_one_writer: bool, simulate: fn(&mut Run) -> Result<(), Violation>) {
-    for seed in 0..SEEDS {
-        let mut run = Run::new(World::new(seed, has_one_writer));
-        let result = simulate(&mut run);
-        assert_eq!(result, Ok(()), "seed {seed}\n{}", run.world.borrow().trace.join("\n"));
+/// Shares two of three folders. Their owner then renames, replaces and edits them at random.
+pub(super) fn reused_names(run: &mut Run) -> Result<(), Violation> {
+    for path in ["a/a", "a/b/c", "b/a", "c/d"] {
+        run.world.borrow_mut().save(0, path);
     }
+    run.converge()?;
+    for folder in ["a", "c"] {
+        let mut world = run.world.borrow_mut();
+        let prefix = format!("{folder}/");
+        let object = Some(RemoteObject { size: 0, ..object(world.new_content(), None, None) });
+        world
+            .apply("a share", Request::Write { key: prefix.clone(), expected: None, object })
+            .unwrap();
+        let directory = world.computers[0].folder_ids[folder];
+        world.shares.push(Share { prefix, directory, content: [].into() });
+        world.note_shared_content();
+    }
+    run.steps(300)?;
+    run.converge()
 }
 
 #[test]
 fn a_moving_or_revoked_share_deletes_no_local_file() {
-    check(true, simulate_moves);
+    check(SEEDS, true, simulate_moves);
 }
 
 #[test]
@@ -69,5 +86,5 @@ fn the_oracle_finds_a_move_that_is_taken_for_deletions() {
 
 #[test]
 fn a_reader_sends_nothing_and_keeps_its_changes_until_it_may_write() {
-    check(false, simulate_reader);
+    check(SEEDS, false, simulate_reader);
 }

@@ -1,13 +1,16 @@
 //! Gives the engine its view of the world. Every operation can be raced, can fail, or can be the last.
 
 use std::cell::{Ref, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::task::Poll;
+use std::time::Instant;
 
 use cli_base::target::parents;
+use cli_plan::two_way::Target;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
-use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules};
 use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::scope::Scope;
 use protocol_base::{Cid, Codec, Fault, Kind};
@@ -71,7 +74,23 @@ impl ModelSide {
 
 impl LocalSide for ModelSide {
     fn ignore_rules(&self) -> Result<Arc<IgnoreRules>, Fault> {
-        Ok(Arc::clone(&self.computer(None)?.rules))
+        static IN_FILE: LazyLock<Arc<IgnoreRules>> =
+            LazyLock::new(|| Arc::new(IgnoreRules::parse(b"private/").unwrap()));
+        let computer = self.computer(None)?;
+        Ok(Arc::clone(if computer.file(IGNORE_FILE).is_ok() { &*IN_FILE } else { &computer.rules }))
+    }
+
+    fn now(&self) -> Option<Instant> {
+        None
+    }
+
+    async fn open_for_writing(&self, paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
+        let computer = self.computer(None)?;
+        let inode = computer.handle.map(|(_, inode)| inode);
+        Ok(paths
+            .into_iter()
+            .filter(|it| computer.file(it).is_ok_and(|file| file.metadata.id == inode))
+            .collect())
     }
 
     async fn scan(
@@ -143,7 +162,7 @@ impl LocalSide for ModelSide {
         world.computers[self.index].put(path, Some(file))
     }
 
-    fn discard(&self, displaced: &str, name: &str) -> Result<String, Fault> {
+    fn discard(&self, displaced: &str, name: &str, _: bool) -> Result<String, Fault> {
         self.computer(None)?.take(displaced);
         self.note_change(&format!("discards {name}"));
         Ok(displaced.to_owned())
@@ -225,12 +244,52 @@ impl RemoteSide for ModelSide {
         Ok(self.computer(None)?.file(path)?.cid == object.cid)
     }
 
+    async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault> {
+        let world = self.world.borrow();
+        let found = world.history.iter().filter(|(key, it)| files.get(key) == Some(&it.cid));
+        Ok(found.map(|(key, _)| key.clone()).collect())
+    }
+
+    async fn restore(&self, path: &str, cid: Cid, _: Option<&str>) -> Result<(), Fault> {
+        let found = self
+            .world
+            .borrow()
+            .history
+            .iter()
+            .rfind(|(key, it)| key == path && it.cid == cid)
+            .cloned();
+        let (key, object) = found.ok_or_else(|| changed(path))?;
+        let expected = self.listing.borrow().get(path).map(|it| it.version);
+        self.send(Request::Write { key, expected, object: Some(object) }).await
+    }
+
+    async fn check_room(&self, target: Target, _: &str, bytes: u64) -> Result<(), Fault> {
+        let computer = self.computer(None)?;
+        let files = computer.disk.values().flatten().count() + usize::try_from(bytes).unwrap();
+        if target == Target::Local && computer.capacity.is_some_and(|capacity| files > capacity) {
+            return Err(Fault::new(Kind::Full, "the disk is too small"));
+        }
+        Ok(())
+    }
+
+    async fn end_sharing(&self, key: &str) -> Result<(), Fault> {
+        self.connect().await?;
+        self.world
+            .borrow_mut()
+            .shares
+            .retain(|it| !(key.ends_with('/') && it.prefix.starts_with(key)));
+        Ok(())
+    }
+
     async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault> {
         let file = self.computer(Some(upload.path))?.file(upload.path)?;
-        if file.metadata.stamp != upload.local.stamp {
+        if file.cid != upload.cid {
             return Err(changed(upload.path));
         }
-        let object = Some(object(file.cid, Some(upload.local.modified), Some(upload.executable)));
+        let object = Some(RemoteObject {
+            seal: upload.seal,
+            ..object(file.cid, Some(upload.local.modified), Some(upload.executable))
+        });
         let expected = upload.replaces.map(|it| it.version);
         self.send(Request::Write { key: upload.path.to_owned(), expected, object })
             .await
@@ -239,6 +298,7 @@ impl RemoteSide for ModelSide {
 
     async fn download(&self, download: Download<'_>) -> Result<(), Fault> {
         self.connect().await?;
+        self.check_room(Target::Local, download.path, 1).await?;
         let file = self.world.borrow_mut().new_file(download.object.cid);
         self.computer(Some(download.path))?.put(download.staged, Some(file))
     }
@@ -250,18 +310,25 @@ impl RemoteSide for ModelSide {
         modified: i64,
         executable: bool,
     ) -> Result<(), Fault> {
-        let object = Some(object(old.cid, Some(modified), Some(executable)));
+        let object = Some(RemoteObject {
+            seal: old.seal,
+            ..object(old.cid, Some(modified), Some(executable))
+        });
         self.send(Request::Write { key: path.to_owned(), expected: Some(old.version), object })
             .await
     }
 
-    async fn rename(&self, from: &str, to: &str) -> Result<(), Fault> {
-        self.send(Request::Move { from: from.to_owned(), to: to.to_owned() }).await
+    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault> {
+        self.send(Request::Move { from: from.to_owned(), version, to: to.to_owned() }).await
     }
 
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
         self.world.borrow_mut().folder_moves.insert(from.to_owned(), to.to_owned());
-        Ok(())
+        let [from, to] = [from, to].map(|path| format!("{path}/"));
+        let is_free = !self.listing.borrow().keys().any(|key| key.starts_with(&to));
+        let marker = self.listing.borrow().get(&from).map(|it| it.version).filter(|_| is_free);
+        let Some(version) = marker else { return Ok(()) };
+        self.send(Request::Move { from, version, to }).await
     }
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault> {

@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cli_base::target::parents;
+use cli_plan::two_way::Reason;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::ledger::Ledger;
 use protocol_base::{Cid, Codec, Fault, Kind, Prng};
 
 use super::super::sides::{RemoteListing, STAGING, changed};
+use super::programs::Set;
+use super::run::Violation;
 
 pub(super) const COMPUTERS: usize = 3;
 
@@ -26,7 +29,7 @@ pub(super) type Disk = BTreeMap<String, Option<ModelFile>>;
 #[derive(Clone, Debug)]
 pub(super) enum Request {
     Write { key: String, expected: Option<u64>, object: Option<RemoteObject> },
-    Move { from: String, to: String },
+    Move { from: String, version: u64, to: String },
 }
 
 #[derive(Default)]
@@ -46,6 +49,21 @@ pub(super) struct Computer {
     pub(super) is_killed: bool,
     pub(super) is_offline: bool,
     pub(super) is_read_only: bool,
+    pub(super) was_removed: bool,
+    /// The group that a program has open, and the inode of its anchor.
+    pub(super) handle: Option<(usize, u64)>,
+    /// The number of files beyond which the disk takes no downloads.
+    pub(super) capacity: Option<usize>,
+    created_folders: u64,
+}
+
+/// A folder that the first computer's user has shared.
+pub(super) struct Share {
+    /// Where the cluster grants access.
+    pub(super) prefix: String,
+    pub(super) directory: u64,
+    /// All content that has ever been in that directory.
+    pub(super) content: BTreeSet<Cid>,
 }
 
 pub(super) struct World {
@@ -68,6 +86,18 @@ pub(super) struct World {
     /// Whether only the first computer is edited, and no disk or state is rolled back.
     pub(super) has_one_writer: bool,
     pub(super) has_faults: bool,
+    /// Whether requests arrive late, and states and clusters are lost.
+    pub(super) has_disasters: bool,
+    pub(super) names: [&'static str; 4],
+    pub(super) history: Vec<(String, RemoteObject)>,
+    pub(super) shares: Vec<Share>,
+    /// Every state in which a program has left a group.
+    pub(super) committed: BTreeSet<Set>,
+    /// The questions that the users leave open. Meanwhile no burst ends.
+    pub(super) unanswered: Vec<Reason>,
+    pub(super) undoes_bursts: bool,
+    pub(super) accepts_incomplete: bool,
+    pub(super) violation: Option<Violation>,
     /// The number of operations until the process that performs one is killed.
     pub(super) kill_countdown: Option<u64>,
     pub(super) trace: Vec<String>,
@@ -89,6 +119,7 @@ pub(super) fn object(cid: Cid, modified: Option<i64>, executable: Option<bool>) 
         mode,
         is_lost: false,
         obstacle: None,
+        seal: None,
     }
 }
 
@@ -111,7 +142,9 @@ impl Computer {
         self.disk.insert(path.to_owned(), entry);
         if !path.starts_with(STAGING) {
             self.events.insert(path.to_owned());
-            for parent in parents(path) {
+            for parent in parents(path).chain(entry.is_none().then_some(path)) {
+                self.created_folders += 1;
+                self.folder_ids.entry(parent.to_owned()).or_insert(u64::MAX - self.created_folders);
                 if self.disk.insert(parent.to_owned(), None).is_none() {
                     self.events.insert(parent.to_owned());
                 }
@@ -158,6 +191,15 @@ impl World {
             uploaded: BTreeSet::new(),
             has_one_writer,
             has_faults: true,
+            has_disasters: true,
+            names: ["a", "b", "c", "d"],
+            history: Vec::new(),
+            shares: Vec::new(),
+            committed: BTreeSet::new(),
+            unanswered: Vec::new(),
+            undoes_bursts: false,
+            accepts_incomplete: false,
+            violation: None,
             kill_countdown: None,
             trace: Vec::new(),
             counter: 0,
@@ -178,7 +220,10 @@ impl World {
         if self.misfortune(if path.is_some() { 25 } else { 150 })
             && (index == 0 || !self.has_one_writer)
         {
-            self.edit(index, path.filter(|path| !path.starts_with(STAGING)));
+            self.edit(index, path);
+        }
+        if !self.committed.is_empty() && self.misfortune(20) {
+            self.run_program(index);
         }
         if self.misfortune(30) {
             self.computers[index].durable = self.computers[index].disk.clone();
@@ -215,16 +260,34 @@ impl World {
 
     pub(super) fn any_path(&mut self) -> String {
         let depth = [1, 1, 2, 2, 3][self.random.index(5).unwrap()];
-        (0..depth)
-            .map(|_| ["a", "b", "c", "d"][self.random.index(4).unwrap()])
-            .collect::<Vec<_>>()
-            .join("/")
+        (0..depth).map(|_| self.names[self.random.index(4).unwrap()]).collect::<Vec<_>>().join("/")
     }
 
-    /// Makes one change as the user of a computer.
+    /// Writes new content to a file, in place if it exists.
+    pub(super) fn save(&mut self, index: usize, path: &str) -> Cid {
+        let content = self.new_content();
+        let mut file = self.new_file(content);
+        file.metadata.id = self.computers[index].file(path).unwrap_or(file).metadata.id;
+        self.computers[index].put(path, Some(file)).unwrap();
+        self.wanted.insert(content);
+        content
+    }
+
+    pub(super) fn note_shared_content(&mut self) {
+        let owner = &self.computers[0];
+        for share in &mut self.shares {
+            let is_shared = |it: &str| owner.folder_ids.get(it) == Some(&share.directory);
+            let inside = owner.disk.iter().filter(|(path, _)| parents(path).any(is_shared));
+            share.content.extend(inside.filter_map(|(_, entry)| Some(entry.as_ref()?.cid)));
+        }
+    }
+
+    /// Makes one change as the user of a computer. Paths that start with `p` belong to scripts.
     pub(super) fn edit(&mut self, index: usize, path: Option<&str>) {
-        let existing: Vec<String> =
-            self.computers[index].visible().map(|(path, _)| path.clone()).collect();
+        let is_free = |path: &&str| !path.starts_with('p') && !path.starts_with(".shoal");
+        let path = path.filter(is_free);
+        let visible = self.computers[index].visible().map(|(path, _)| path.as_str());
+        let existing: Vec<String> = visible.filter(is_free).map(str::to_owned).collect();
         let other = self.any_path();
         let path = path
             .or(self.random.index(existing.len()).map(|at| existing[at].as_str()))
@@ -268,6 +331,7 @@ impl World {
         let count = |cids: &[Cid], cid: &Cid| cids.iter().filter(|other| *other == cid).count();
         self.wanted.retain(|cid| count(&after, cid) >= count(&before, cid));
         self.wanted.extend(after.contains(&content).then_some(content));
+        self.note_shared_content();
         self.trace.extend(
             result.ok().map(|()| format!("user {index} {verb} ({path}, {other}, {content})")),
         );
@@ -279,7 +343,11 @@ impl World {
         let content = self.new_content();
         let old = self.objects.get(&key).map(|it| **it);
         let request = match self.random.below(3) {
-            0 => Request::Move { from: key, to: self.any_path() },
+            0 => Request::Move {
+                from: key,
+                version: old.map_or(0, |it| it.version),
+                to: self.any_path(),
+            },
             choice => {
                 let object = (choice == 1).then(|| object(content, None, None));
                 self.wanted.retain(|cid| Some(*cid) != old.map(|it| it.cid));
@@ -297,7 +365,13 @@ impl World {
             {
                 (key, object)
             }
-            Request::Move { from, to } if !self.objects.contains_key(&to) => {
+            Request::Move { from, version, to }
+                if !self.objects.contains_key(&to)
+                    && self.objects.get(&from).is_some_and(|it| it.version == version) =>
+            {
+                for share in self.shares.iter_mut().filter(|share| share.prefix == from) {
+                    share.prefix.clone_from(&to);
+                }
                 self.trace.push(format!("{actor} moves the object {from}"));
                 (to, Some(*self.objects.remove(&from).ok_or_else(|| changed(&from))?))
             }
@@ -307,12 +381,25 @@ impl World {
         };
         self.trace.push(format!(
             "{actor} sets the object {key} to {:?}",
-            object.map(|it| (it.cid, it.modified, it.mode))
+            object.map(|it| (it.cid, it.modified, it.mode, it.seal))
         ));
         let version = self.next_number();
         self.uploaded.extend(object.map(|it| it.cid));
+        self.history.extend(object.map(|it| (key.clone(), it)));
+        // A share ends with its marker.
+        self.shares.retain(|share| object.is_some() || share.prefix != key);
+        let mut shares = self.shares.iter().filter(|share| key.starts_with(&share.prefix));
+        if object
+            .is_some_and(|it| it.size > 0 && shares.any(|share| !share.content.contains(&it.cid)))
+        {
+            self.violation = Some(Violation::Exposed);
+            self.trace.push(format!("{key} is exposed"));
+        }
+        let written = version.cast_signed();
         match object {
-            Some(object) => self.objects.insert(key, Box::new(RemoteObject { version, ..object })),
+            Some(object) => {
+                self.objects.insert(key, Box::new(RemoteObject { version, written, ..object }))
+            }
             None => self.objects.remove(&key),
         };
         Ok(())

@@ -1,0 +1,276 @@
+//! Holds a burst of deletions or rewrites, as an accident or ransomware causes.
+//!
+//! The ledger remembers each file of the burst, so that the user can undo it from its first file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli_base::target::parents;
+use serde::{Deserialize, Serialize};
+
+use super::base::Base;
+use super::groups::database_of;
+use super::ledger::{Ledger, Record};
+use super::{FileAction, FileState, Reason, Target, View, below};
+
+/// Changing more files than this is a mass change in any folder.
+const CHANGES_MAX: usize = 500;
+/// From this many files, changing over half of the folder is a mass change.
+const MAJORITY_FILES_MIN: usize = 10;
+/// From this many files, emptying the folder is a mass deletion.
+const EMPTIED_FILES_MIN: usize = 3;
+/// The files that Git writes when it switches, merges or resets a branch.
+const CHECKOUT_MARKS: [&str; 2] = [".git/HEAD", ".git/ORIG_HEAD"];
+
+/// What a burst has done to one file, or is about to do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BurstFile {
+    /// Whether the change was made on this computer.
+    pub is_outgoing: bool,
+    pub before: Base,
+    /// Whether the name was vacated, by a deletion or a rename.
+    pub is_gone: bool,
+    pub is_deleted: bool,
+    pub is_rewritten: bool,
+    /// A new file that is the same inode, or has this name and a further ending.
+    pub successor: Option<String>,
+}
+
+impl BurstFile {
+    const fn new(target: Target, before: Base) -> Self {
+        Self {
+            is_outgoing: matches!(target, Target::Remote),
+            before,
+            is_gone: false,
+            is_deleted: false,
+            is_rewritten: false,
+            successor: None,
+        }
+    }
+
+    const fn target(&self) -> Target {
+        if self.is_outgoing { Target::Remote } else { Target::Local }
+    }
+
+    pub fn new_name(&self) -> Option<&str> {
+        self.successor.as_deref().filter(|_| self.is_gone)
+    }
+
+    /// Whether this file waits, and is undone, with the others of that reason.
+    pub fn belongs_to(&self, reason: Reason) -> bool {
+        let is_replaced = self.is_rewritten || self.new_name().is_some();
+        (reason == Reason::Deletions(self.target()) && self.is_deleted)
+            || (reason == Reason::Rewrites(self.target()) && is_replaced)
+    }
+
+    const fn is_damaged(&self) -> bool {
+        self.is_deleted || self.is_rewritten
+    }
+}
+
+type Burst = BTreeMap<String, BurstFile>;
+
+/// Yields the path without one ending, then without two, and so on.
+fn shorter_names(path: &str) -> impl Iterator<Item = &str> {
+    let ends = path.rmatch_indices(['.', '_', '/']).take_while(|(_, mark)| *mark != "/");
+    ends.map(|(end, _)| &path[..end])
+}
+
+impl View {
+    /// Holds the mass changes. Returns the paths that may be the start of one, because a file has
+    /// been both rewritten and renamed.
+    pub fn hold_bursts(&mut self, ledger: &Ledger) -> Vec<String> {
+        let mut burst = ledger.burst.clone();
+        let sides = [Target::Local, Target::Remote];
+        let pending = sides.map(|target| self.note_changes(ledger, target, &mut burst));
+        let mut suspects = Vec::new();
+        for (target, pending) in sides.into_iter().zip(pending) {
+            for reason in [Reason::Rewrites(target), Reason::Deletions(target)] {
+                let paths = pending.iter().filter(|(_, origin)| {
+                    burst.get(origin).is_some_and(|file| file.belongs_to(reason))
+                });
+                let paths: Vec<&String> = paths.map(|(path, _)| path).collect();
+                let is_suspect = |file: &BurstFile| {
+                    file.belongs_to(reason) && file.is_damaged() && file.new_name().is_some()
+                };
+                if !self.is_mass_change(ledger, &burst, reason) {
+                    if burst.values().any(is_suspect) {
+                        suspects.extend(paths.into_iter().cloned());
+                    }
+                } else if !paths.is_empty() {
+                    self.bursts.insert(reason);
+                    paths.into_iter().for_each(|path| self.hold(path, reason));
+                } else if pending.is_empty() && !self.is_preliminary {
+                    // Someone has restored the files.
+                    burst.retain(|_, file| !file.belongs_to(reason));
+                }
+            }
+        }
+        let ended = ledger.burst.keys().filter(|path| !burst.contains_key(*path));
+        self.records.extend(ended.map(|path| Record::Burst(path.clone(), None)));
+        let noted = burst.into_iter().filter(|(path, file)| ledger.burst.get(path) != Some(file));
+        self.records.extend(noted.map(|(path, file)| Record::Burst(path, Some(file))));
+        suspects.retain(|path| !self.held.contains_key(path));
+        suspects
+    }
+
+    /// Adds the changes to one side to the burst. Returns each path, with the name of its entry.
+    fn note_changes(
+        &self,
+        ledger: &Ledger,
+        target: Target,
+        burst: &mut Burst,
+    ) -> Vec<(String, String)> {
+        let incoming = |file: &FileState| file.cid_towards(target);
+        let content = |base: &Base| base.cid(target.other());
+        let actions = [FileAction::Copy(target), FileAction::Delete(target)].map(Some);
+        let changes = self
+            .files
+            .iter()
+            .filter(|(_, it)| it.differs() && actions.contains(&it.wanted(self.bugs)));
+        let (created, replaced): (Vec<_>, Vec<_>) = changes.partition(|(_, it)| !it.exists(target));
+        let all = || created.iter().chain(&replaced).map(|(path, file)| (path.as_str(), &***file));
+        let arriving: BTreeSet<_> = all().filter_map(|(_, file)| incoming(file)).collect();
+        let inodes: BTreeMap<u64, &str> = all()
+            .filter(|_| target == Target::Remote && !replaced.is_empty())
+            .filter_map(|(path, file)| Some((file.local?.id?, path)))
+            .collect();
+        let is_created = |path: &str| created.binary_search_by_key(&path, |it| it.0).is_ok();
+        let is_at_source = |path: &str| match self.files.get(path) {
+            Some(file) => file.exists(target.other()),
+            None => ledger.files.contains_key(path),
+        };
+        let mut origins: BTreeMap<String, String> = burst
+            .iter()
+            .filter(|(_, file)| file.target() == target)
+            .filter_map(|(path, file)| Some((file.new_name()?.to_owned(), path.clone())))
+            .collect();
+        let intact: BTreeSet<&str> = self
+            .groups
+            .keys()
+            .map(String::as_str)
+            .filter(|it| self.is_intact(it, target))
+            .collect();
+        let mut pending = Vec::new();
+        let mut successors = Vec::new();
+        for (path, file) in replaced.iter().chain(&created).map(|(path, it)| (path.as_str(), it)) {
+            let is_gone = !file.exists(target.other());
+            if ledger.approved.get(path) == Some(&incoming(file)) {
+                continue;
+            }
+            if intact.contains(self.root_of(path)) {
+                // A repository that Git is using has not been read, so only the time shows a write.
+                let is_written = incoming(file).is_some()
+                    || file.base.is_none()
+                    || file.time_to_push().is_some();
+                let head = ledger.base(&format!("{}HEAD", self.root_of(path)));
+                if let Some(head) = head
+                    .filter(|_| is_written && CHECKOUT_MARKS.iter().any(|it| path.ends_with(it)))
+                {
+                    burst.entry(path.to_owned()).or_insert(BurstFile::new(target, head));
+                }
+                continue;
+            }
+            let Some(base) = file.base.filter(|_| file.exists(target)) else {
+                let is_known =
+                    |it: &&str| burst.contains_key(*it) || ledger.files.contains_key(*it);
+                let origin = origins
+                    .get(path)
+                    .map(String::as_str)
+                    .or_else(|| shorter_names(path).find(is_known));
+                successors.extend(origin.map(|origin| (path, origin.to_owned())));
+                continue;
+            };
+            let origin = origins.get(path).map_or(path, String::as_str).to_owned();
+            let known = burst.get(&origin).filter(|it| it.target() == target);
+            let mut entry = known.cloned().unwrap_or(BurstFile::new(target, base));
+            let times = file.remote.and_then(|it| it.modified).zip(base.remote_modified);
+            let is_restore = match is_gone {
+                true => {
+                    (origin != path && is_at_source(&origin))
+                        || (target == Target::Local && shorter_names(path).any(is_created))
+                }
+                false => {
+                    incoming(file) == Some(content(&entry.before))
+                        || times.is_some_and(|(new, old)| target == Target::Local && new < old)
+                }
+            };
+            let is_side_file = database_of(path).is_some_and(|it| self.groups.contains_key(it));
+            if is_restore || is_side_file {
+                continue;
+            }
+            let new_name = base.local.id.and_then(|id| inodes.get(&id)).filter(|it| **it != path);
+            let is_unread =
+                file.is_paused || new_name.is_some_and(|it| self.files[*it].local_cid.is_none());
+            let is_lost = !is_unread && !arriving.contains(&content(&base));
+            entry.is_gone |= is_gone;
+            entry.is_deleted = (entry.is_deleted || is_lost)
+                && is_gone
+                && new_name.is_none()
+                && !arriving.contains(&content(&base));
+            entry.is_rewritten |= is_lost && !entry.is_deleted;
+            origins.extend(
+                new_name
+                    .filter(|_| entry.is_rewritten)
+                    .map(|it| ((*it).to_owned(), origin.clone())),
+            );
+            if entry.is_damaged() || known.is_some() {
+                burst.insert(origin.clone(), entry);
+            }
+            pending.push((path.to_owned(), origin));
+        }
+        for (path, origin) in successors {
+            let known = burst.get(&origin).cloned();
+            let entry = known.or_else(|| Some(BurstFile::new(target, ledger.base(&origin)?)));
+            let Some(mut entry) = entry.filter(|it| it.target() == target) else { continue };
+            entry.successor = Some(path.to_owned());
+            entry.is_gone = !is_at_source(&origin);
+            pending.extend(entry.is_gone.then(|| (path.to_owned(), origin.clone())));
+            burst.insert(origin, entry);
+        }
+        pending
+    }
+
+    /// Whether this is a repository with only such changes as Git makes. Git never removes `HEAD`
+    /// or rewrites an object.
+    fn is_intact(&self, root: &str, target: Target) -> bool {
+        let head = self.files.get(&format!("{root}HEAD"));
+        let mut objects = self.files.range(below(&format!("{root}objects")));
+        root.ends_with('/')
+            && head.is_some_and(|file| file.exists(target.other()))
+            && !objects.any(|(path, file)| {
+                let is_index = path.contains("/info/") || path.contains("/multi-pack-index");
+                !is_index && file.local_cid.is_some() && file.remote.is_some() && file.differs()
+            })
+    }
+
+    fn is_mass_change(&self, ledger: &Ledger, burst: &Burst, reason: Reason) -> bool {
+        let counted = || burst.iter().filter(|(_, it)| it.belongs_to(reason) && it.is_damaged());
+        let count = counted().count();
+        let is_deletion = matches!(reason, Reason::Deletions(_));
+        match self.max_delete {
+            Some(limit) if is_deletion => {
+                return burst.values().filter(|it| it.is_deleted).count() > limit;
+            }
+            Some(limit) if count <= limit => return false,
+            _ if count > CHANGES_MAX => return true,
+            _ => {}
+        }
+        let work_trees: Vec<&str> = burst
+            .iter()
+            .filter(|(_, file)| !file.is_damaged())
+            .filter_map(|(path, _)| CHECKOUT_MARKS.iter().find_map(|it| path.strip_suffix(it)))
+            .collect();
+        let is_checkout = |path: &str| {
+            work_trees.iter().any(|it| path.starts_with(it))
+                && !parents(path).any(|it| it.ends_with(".git"))
+        };
+        let count = counted().filter(|(path, _)| !is_checkout(path)).count();
+        let is_synced = |path: &&str| ledger.files.contains_key(*path);
+        let removed =
+            burst.iter().filter(|(path, it)| it.is_gone && !is_synced(&path.as_str())).count();
+        let added = burst.values().filter_map(BurstFile::new_name).filter(is_synced).count();
+        let total = (self.synced_files + removed).saturating_sub(added);
+        (count >= MAJORITY_FILES_MIN && count > total / 2)
+            || (is_deletion && count >= EMPTIED_FILES_MIN && count >= total)
+    }
+}

@@ -1,0 +1,251 @@
+//! Finds the files that need the user's consent, and carries out the user's decisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli_base::target::parents;
+use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::ledger::{Flag, LocalIntent, Record, Staged, Withheld};
+use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target, View};
+use cli_transfer::is_transient;
+use futures::stream::{self, StreamExt};
+use protocol_base::{Cid, Fault, Kind};
+
+use super::{Engine, Event};
+use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
+
+type HeldFiles = BTreeMap<String, FileState>;
+
+/// Returns the records that make a file on `side` follow the other side without a further question.
+fn overrule(path: &str, file: &FileState, side: Target) -> [Record; 2] {
+    [
+        Record::File(path.to_owned(), file.base_that_overrules(side)),
+        Record::Approved(path.to_owned(), file.cid_towards(side)),
+    ]
+}
+
+impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
+    /// Records the ignore rules of a full scan, and withholds what they uncover unless the user of
+    /// this computer has changed them.
+    pub(super) fn adopt_rules(&self, local: &LocalListing) -> Result<(), Fault> {
+        let rules = self.rules.borrow().clone();
+        let sources = rules.sources();
+        let known = self.ledger.borrow().rules.clone();
+        let is_remote = self.has_flag(Flag::RemoteRules);
+        if known.as_ref() == Some(&sources) && !is_remote {
+            return Ok(());
+        }
+        let is_upgrade = known.is_none();
+        let mut old = known.unwrap_or_default();
+        // The files above the synced folder exist only in the bucket.
+        old.retain(|key, _| is_remote || key.starts_with('/'));
+        let old = rules.with_sources(&old).map_err(|reason| Fault::new(Kind::Internal, reason))?;
+        let mut records = Vec::new();
+        for (path, entry) in
+            local.entries.iter().filter(|(_, it)| !matches!(it, LocalEntry::Ignored))
+        {
+            let is_folder = !matches!(entry, LocalEntry::File(_));
+            let is_uncovered = old.ignores(path, is_folder)
+                && (is_remote || !IgnoreRules::default().ignores(path, is_folder));
+            if is_uncovered || (is_upgrade && is_folder && rules.was_skipped_folder(path)) {
+                records.push(Record::Withheld(path.clone(), Some(Withheld::Unignored)));
+            }
+        }
+        records.extend([Record::Rules(sources), Record::Flag(Flag::RemoteRules, false)]);
+        self.commit(records)
+    }
+
+    /// Withholds the files of a merge that equal an earlier version. They may be a stale copy, or a
+    /// deliberate restore.
+    pub(super) async fn find_outdated(&self, view: &View) -> Result<(), Fault> {
+        let new = || {
+            view.files
+                .iter()
+                .filter(|(_, it)| it.base.is_none() && it.local.is_some() && it.differs())
+        };
+        let files = new().filter_map(|(path, file)| Some((path.clone(), file.local_cid?)));
+        let mut files: BTreeMap<String, Cid> = files.collect();
+        files.retain(|path, _| !self.ledger.borrow().withheld.contains_key(path));
+        let found = if files.is_empty() {
+            BTreeSet::new()
+        } else {
+            Box::pin(self.remote.had_content(&files)).await?
+        };
+        let outdated = files.into_iter().filter(|(path, _)| found.contains(path));
+        let mut records: Vec<Record> = outdated
+            .map(|(path, cid)| Record::Withheld(path, Some(Withheld::Outdated(cid))))
+            .collect();
+        let is_unread = new().any(|(path, _)| self.agenda.borrow().postponed.contains(path));
+        records.extend((!is_unread).then_some(Record::Flag(Flag::Merging, false)));
+        self.commit(records)
+    }
+
+    /// Applies `shoal folder confirm`, or else `shoal folder merge`, to the paths that the last round
+    /// held for this reason.
+    pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<(), Fault> {
+        let held = self.agenda.borrow().held.clone().into_iter().filter(|(_, it)| it.0 == reason);
+        let held: HeldFiles = held.map(|(path, (_, file))| (path, *file)).collect();
+        let mut records = Vec::new();
+        match reason {
+            Reason::Open | Reason::NoRoom(_) => return Ok(()),
+            Reason::Unignored if !is_confirmed => return Ok(()),
+            Reason::Unignored | Reason::Outdated => {
+                let ledger = self.ledger.borrow();
+                let roots: BTreeSet<&str> =
+                    held.keys().flat_map(|it| parents(it).chain([it.as_str()])).collect();
+                let roots = roots.into_iter().filter(|it| ledger.withheld.contains_key(*it));
+                records.extend(roots.map(|path| Record::Withheld(path.to_owned(), None)));
+                if reason == Reason::Outdated && is_confirmed {
+                    records.extend(
+                        held.iter().flat_map(|(path, it)| overrule(path, it, Target::Local)),
+                    );
+                }
+            }
+            Reason::Incomplete => {
+                for (root, group) in &self.agenda.borrow().incomplete {
+                    let files = || group.members.iter().filter_map(|it| held.get_key_value(it));
+                    // A computer that has none of the files has nothing to send in their place.
+                    if !is_confirmed
+                        && files().filter(|(_, it)| it.local.is_none()).count()
+                            == group.members.len()
+                    {
+                        continue;
+                    }
+                    let replaced = files().filter(|_| !is_confirmed);
+                    records
+                        .extend(replaced.flat_map(|(path, it)| overrule(path, it, Target::Remote)));
+                    records
+                        .push(Record::Claims(root.clone(), Some(vec![group.claim(is_confirmed)])));
+                }
+            }
+            Reason::Deletions(target) | Reason::Rewrites(target) => {
+                records = match is_confirmed {
+                    true => held
+                        .iter()
+                        .map(|(path, it)| Record::Approved(path.clone(), it.cid_towards(target)))
+                        .collect(),
+                    false => Box::pin(self.undo(reason, target, &held)).await?,
+                };
+                let ledger = self.ledger.borrow();
+                let burst = ledger.burst.iter().filter(|(_, file)| file.belongs_to(reason));
+                records.extend(burst.map(|(path, _)| Record::Burst(path.clone(), None)));
+            }
+        }
+        self.commit(records)?;
+        let mut agenda = self.agenda.borrow_mut();
+        agenda.held.retain(|_, (other, _)| *other != reason);
+        agenda.scope = None;
+        Ok(())
+    }
+
+    /// Returns the bucket to its state before a burst. Returns the records that make the directory follow.
+    async fn undo(
+        &self,
+        reason: Reason,
+        target: Target,
+        held: &HeldFiles,
+    ) -> Result<Vec<Record>, Fault> {
+        let mut burst = self.ledger.borrow().burst.clone();
+        burst.retain(|_, file| file.belongs_to(reason));
+        let new_name = |path: &str| burst.get(path).and_then(|file| file.new_name());
+        // What someone has changed after the burst stays.
+        let is_latest = |path: &str| {
+            let synced = self.ledger.borrow().base(path).map(|base| base.remote_cid);
+            (target == Target::Local && held.contains_key(path))
+                || self.remote.listing().get(path).map(|object| object.cid) == synced
+        };
+        let mut records = Vec::new();
+        let mut earlier: BTreeMap<&str, Option<Cid>> = BTreeMap::new();
+        for (path, file) in held {
+            match target {
+                Target::Local => drop(earlier.insert(path, file.base.map(|base| base.remote_cid))),
+                Target::Remote => records.extend(overrule(path, file, Target::Local)),
+            }
+        }
+        if reason == Reason::Rewrites(target) {
+            earlier.extend(burst.values().filter_map(|file| Some((file.new_name()?, None))));
+        }
+        earlier.extend(burst.iter().map(|(path, it)| (path.as_str(), Some(it.before.remote_cid))));
+        // A new name may hold the only copy of a file, so it goes only after the old one is back.
+        for restores in [true, false] {
+            let steps = earlier.clone().into_iter().filter(|(_, cid)| cid.is_some() == restores);
+            let steps = stream::iter(steps).map(|(path, cid)| async move {
+                let renamed = new_name(path).filter(|it| is_latest(it));
+                let result = if is_latest(path) {
+                    Box::pin(self.revert(path, cid, renamed)).await
+                } else {
+                    Ok(())
+                };
+                (path, cid, result)
+            });
+            for (path, cid, result) in
+                steps.buffer_unordered(self.settings.jobs).collect::<Vec<_>>().await
+            {
+                match (result, held.get(path).filter(|_| target == Target::Local)) {
+                    (Ok(()), _) => records.push(Record::Approved(path.to_owned(), cid)),
+                    (Err(fault), _) if is_transient(&fault) => return Err(fault),
+                    // The bucket keeps no history, but this computer still has the file.
+                    (Err(_), Some(file)) => records.extend(overrule(path, file, Target::Remote)),
+                    (Err(fault), None) => {
+                        earlier.remove(new_name(path).unwrap_or(path));
+                        self.agenda.borrow_mut().events.push(Event::NotRestored(fault));
+                    }
+                }
+            }
+        }
+        let agenda = self.agenda.borrow();
+        let folders = agenda.kept_folders.iter().filter(|(_, side)| *side == target);
+        records.extend(folders.map(|(path, _)| Record::Folder(path.clone(), false)));
+        Ok(records)
+    }
+
+    /// Gives an object its earlier content, or deletes it.
+    async fn revert(
+        &self,
+        path: &str,
+        earlier: Option<Cid>,
+        renamed: Option<&str>,
+    ) -> Result<(), Fault> {
+        let object = self.remote.listing().get(path).map(|object| **object);
+        match (earlier, object) {
+            _ if object.map(|object| object.cid) == earlier => Ok(()),
+            _ if self.remote.is_read_only() => Err(Fault::new(
+                Kind::Denied,
+                format!("cannot restore {path}: the share is read-only"),
+            )),
+            (Some(cid), _) => self.remote.restore(path, cid, renamed).await,
+            (None, Some(object)) => self.remote.delete(path, object.version).await,
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Takes the files that a held burst has already replaced out of the trash, so that they wait with
+    /// the others. Returns whether there were any.
+    pub(super) async fn put_back(&self) -> Result<bool, Fault> {
+        let reasons = self.agenda.borrow().bursts();
+        let mut changes = Vec::new();
+        for (path, file) in &self.ledger.borrow().burst {
+            if file.is_outgoing || !reasons.iter().any(|reason| file.belongs_to(*reason)) {
+                continue;
+            }
+            let take = |name: &str| {
+                self.trashed.borrow_mut().remove(&(name.to_owned(), file.before.local_cid))
+            };
+            let Some(trashed) = take(path).or_else(|| take(file.new_name()?)) else { continue };
+            let local_cid = self.ledger.borrow().base(path).map(|base| base.local_cid);
+            let state =
+                FileState { local: self.local.stat(path)?, local_cid, ..FileState::default() };
+            let is_idle = !self.agenda.borrow().is_paused(path)
+                && state.local.is_some() == local_cid.is_some();
+            if is_idle && self.local.exists(&trashed)? {
+                let action = FileAction::Copy(Target::Local);
+                let task = FileTask { path: path.clone(), action, state, similar: None };
+                let new = Some(Staged { path: trashed, base: file.before.unverified() });
+                self.agenda.borrow_mut().revisit(path);
+                changes.push((LocalIntent::Replace { old: self.displacement(&task), new }, task));
+            }
+        }
+        self.make_changes(changes.iter().map(|(intent, task)| (task, intent.clone())).collect())
+            .await?;
+        Ok(!changes.is_empty())
+    }
+}

@@ -1,0 +1,365 @@
+//! Finds the groups of a round, and replaces a local group or renames a directory as a whole.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli_base::target::parents;
+use cli_plan::two_way::base::LocalFile;
+use cli_plan::two_way::groups::{Group, Install, MEMBER_SEAL, database_of, extent, root_of};
+use cli_plan::two_way::ledger::{LocalIntent, Record, Withheld};
+use cli_plan::two_way::{DirectoryMove, FileTask, Reason, Target, View, below, subtree};
+use cli_transfer::scope::Scope;
+use protocol_base::fault_injection::Bug;
+use protocol_base::{Fault, Kind};
+
+use super::Engine;
+use crate::two_way::sides::{LocalEntry, LocalSide, RemoteSide, changed};
+
+/// Beyond this, a file system may refuse even to look up the path with a side file's ending.
+const SHORT_PATH_BYTES: usize = 128;
+
+type Entries = BTreeMap<String, LocalEntry>;
+
+fn files_of(entries: &Entries) -> impl Iterator<Item = (&String, &LocalFile)> {
+    entries.iter().filter_map(|(path, entry)| {
+        if let LocalEntry::File(file) = entry { Some((path, file)) } else { None }
+    })
+}
+
+impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
+    fn is_repository(&self, folder: &str, exists: impl Fn(&str) -> bool) -> bool {
+        let ledger = self.ledger.borrow();
+        let remote = self.remote.listing();
+        let name = folder.rsplit('/').next().unwrap_or(folder);
+        let head = format!("{folder}/HEAD");
+        let has_objects = || {
+            let objects = format!("{folder}/objects");
+            exists(&objects) || remote.range(below(&objects)).next().is_some()
+        };
+        name == ".git"
+            || name.starts_with(".git (conflict ")
+            || ledger.claims.contains_key(&head[..=folder.len()])
+            || self.is_sealed(&head)
+            || ((remote.contains_key(&head) || ledger.files.contains_key(&head) || exists(&head))
+                && has_objects())
+    }
+
+    fn is_sealed(&self, path: &str) -> bool {
+        self.remote.listing().get(path).and_then(|it| it.seal).is_some_and(|it| it != MEMBER_SEAL)
+    }
+
+    /// Adds the rest of each group that the scope touches. [`Self::check_alone`] finds the side
+    /// files that are only in the directory.
+    pub(super) fn include_groups(&self, scope: &mut Scope) {
+        let ledger = self.ledger.borrow();
+        let remote = self.remote.listing();
+        let folders: BTreeSet<&str> = scope.paths.iter().flat_map(|path| parents(path)).collect();
+        let exists = |path: &str| self.local.exists(path).unwrap_or(true);
+        let repositories = folders.iter().filter(|it| self.is_repository(it, exists));
+        let mut added: Vec<String> = repositories.map(|it| (*it).to_owned()).collect();
+        for path in scope.paths.iter().map(String::as_str).chain(folders) {
+            let sides = || format!("{path}-")..format!("{path}.");
+            let is_database = self.is_sealed(path)
+                || remote.range(sides()).next().is_some()
+                || ledger.files.range(sides()).next().is_some();
+            added.extend(
+                database_of(path).or(is_database.then_some(path)).into_iter().flat_map(extent),
+            );
+        }
+        scope.paths.extend(added);
+    }
+
+    /// Sorts files into groups. A single file is one only while the bucket lacks the others.
+    pub(super) fn find_groups(&self, view: &mut View, files: &BTreeSet<&str>, entries: &Entries) {
+        let folders = view.folders.keys();
+        let repositories =
+            folders.filter(|it| self.is_repository(it, |it| entries.contains_key(it)));
+        let repositories: BTreeSet<String> = repositories.map(|it| format!("{it}/")).collect();
+        let databases: BTreeSet<&str> = files.iter().filter_map(|path| database_of(path)).collect();
+        let ledger = self.ledger.borrow();
+        let mut members: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for &path in files {
+            let root = root_of(path, |prefix| repositories.contains(prefix));
+            if root != path || databases.contains(path) || self.is_sealed(path) {
+                members.entry(root).or_default().push(path.to_owned());
+            }
+        }
+        for (root, members) in members {
+            let group = Group::new(root, members, &self.remote.listing());
+            if root.ends_with('/')
+                || group.members.len() > 1
+                || !group.is_complete
+                || ledger.claims.contains_key(root)
+            {
+                view.groups.insert(root.to_owned(), group);
+            }
+        }
+    }
+
+    /// Returns a path that keeps a repository from syncing: a lock of Git, or an unreadable entry.
+    fn blocker<'a>(
+        &self,
+        root: &str,
+        entries: &'a Entries,
+    ) -> Option<(&'a String, &'a LocalEntry)> {
+        entries.range(below(root.strip_suffix('/')?)).find(|(path, entry)| {
+            let is_lock = path.ends_with(".lock") && !self.remote.listing().contains_key(*path);
+            is_lock || matches!(entry, LocalEntry::Unreadable(_))
+        })
+    }
+
+    /// Holds the groups that have changed and are in use. Returns the open files.
+    pub(super) async fn hold_busy_groups(
+        &self,
+        view: &mut View,
+        entries: &Entries,
+    ) -> Result<BTreeSet<String>, Fault> {
+        let differing = view.files.iter().filter(|(_, file)| file.differs());
+        let roots = differing.map(|(path, _)| view.root_of(path));
+        let roots: BTreeSet<String> =
+            roots.filter(|root| view.groups.contains_key(*root)).map(str::to_owned).collect();
+        let at_risk = view.files.iter().filter(|(path, file)| {
+            let is_replaced = file.has_changed(Target::Remote) || view.folders.contains_key(*path);
+            file.local.is_some() && (is_replaced || roots.contains(view.root_of(path)))
+        });
+        let open = self.open_files(at_risk.map(|(path, _)| path.clone()).collect()).await?;
+        for path in &open {
+            if roots.contains(view.root_of(path)) {
+                view.hold(path, Reason::Open);
+            }
+        }
+        for root in &roots {
+            if let Some((path, entry)) = self.blocker(root, entries) {
+                view.pause_group(root);
+                if !matches!(entry, LocalEntry::Unreadable(_)) {
+                    view.hold(path, Reason::Open);
+                }
+            }
+        }
+        Ok(open)
+    }
+
+    pub(super) async fn open_files(&self, paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
+        if paths.is_empty() || self.bugs.has(Bug::ReplaceOpenFiles) {
+            return Ok(BTreeSet::new());
+        }
+        self.local.open_for_writing(paths).await
+    }
+
+    /// Fails if a file that the round took for a single one is part of a database.
+    pub(super) fn check_alone(&self, task: &FileTask) -> Result<(), Fault> {
+        if task.state.seal.is_some() || task.state.is_vacated {
+            return Ok(());
+        }
+        let is_local = task.action.target() == Some(Target::Local);
+        let mut paths = task.paths().filter(|path| is_local || *path == task.path);
+        paths.try_for_each(|path| {
+            self.check_members(root_of(path, |_| false), is_local, |it| it == path)
+        })
+    }
+
+    /// Fails if a database has a file that the round has not seen.
+    pub(super) fn check_members(
+        &self,
+        root: &str,
+        is_replaced: bool,
+        is_seen: impl Fn(&str) -> bool,
+    ) -> Result<(), Fault> {
+        for path in extent(root).into_iter().filter(|path| !is_seen(path)) {
+            let found = self.local.has_file(&path);
+            if (found.is_err() && path.len() > SHORT_PATH_BYTES) || !found? {
+                continue;
+            }
+            if !self.rules.borrow().ignores_key(&path) {
+                self.agenda.borrow_mut().postpone(path);
+                return Err(changed(root));
+            }
+            if is_replaced
+                && path.ends_with("-wal")
+                && self.local.stat(&path)?.is_some_and(|it| it.size > 0)
+            {
+                let detail = format!(
+                    "cannot replace {root}: the ignored file {path} has changes to it; open and close the database"
+                );
+                return Err(Fault::new(Kind::Conflict, detail));
+            }
+        }
+        Ok(())
+    }
+
+    /// Downloads all changes of a group, and then makes them together or not at all.
+    pub(super) async fn install(&self, install: &Install, tasks: &[FileTask]) -> Result<(), Fault> {
+        let Some(anchor) = tasks.first() else { return Ok(()) };
+        let bytes = tasks.iter().filter_map(FileTask::transfer_bytes).fold(0, u64::saturating_add);
+        let room = self.remote.check_room(Target::Local, &anchor.path, bytes).await;
+        if self.unless_failed(&anchor.path, room).await?.is_none() {
+            return Ok(());
+        }
+        let prepared = self.for_each(tasks, |it| &it.path, async |it| self.prepare(it).await);
+        let mut prepared = prepared.await?;
+        if prepared.len() < tasks.len() {
+            return Ok(());
+        }
+        prepared.sort_by_key(|(task, _)| task.path != anchor.path);
+        if install.is_conflict {
+            let moved = self.set_group_aside(install).await;
+            if self.unless_failed(&anchor.path, moved).await?.is_none() {
+                return Ok(());
+            }
+        }
+        self.record_intents(&prepared).await?;
+        let none = BTreeMap::new();
+        let seen = if install.is_conflict { &none } else { &install.seen };
+        let checked = self.check_group(&install.root, seen).await;
+        match checked.and_then(|entries| self.swap(&install.root, &entries, &prepared)) {
+            Ok(()) => tasks.iter().for_each(|task| self.agenda.borrow_mut().succeed(task)),
+            Err(fault) => self.agenda.borrow_mut().fail(&anchor.path, fault),
+        }
+        self.complete_changes(
+            prepared.into_iter().map(|(task, it)| (task.path.clone(), it)).collect(),
+        )
+        .await
+    }
+
+    async fn list(&self, paths: Vec<String>) -> Result<Entries, Fault> {
+        let rules = self.rules.borrow().clone();
+        let scope = Scope { paths: paths.into_iter().collect() };
+        Ok(self.local.scan(Some(&scope), &rules).await?.entries)
+    }
+
+    /// Fails unless a group is idle and has exactly these stamps. Returns its entries.
+    async fn check_group(
+        &self,
+        root: &str,
+        seen: &BTreeMap<String, u64>,
+    ) -> Result<Entries, Fault> {
+        let open = self.open_files(seen.keys().cloned().collect()).await?;
+        let entries = self.list(extent(root)).await?;
+        let is_same = files_of(&entries).map(|(path, file)| (path, &file.stamp)).eq(seen);
+        if !is_same || !open.is_empty() || self.blocker(root, &entries).is_some() {
+            return Err(changed(root));
+        }
+        self.check_members(root, true, |path| seen.contains_key(path)).map(|()| entries)
+    }
+
+    /// Takes the anchor away first and puts the new one in last, so that no program opens a mixed set.
+    fn swap(
+        &self,
+        root: &str,
+        entries: &Entries,
+        changes: &[(&FileTask, LocalIntent)],
+    ) -> Result<(), Fault> {
+        for (task, intent) in changes {
+            self.check_unchanged(task)?;
+            if let LocalIntent::Replace { old: Some(old), .. } = intent {
+                self.local.rename(&task.path, &old.path)?;
+            }
+            // A Git process that has taken a lock meanwhile would overwrite the new file.
+            let lock = format!("{}.lock", task.path);
+            if root.ends_with('/') && !entries.contains_key(&lock) && self.local.exists(&lock)? {
+                return Err(changed(root));
+            }
+        }
+        if let Some(directory) =
+            root.strip_suffix('/').filter(|_| files_of(entries).next().is_none())
+        {
+            // Git rejects a repository without these directories, even if they are empty.
+            for folder in ["objects", "refs"].map(|name| format!("{directory}/{name}")) {
+                if self.has_remote_folder(&folder) {
+                    self.local.create_folder(&folder)?;
+                }
+            }
+        }
+        for (task, intent) in changes.iter().rev() {
+            let LocalIntent::Replace { new: Some(new), .. } = intent else { continue };
+            let in_the_way = subtree(entries, &task.path)
+                .filter(|(_, it)| matches!(it, LocalEntry::Folder { .. }));
+            for (folder, _) in Vec::from_iter(in_the_way).into_iter().rev() {
+                self.local.remove_folder(folder)?;
+            }
+            self.local.rename(&new.path, &task.path)?;
+        }
+        Ok(())
+    }
+
+    /// Renames a repository, or a database with its side files, to one conflict copy.
+    async fn set_group_aside(&self, install: &Install) -> Result<(), Fault> {
+        let Install { root, seen, .. } = install;
+        let name = root.trim_end_matches('/');
+        let copy = self.conflict_path(name, None)?;
+        let renamed = |path: &str| format!("{copy}{}", &path[name.len()..]);
+        let paths = if name == root { seen.keys().cloned().collect() } else { extent(root) };
+        let mut intents = Vec::new();
+        for path in paths.iter().skip(1) {
+            let id = self.local.stat(path)?.and_then(|file| file.id);
+            intents.push((
+                path.clone(),
+                LocalIntent::Follow { after: renamed(&paths[0]), to: renamed(path), id },
+            ));
+        }
+        // The vacated names must not look like deletions.
+        let mut records = self.forget_folders(name);
+        for path in extent(root) {
+            records.extend(
+                subtree(&self.ledger.borrow().files, &path)
+                    .map(|(path, _)| Record::File(path.clone(), None)),
+            );
+        }
+        records.extend(
+            intents.iter().map(|(path, it)| Record::LocalIntent(path.clone(), Some(it.clone()))),
+        );
+        self.commit(records)?;
+        let rename = async {
+            self.check_group(root, seen).await?;
+            paths.iter().try_for_each(|path| self.local.rename(path, &renamed(path)))?;
+            if !self.open_files(seen.keys().map(|path| renamed(path)).collect()).await?.is_empty() {
+                paths.iter().rev().try_for_each(|path| self.local.rename(&renamed(path), path))?;
+                return Err(changed(root));
+            }
+            self.local.flush(vec![copy.clone()]).await
+        };
+        let result = rename.await;
+        self.complete_changes(intents).await?;
+        paths.iter().for_each(|path| self.agenda.borrow_mut().postpone(renamed(path)));
+        result.map(|()| self.report_conflict(name, copy.clone(), Target::Local))
+    }
+
+    fn forget_folders(&self, path: &str) -> Vec<Record> {
+        let ledger = self.ledger.borrow();
+        let folders = ledger.folders.get(path).into_iter().chain(ledger.folders.range(below(path)));
+        folders.map(|path| Record::Folder(path.clone(), false)).collect()
+    }
+
+    /// Renames a directory, which keeps its mode and whatever does not sync in it.
+    pub(super) async fn move_directory(&self, folder: &DirectoryMove) -> Result<(), Fault> {
+        let DirectoryMove { from, to, tasks } = folder;
+        let renamed = |path: &str| format!("{to}{}", &path[from.len()..]);
+        let prepared =
+            self.for_each(tasks, |it| &it.path, async |it| self.prepare(it).await).await?;
+        self.record_intents(&prepared).await?;
+        let entries = self.list(vec![from.clone()]).await?;
+        let inside = || entries.range(below(from));
+        // A rule that names the old path does not ignore the new one.
+        let ignored = inside().filter(|(_, entry)| matches!(entry, LocalEntry::Ignored));
+        self.commit(
+            ignored
+                .map(|(path, _)| Record::Withheld(renamed(path), Some(Withheld::Unignored)))
+                .collect(),
+        )?;
+        let is_same = files_of(&entries)
+            .map(|(path, _)| path.strip_prefix(from))
+            .eq(tasks.iter().map(|it| it.path.strip_prefix(to)));
+        let open = self.open_files(inside().map(|(path, _)| path.clone()).collect()).await?;
+        let mut records = Vec::new();
+        if is_same && open.is_empty() && self.local.rename(from, to).is_ok() {
+            tasks.iter().for_each(|task| self.agenda.borrow_mut().succeed(task));
+            records = self.forget_folders(from);
+        } else {
+            self.agenda.borrow_mut().refused_moves.insert(to.clone());
+        }
+        self.complete_changes(
+            prepared.into_iter().map(|(task, it)| (task.path.clone(), it)).collect(),
+        )
+        .await?;
+        self.commit(records)
+    }
+}

@@ -1,0 +1,183 @@
+"""Open files, databases, repositories and suspicious changes wait as groups, and the rest goes on."""
+
+import shutil
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+from harness.processes import eventually, run, wait_until
+
+from two_way.computer import Computer, converge, numbered
+from two_way.fixture import Fixture
+
+
+def waiting(computer: Computer) -> set[str]:
+    return {path for group in computer.status().get("waiting", []) for path in group["paths"]}
+
+
+def insert(computer: Computer, label: str, crash: bool = False) -> None:
+    """After a crash, the row is only in the write-ahead log."""
+    lines = ["pragma journal_mode=wal;", "create table if not exists t(label);", f"insert into t values('{label}');"]
+    lines += [".dbconfig no_ckpt_on_close on"] * crash
+    computer.run("sqlite3", "-bail", computer.folder / "a.db", stdin="\n".join(lines))
+
+
+def rows(database: Path) -> list[str]:
+    assert run("sqlite3", database, "pragma integrity_check").stdout == "ok\n"
+    return run("sqlite3", database, "select label from t").stdout.split()
+
+
+def git(computer: Computer, *arguments: str) -> str:
+    options = ["-c", "user.name=Ann", "-c", "user.email=ann@example.net", "-c", "maintenance.auto=false"]
+    return computer.run("git", "-C", computer.folder / "project", *options, *arguments).stdout
+
+
+def commit(computer: Computer, label: str, count: int = 1) -> None:
+    computer.write({f"project/{label}{number}": f"{label} {number}".encode() for number in range(count)})
+    git(computer, "init", "--quiet", "--template=", "--initial-branch=main")
+    git(computer, "add", ".")
+    git(computer, "commit", "--quiet", "-m", label)
+
+
+def test_open_database(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"first"})
+    insert(laptop, "old", crash=True)
+    converge(laptop, desktop)
+    with closing(sqlite3.connect(laptop.folder / "a.db", isolation_level=None)) as database:
+        database.execute("select * from t").fetchall()
+        # Reading folds the log into the database.
+        assert rows(desktop.folder / "a.db") == ["old"]
+        desktop.write({"note": b"second"})
+        desktop.sync()
+        laptop.sync(status=4)
+        assert "a.db" in waiting(laptop) and laptop.read("note") == b"second"
+        database.execute("insert into t values('new')")
+    converge(laptop, desktop)
+    assert ["old", "new"] in [rows(path) for path in desktop.folder.glob("*.db")]
+
+
+def test_database_conflict(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"note"})
+    insert(laptop, "old")
+    converge(laptop, desktop)
+    insert(laptop, "laptop")
+    insert(desktop, "desktop", crash=True)
+    converge(laptop, desktop)
+    assert sorted(rows(path) for path in laptop.folder.glob("*.db")) == [["old", "desktop"], ["old", "laptop"]]
+
+
+def test_incomplete_database(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"note"})
+    insert(laptop, "row", crash=True)
+    laptop.sync()
+    fixture.cluster.shoal("rm", f"{fixture.remote}/a.db-wal")
+    desktop.sync(status=4)
+    desktop.assert_files({"note": b"note"})
+    laptop.answer("merge", laptop.sync(status=4).stderr)
+    converge(laptop, desktop)
+    assert rows(desktop.folder / "a.db") == ["row"]
+
+
+def test_open_log(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"log": b"1", "note": b"note"})
+    with (laptop.folder / "log").open("ab", buffering=0) as log:
+        desktop.delete("log")
+        desktop.sync()
+        laptop.sync(status=4)
+        log.write(b"2")
+        converge(laptop, desktop, {"log": b"12", "note": b"note"})
+
+
+def test_repository(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"note"})
+    commit(laptop, "first", count=30)
+    converge(laptop, desktop)
+    for label, order in (("second", (desktop, laptop)), ("third", (laptop, desktop))):
+        git(desktop, "status")
+        commit(laptop, label)
+        git(laptop, "gc", "--quiet")
+        converge(*order)
+        assert not laptop.conflicts() and not git(laptop, "--no-optional-locks", "status", "--porcelain")
+    git(laptop, "switch", "--quiet", "--orphan", "empty")
+    converge(laptop, desktop)
+
+    commit(laptop, "laptop")
+    commit(desktop, "desktop")
+    converge(laptop, desktop)
+    subjects = []
+    for repository in sorted(laptop.folder.glob("project/.git*")):
+        run("git", "--git-dir", repository, "fsck", "--strict")
+        subjects += run("git", "--git-dir", repository, "log", "--format=%s").stdout.split()
+    assert subjects == ["laptop", "desktop"], subjects
+    laptop.rename("project", "renamed")
+    for computer in (laptop, desktop):
+        summary = computer.sync_json()
+        assert summary["moved"] and not summary["transferred"], summary
+    converge(laptop, desktop)
+
+
+def test_slow_deletion_merged(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(numbered(20))
+    watch = laptop.watch()
+    laptop.delete(*numbered(8))
+    wait_until("the first deletions to be sent", lambda: len(fixture.objects()) == 12)
+    watch.kill()
+    desktop.sync()
+    laptop.delete(*laptop.files())
+    laptop.write({"new": b"new"})
+    message = laptop.sync(status=4).stderr
+    assert "new" in fixture.objects()
+    laptop.answer("merge", message)
+    converge(laptop, desktop, numbered(20) | {"new": b"new"})
+
+
+def test_receiver_puts_back(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(numbered(12))
+    watch = laptop.watch()
+    for name in numbered(12):
+        fixture.put(name, b"")
+        if name == "file2":
+            laptop.wait_for_file(name, b"")
+    wait_until("the laptop to hold every file", lambda: waiting(laptop) == set(numbered(12)))
+    eventually(lambda: laptop.assert_files(numbered(12)))
+    watch.stop()
+    laptop.answer("merge")
+    converge(laptop, desktop, numbered(12))
+
+
+def test_unignored(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({".shoalignore": b"mine/\n", "note": b"note"})
+    laptop.write({"mine/salary": b"secret"})
+    desktop.delete(".shoalignore")
+    desktop.sync()
+    for _ in range(2):
+        laptop.sync(status=4)
+        assert set(fixture.objects()) == {"note"} and waiting(laptop) == {"mine/salary"}
+    laptop.answer("confirm")
+    converge(laptop, desktop, {"mine/salary": b"secret", "note": b"note"})
+
+
+def test_renamed_directory(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({".shoalignore": b"/diary/key\n", "diary/2026/entry": b"entry"})
+    laptop.write({"diary/key": b"secret"})
+    inode = (laptop.folder / "diary").stat().st_ino
+    desktop.rename("diary", "journal")
+    desktop.sync()
+    laptop.sync(status=4)
+    assert (laptop.folder / "journal").stat().st_ino == inode and waiting(laptop) == {"journal/key"}
+
+
+def test_outdated_copy(fixture: Fixture) -> None:
+    laptop, _ = fixture.pair(numbered(3) | {"old/file": b"moved"})
+    new = fixture.computer("new")
+    shutil.copytree(laptop.folder, new.folder)
+    new.write({"own": b"own"})
+    laptop.rename("old", "renamed")
+    laptop.delete("file0")
+    laptop.write({"file1": b"edit"})
+    laptop.sync()
+    new.sync(status=4)
+    assert waiting(new) == {"file0", "file1", "old/file"} and "own" in fixture.objects()
+    new.answer("confirm")
+    converge(new, laptop, laptop.files() | {"own": b"own"})
+    assert "old" not in new.paths()
