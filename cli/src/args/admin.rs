@@ -168,7 +168,10 @@ pub(crate) struct BucketSettings {
     /// How long a native bucket keeps deleted objects, such as 30d; `default` is the cluster's grace period
     #[arg(long, value_name = "TIME", value_parser = super::object::trash_period)]
     pub(crate) keep_deleted: Option<u64>,
-    /// Maximum total size of all versions, such as 500GB
+    /// Remove some old versions automatically, and count only current files against quotas
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) thin_history: Option<bool>,
+    /// Maximum total size, such as 500GB
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) quota: Option<u64>,
     /// Maximum number of objects

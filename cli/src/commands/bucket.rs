@@ -27,7 +27,7 @@ pub(crate) async fn run(
         BucketCommand::Set { name, settings } => {
             if body_of(settings) == BucketUpdate::default() {
                 let detail = format!(
-                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --quota, --quota-objects or --index-contents"
+                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --thin-history, --quota, --quota-objects or --index-contents"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
@@ -91,6 +91,7 @@ fn body_of(settings: &BucketSettings) -> BucketUpdate {
         quota_bytes: settings.quota,
         quota_objects: settings.quota_objects,
         index_contents: settings.index_contents,
+        thin_history: settings.thin_history,
     }
 }
 
@@ -107,6 +108,9 @@ fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Fai
         or_none(bucket.quota_objects.map(|count| count.to_string())),
     );
     line.extend(bucket.keep_deleted_ms.map(|millis| format!("  keep-deleted {}", period(millis))));
+    if changed.thin_history.is_some() {
+        line += &format!("  thin-history {}", bucket.thin_history);
+    }
     if changed.index_contents.is_some() {
         line += &format!("  index-contents {}", bucket.index_contents);
     }
@@ -184,6 +188,10 @@ fn describe(
         let source = if bucket.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
         ("deleted kept", format!("{}{source}", period(millis)))
     }));
+    if bucket.thin_history {
+        fields.push(("thin history", "yes: only current files count against quotas".to_owned()));
+    }
+    fields.extend(bucket.counted_bytes.map(|bytes| ("quota used", output::bytes_text(bytes))));
     fields.extend(bucket.public_folders.iter().map(|folder| ("public folder", folder.clone())));
     fields.extend(settings);
     fields.extend((!bucket.class.is_empty()).then(|| ("class", bucket.class.clone())));
@@ -203,6 +211,7 @@ fn versions_kept(bucket: &Bucket) -> String {
         ("unversioned", _) => "1".to_owned(),
         ("suspended", _) => "suspended".to_owned(),
         (_, Some(count)) => count.to_string(),
+        ("native", None) if bucket.thin_history => "thinned".to_owned(),
         (_, None) => "all".to_owned(),
     }
 }

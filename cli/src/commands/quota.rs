@@ -52,6 +52,9 @@ pub(super) async fn run(
         format!("  pins                          {}", bytes_text(report.pin_bytes)),
         format!("  other uploaded blocks         {}", bytes_text(report.upload_bytes)),
     ];
+    lines.extend(report.history_bytes.map(|bytes| {
+        format!("history  {} of old versions and trash, outside the quota", bytes_text(bytes))
+    }));
     if report.counting {
         lines.push("existing data is still being counted, so these sizes are too low".to_owned());
     }

@@ -242,12 +242,12 @@ export function setObjectPublic(name, current, isPublic) {
 }
 
 /**
- * @param {ObjectName} from
+ * @param {StoredObject} from The move fails if this version has been replaced.
  * @param {ObjectName} to
  * @param {StoredObject} [replaced]
  */
-export function moveObject({ bucket, key }, to, replaced) {
-  return change(to, replaced, { op: "move", from: { bucket, key } });
+export function moveObject({ bucket, key, version }, to, replaced) {
+  return change(to, replaced, { op: "move", from: { bucket, key, version } });
 }
 
 /**

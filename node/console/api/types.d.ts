@@ -23,6 +23,7 @@ export interface Quota {
   part_bytes: number;
   pin_bytes: number;
   upload_bytes: number;
+  history_bytes?: number;
   counting: boolean;
 }
 
@@ -58,6 +59,7 @@ export interface BucketSettings {
   quota_objects?: number;
   class?: string;
   index_contents?: boolean;
+  thin_history?: boolean;
 }
 
 export interface ClassPreview {
@@ -90,6 +92,8 @@ export interface Bucket {
   policy: boolean;
   website: boolean;
   index_contents?: boolean;
+  thin_history?: boolean;
+  counted_bytes?: number;
   scanning: boolean;
   versioning: "native" | "unversioned" | "enabled" | "suspended";
   object_lock: boolean;

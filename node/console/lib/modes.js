@@ -71,8 +71,8 @@ export function modeOf(bucket) {
 }
 
 /** @param {Bucket} bucket */
-export function versionsKept({ versioning, keep_versions }) {
+export function versionsKept({ versioning, keep_versions, thin_history }) {
   if (versioning === "unversioned") return "Current only";
   if (versioning === "suspended") return "No new ones";
-  return keep_versions ?? "All";
+  return keep_versions ?? (thin_history && versioning === "native" ? "Thinned" : "All");
 }

@@ -9,7 +9,11 @@ const MESSAGES = [
   [/^object .* does not exist$/s, `This file does not exist. ${GONE}`],
   [
     /^(bucket|user) \S+ would exceed (its|their) quota/,
-    "The storage limit is reached. Delete files and empty the trash, or ask an administrator for more space.",
+    "The storage limit is reached. Delete files and empty the trash, choose “Thin history” in the settings if it is off, or ask an administrator for more space.",
+  ],
+  [
+    /^files, old versions and the trash together/,
+    "Old versions and deleted files take too much space. The owner can empty the trash.",
   ],
   [/^user \S+ may own at most/, "Your account may not have more storage. Ask an administrator."],
   [

@@ -188,9 +188,10 @@ async fn a_restore_reports_what_was_purged_and_refuses_impossible_times() {
 async fn a_failed_restore_leaves_the_newer_names_in_place() {
     let daemon = &Daemon::start(&[]).await;
     daemon.put("docs/z", "one").await;
+    daemon.put("docs/other", "two").await;
     let time = moment(daemon).await;
     shoal(daemon, "mv docs/z docs/a", 0).await;
-    shoal(daemon, "bucket set docs --quota 3", 0).await;
+    shoal(daemon, "bucket set docs --quota-objects 1", 0).await;
     for mode in [" --dry-run", ""] {
         let done = shoal_json(daemon, &format!("restore -r docs --at {time}{mode}"), 5).await;
         assert_eq!((&done["failed"], &done["deleted"]), (&json!(["z"]), &json!([])));

@@ -18,7 +18,7 @@ pub struct BucketUpdate {
     /// Milliseconds for which a native bucket keeps deleted objects; 0 selects the grace period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_deleted_ms: Option<u64>,
-    /// Limit on the total size of all versions in bytes.
+    /// Limit on the size of the versions that count, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
     /// Limit on the number of objects.
@@ -30,6 +30,10 @@ pub struct BucketUpdate {
     /// Whether search covers the text inside the bucket's documents. Needs feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index_contents: Option<bool>,
+    /// Whether old versions are thinned, and neither they nor the trash count against quotas. Needs
+    /// feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thin_history: Option<bool>,
 }
 
 /// A bucket.
@@ -50,7 +54,7 @@ pub struct Bucket {
     pub bytes: u64,
     /// Versions kept per object; null if unlimited.
     pub keep_versions: Option<u32>,
-    /// Limit on the total size of all versions in bytes; null if unlimited.
+    /// Limit on `counted_bytes`, or else on `bytes`; null if unlimited.
     pub quota_bytes: Option<u64>,
     /// Limit on the number of objects; null if unlimited.
     pub quota_objects: Option<u64>,
@@ -108,6 +112,12 @@ pub struct Bucket {
     /// Whether search covers the text inside its documents. Older peers omit it.
     #[serde(default)]
     pub index_contents: bool,
+    /// Whether old versions are thinned, and neither they nor the trash count against quotas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub thin_history: bool,
+    /// The part of `bytes` that counts against quotas. Omitted if all of it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counted_bytes: Option<u64>,
 }
 
 /// A page of buckets. Response to `GET buckets`.

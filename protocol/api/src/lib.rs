@@ -117,7 +117,8 @@ pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};
 pub use search::{Hit, Holder, Mark, Marked, SearchPage, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{
-    CreateShare, DropLimits, DropUsage, MovedFolder, ShareInfo, ShareList, ZipSummary,
+    CreateShare, DropLimits, DropUsage, MovedFolder, RenamedFolder, ReplacedItem, RestoredPrefix,
+    ShareInfo, ShareList, ShareNotices, ZipSummary,
 };
 pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{

@@ -115,7 +115,7 @@ pub struct Source {
     pub bucket: String,
     /// Source key.
     pub key: String,
-    /// Source version; defaults to the current one.
+    /// Source version; defaults to the current one. A move fails with 412 unless it is current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }

@@ -18,7 +18,7 @@ pub struct QuotaReport {
     pub buckets: u64,
     /// Sum of the four sizes below.
     pub bytes: u64,
-    /// Size of all versions in the user's buckets.
+    /// Size of the versions in the user's buckets, except thinned history and restored copies.
     pub object_bytes: u64,
     /// Size of the unfinished S3 multipart uploads in those buckets.
     pub part_bytes: u64,
@@ -28,6 +28,10 @@ pub struct QuotaReport {
     pub upload_bytes: u64,
     /// Whether the sizes are incomplete, because the cluster has only just been upgraded.
     pub counting: bool,
+    /// Size of the old versions, trash and uploads in buckets with `thin_history`. It is not part
+    /// of `bytes`. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_bytes: Option<u64>,
 }
 
 impl QuotaReport {
@@ -45,6 +49,7 @@ impl QuotaReport {
             pin_bytes: usage.pins,
             upload_bytes: usage.uploads,
             counting,
+            history_bytes: None,
         }
     }
 }

@@ -133,6 +133,9 @@ pub struct StepForecast {
     /// A newer file, or a folder with its final slash, that must go for the restored object to have
     /// a name of its own; null if there is none.
     pub obstacle: Option<String>,
+    /// Sentences for the user about the shares, links and publications that it would end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 impl RestoreForecast {
@@ -143,12 +146,12 @@ impl RestoreForecast {
         rehearsal: Rehearsal,
         read_error: impl Fn(Cid) -> Option<Fault>,
     ) -> Self {
-        let describe = |Rehearsed { result, obstacle, .. }| {
+        let describe = |Rehearsed { result, obstacle, notices, .. }| {
             let fault = match result {
                 Ok(content) => content.and_then(|content| read_error(content.root)),
                 Err(refusal) => Some(refusal.into()),
             };
-            StepForecast { refusal: fault.as_ref().map(Problem::from), obstacle }
+            StepForecast { refusal: fault.as_ref().map(Problem::from), obstacle, notices }
         };
         let Rehearsal { added_bytes, added_objects, .. } = rehearsal;
         Self { steps: steps.into_iter().map(describe).collect(), added_bytes, added_objects }

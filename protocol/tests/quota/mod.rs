@@ -1,6 +1,7 @@
 //! Tests of user quotas, and of how bucket quotas count unfinished multipart uploads.
 
 mod golden;
+mod history;
 mod limits;
 mod usage;
 

@@ -36,6 +36,16 @@ test("a new bucket keeps deleted files for 30 days, and the owner can change tha
   expect((await cluster.api("GET", "buckets/trash-period")).keep_deleted_ms).toBe(90 * DAY_MS);
 });
 
+test("the owner takes history out of the quota", async ({ ui, cluster }) => {
+  await cluster.api("PUT", "buckets/thinned");
+  await ui.signIn("files");
+  await ui.open("bucket", { name: "thinned" });
+  await ui.click("Thin history");
+  await ui.complete("Thin history");
+  await expect(ui.region("History")).toContainText("outside the quota");
+  expect((await cluster.api("GET", "buckets/thinned")).thin_history).toBe(true);
+});
+
 test("files and folders are restored from the trash, or deleted permanently", async ({
   ui,
   cluster,

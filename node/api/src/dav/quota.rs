@@ -1,6 +1,7 @@
 //! The used and available space that a drive shows (RFC 4331).
 
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{Access, UserName, query};
 
 use super::call::{Call, DavView};
@@ -30,13 +31,14 @@ impl DavView<'_> {
     /// learns its size, and only a writer learns what is left of its owner's quota.
     pub(super) fn bucket_space(&self, rights: &Rights, cluster_free: Option<u64>) -> Result<Space> {
         let bucket = rights.bucket();
+        let used = BucketHistory::of(self.state, &bucket.name)?.counted_bytes(bucket);
         let sees_all = rights.allows(&Operation::listing(Action::ListBucket, "", None));
         let may_write = rights.highest_access() >= Access::Write;
         let in_bucket = bucket.quota_bytes.filter(|_| sees_all || may_write);
-        let in_bucket = in_bucket.map(|limit| limit.saturating_sub(bucket.bytes));
+        let in_bucket = in_bucket.map(|limit| limit.saturating_sub(used));
         let of_owner = self.space_of(&bucket.owner)?.available.filter(|_| may_write);
         let available = [in_bucket, of_owner, cluster_free].into_iter().flatten().min();
-        Ok(Space { used: if sees_all { bucket.bytes } else { 0 }, available })
+        Ok(Space { used: if sees_all { used } else { 0 }, available })
     }
 
     fn space_of(&self, user: &UserName) -> Result<Space> {

@@ -82,9 +82,10 @@ pub(super) async fn create(
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
     if let Some(Json(mut set)) = body {
-        // A new bucket is already replicated and not indexed, at every feature level.
+        // A new bucket is already replicated, and neither indexed nor thinned, at every feature level.
         set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
         set.index_contents.take_if(|is_on| !*is_on);
+        set.thin_history.take_if(|is_on| !*is_on);
         if set != api::BucketUpdate::default() {
             ops.extend(setting_ops(&name, set)?);
         }
@@ -119,7 +120,7 @@ async fn checked(
     Ok(ops)
 }
 
-/// Updates a bucket's owner, quotas, version limit, trash period, storage class or content indexing.
+/// Updates a bucket's owner, quotas, history, trash period, storage class or content indexing.
 ///
 /// A new class converts the existing data in the background. If the class or another setting is
 /// refused, nothing changes.
@@ -225,12 +226,12 @@ fn setting_ops(name: &BucketName, mut set: api::BucketUpdate) -> Result<Vec<Op>,
     if let Some(class) = set.class.take() {
         ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));
     }
-    if let Some(period) = set.keep_deleted_ms.take() {
-        let setting = BucketSetting::KeepDeleted((period > 0).then_some(period));
-        ops.push(Op::Setting(SettingOp::Bucket { name: name.clone(), setting }));
-    }
-    if let Some(is_on) = set.index_contents.take() {
-        let setting = BucketSetting::IndexContents(is_on);
+    let settings = [
+        set.keep_deleted_ms.take().map(|ms| BucketSetting::KeepDeleted((ms > 0).then_some(ms))),
+        set.index_contents.take().map(BucketSetting::IndexContents),
+        set.thin_history.take().map(BucketSetting::ThinHistory),
+    ];
+    for setting in settings.into_iter().flatten() {
         ops.push(Op::Setting(SettingOp::Bucket { name: name.clone(), setting }));
     }
     if !ops.is_empty() && set == api::BucketUpdate::default() {

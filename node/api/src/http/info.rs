@@ -6,6 +6,7 @@ use protocol_metadata::metadata::policy::{Acl, Action, Operation, Rights};
 use protocol_metadata::metadata::s3::{
     self, Expiration, LifecycleRule, RetentionMode, RuleFilter, Versioning,
 };
+use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{
     NamedObject, ObjectName, ObjectVersion, Pin, Source, SourceError, query, trash,
 };
@@ -123,6 +124,7 @@ pub(super) fn bucket(
         true => (trash::own_period(state, name)?, Some(trash::period(state, name)?)),
         false => (None, None),
     };
+    let history = BucketHistory::of(state, name)?;
     let mut info = api::Bucket {
         name: name.to_string(),
         owner: record.owner.to_string(),
@@ -152,6 +154,8 @@ pub(super) fn bucket(
         active_lifecycle_rules: rules.iter().filter(|rule| rule.enabled).count() as u64,
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
         index_contents: query::indexes_contents(state, name)?,
+        thin_history: history.is_thinned(),
+        counted_bytes: Some(history.counted_bytes(&record)).filter(|it| *it != record.bytes),
     };
     if !rights.allows(&Operation::listing(Action::ListBucket, "", None)) {
         let shared = rights.shared_paths();

@@ -57,6 +57,7 @@ mod search;
 mod server;
 mod session;
 mod settings;
+mod share_moves;
 mod shares;
 mod stale;
 mod status;
@@ -241,6 +242,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(groups::routes())
         .merge(webhooks::routes())
         .routes(routes!(quotas::show, quotas::set))
+        .routes(routes!(quotas::room))
         .routes(routes!(grants::list))
         .routes(routes!(grants::set, grants::revoke))
         .routes(routes!(audit::list))

@@ -18,7 +18,7 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{
     BucketName, Content, ContentType, ObjectKey, ObjectName, ObjectVersion, Op, Outcome,
-    Precondition, Refusal, SettingRefusal, Source, Tags, Written, query,
+    Precondition, Refusal, SettingRefusal, Source, Tag, Tags, Written, query,
 };
 
 use super::{
@@ -309,13 +309,13 @@ fn op_of(name: ObjectName, op: ObjectOp, precondition: Precondition) -> Result<O
             tags: tags.map(tags_of).transpose()?,
             content_type: content_type.map(type_of).transpose()?,
         },
-        ObjectOp::Move { from } if from.version.is_some() => {
-            return Err(Failure::invalid("cannot move a single version; copy it instead"));
-        }
         ObjectOp::Move { from } => Op::Move {
             from: name_of(&from.bucket, &from.key)?,
             to: name,
-            from_precondition: Precondition::default(),
+            from_precondition: match &from.version {
+                Some(seen) => Precondition::is(Tag::Version(version_of(seen)?)),
+                None => Precondition::default(),
+            },
             to_precondition: precondition,
         },
         ObjectOp::Restore { version } => {

@@ -1,19 +1,24 @@
-//! `/api/v1/users/{name}/quota`: a user's storage usage and quota.
+//! `/api/v1/users/{name}/quota`: a user's storage usage and quota. `/api/v1/room`: whether a write fits.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{Path, State};
-use axum::http::HeaderMap;
+use axum::extract::{Path, Query, State};
+use axum::http::{HeaderMap, StatusCode};
+use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
-use protocol_metadata::metadata::{FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, query};
+use protocol_metadata::metadata::{
+    FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, check_room, query,
+};
 
+use super::objects::name_of;
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
+use crate::common::params::Params;
 use crate::common::problem::Failure;
 
 /// Returns a user's quota and usage.
@@ -56,6 +61,28 @@ pub(super) async fn set(
     Ok(Json(report(&api, user, Freshness::Latest).await?))
 }
 
+/// Checks whether writing `size` bytes to an object would exceed a quota, and changes nothing.
+///
+/// Requires the right to write the object. It reserves no space, so the write can still be refused.
+#[utoipa::path(get, path = "/api/v1/room/{bucket}/{*key}", params(("size" = u64, Query)),
+    responses((status = 204), (status = 507, body = api::Problem)))]
+pub(super) async fn room(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path((bucket, key)): Path<(String, String)>,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<StatusCode, Failure> {
+    let name = name_of(&bucket, &key)?;
+    let size = Params::new(query).parse("size", "a number of bytes")?;
+    let size = size.ok_or_else(|| Failure::invalid("the parameter size is required"))?;
+    let now = api.node.env().wall();
+    let read = move |state: &dyn Source| {
+        check_room(state, &caller.actor(), Arc::clone(caller.principal.context()), &name, size, now)
+    };
+    api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 async fn report(
     api: &Api,
     name: UserName,
@@ -68,7 +95,10 @@ async fn report(
         };
         let quota = query::user_quota(state, &name)?;
         let usage = query::user_usage(state, &name)?;
-        Ok(Ok(api::QuotaReport::new(&user, quota, usage, query::is_counting_usage(state)?)))
+        let mut report =
+            api::QuotaReport::new(&user, quota, usage, query::is_counting_usage(state)?);
+        report.history_bytes = Some(query::user_history(state, &name)?).filter(|bytes| *bytes > 0);
+        Ok(Ok(report))
     };
     Ok(api.node.meta().read(freshness, read).await??)
 }

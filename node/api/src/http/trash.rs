@@ -153,7 +153,7 @@ fn explained(refusal: TrashRefusal) -> Fault {
     fault
 }
 
-fn past_time(text: &str, now: WallTime) -> Result<WallTime, Failure> {
+pub(super) fn past_time(text: &str, now: WallTime) -> Result<WallTime, Failure> {
     let parsed = OffsetDateTime::parse(text, &Rfc3339).ok();
     let millis =
         parsed.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());

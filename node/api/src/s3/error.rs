@@ -7,6 +7,7 @@ use protocol_api::s3::Rejection;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::s3::{S3Refusal, SchemaError};
 use protocol_metadata::metadata::share::ShareRefusal;
+use protocol_metadata::metadata::trash::TrashRefusal;
 use protocol_metadata::metadata::{Bounded, Refusal, SettingRefusal, SourceError};
 use s3s::{S3Error, S3ErrorCode as Code, StdError};
 
@@ -135,6 +136,7 @@ impl From<Refusal> for Error {
             Refusal::S3(refusal) => return refusal.into(),
             Refusal::QuotaExceeded { .. }
             | Refusal::UserQuotaExceeded { .. }
+            | Refusal::Setting(SettingRefusal::Trash(TrashRefusal::HistoryFull))
             | Refusal::Share(ShareRefusal::OwnerFull) => {
                 return Self::custom("QuotaExceeded", StatusCode::FORBIDDEN, refusal.to_string());
             }

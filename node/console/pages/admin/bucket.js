@@ -21,7 +21,7 @@ import { policyCard } from "../settings/policy.js";
 import { versionsCard } from "../settings/versions.js";
 import { websiteCard } from "../settings/website.js";
 import { givenLink } from "../shared/common.js";
-import { trashCard } from "../trash/period.js";
+import { historyCard, trashCard } from "../trash/period.js";
 import { classCard, followConversions } from "./class.js";
 
 /** @import { Bucket, Documents } from "../../api/types.js" */
@@ -41,9 +41,9 @@ export function bucketPage(params, signal) {
     html`<div class="stack">
       ${visibilityCard(bucket, reload)} ${contentsCard(bucket, backlog(), reload)}
       ${classCard(bucket, reload)} ${versionsCard(bucket, lock, reload)}
-      ${trashCard(bucket, reload)} ${lifecycleCard(bucket, lifecycle, reload)}
-      ${policy && policyCard(bucket, policy, reload)} ${block && blockCard(block, reload)}
-      ${cors && corsCard(cors, reload)}
+      ${historyCard(bucket, reload)} ${trashCard(bucket, reload)}
+      ${lifecycleCard(bucket, lifecycle, reload)} ${policy && policyCard(bucket, policy, reload)}
+      ${block && blockCard(block, reload)} ${cors && corsCard(cors, reload)}
       ${website && websiteCard(bucket, website, listeners.website, reload)}
       ${events && notificationsCard(events, reload)}
     </div>`;

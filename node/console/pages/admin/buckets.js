@@ -68,7 +68,7 @@ export function bucketsPage(_params, signal) {
     {
       title: "Size",
       kind: "number",
-      cell: (bucket) => usage(bucket.bytes, bucket.quota_bytes, bytes),
+      cell: (bucket) => usage(bucket.counted_bytes ?? bucket.bytes, bucket.quota_bytes, bytes),
     },
     {
       title: "Files",

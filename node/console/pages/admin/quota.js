@@ -34,6 +34,7 @@ function quotaFields({ user, quota_bytes, quota_buckets, ...used }) {
     <p>
       <b>${user}</b> stores ${bytes(used.bytes)}: ${bytes(used.object_bytes)} in buckets,
       ${bytes(used.pin_bytes)} in pins and ${bytes(used.part_bytes + used.upload_bytes)} in uploads.
+      ${used.history_bytes ? `Another ${bytes(used.history_bytes)} of history does not count.` : ""}
       ${used.counting ? "Existing data is still being counted." : ""}
     </p>
     ${sizeField("Size quota", quota_bytes, limit)}

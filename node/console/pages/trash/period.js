@@ -1,7 +1,8 @@
-// How long a bucket keeps deleted files.
+// How long a bucket keeps deleted files and old versions.
 
 import { updateBucket } from "../../api/objects.js";
 import { DAY_MS } from "../../api/trash.js";
+import { bytes } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { trashPeriod } from "../../lib/modes.js";
 import { formDialog } from "../../ui/dialog.js";
@@ -41,7 +42,7 @@ function periodDialog({ name, keep_deleted_ms }) {
         })}
         <p class="muted">
           A longer period also protects the files that are already in the trash. They count against
-          quotas until they are removed.
+          quotas until they are removed, unless history is thinned.
         </p>`,
     submit(value) {
       const period = Math.round(Number(value("days")) * DAY_MS);
@@ -51,4 +52,32 @@ function periodDialog({ name, keep_deleted_ms }) {
       return updateBucket(name, { keep_deleted_ms: period });
     },
   });
+}
+
+/**
+ * @param {Bucket} bucket
+ * @param {() => unknown} reload
+ */
+export function historyCard(bucket, reload) {
+  if (bucket.versioning === "unversioned") return nothing;
+  const { name, thin_history, counted_bytes = bucket.bytes } = bucket;
+  const action = thin_history ? "Stop thinning" : "Thin history";
+  const effect = thin_history
+    ? "Old versions and deleted files will count against the quota again, which may stop uploads."
+    : "Old versions and deleted files will no longer count against the quota. When they take too much space, or a file has over 100 versions, Shoal permanently removes some old versions. It keeps the previous one, and those of an hour, a day and a week ago.";
+  const toggle = () =>
+    formDialog({
+      title: "History",
+      action,
+      body: () => html`<p>${effect}</p>`,
+      submit: () => updateBucket(name, { thin_history: !thin_history }),
+    }).then(reload);
+  const state = thin_history
+    ? `${bytes(bucket.bytes - counted_bytes)}, outside the quota.`
+    : "Counts against the quota.";
+  return card(
+    "History",
+    facts({ "Earlier content": state }),
+    bucket.access === "manage" ? button(action, toggle, { style: "small" }) : nothing,
+  );
 }

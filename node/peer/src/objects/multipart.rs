@@ -131,8 +131,8 @@ pub async fn upload_part_for<E: Env>(
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
     let storing = async {
-        let form = form_for(context, actor, bucket).await?;
-        let source = match UploadMeter::of(context, actor, upload).await? {
+        let form = form_for(context, actor, bucket.clone()).await?;
+        let source = match UploadMeter::of(context, actor, upload, bucket).await? {
             Some(meter) => meter.charging(source),
             None => source.boxed(),
         };
@@ -168,7 +168,7 @@ pub async fn put_block_for<E: Env>(
     options: UploadOptions,
 ) -> Result<(), Fault> {
     renew(context, actor, upload).await?;
-    if let Some(meter) = UploadMeter::of(context, actor, upload).await? {
+    if let Some(meter) = UploadMeter::of(context, actor, upload, bucket.clone()).await? {
         meter.charge(cid, bytes.len() as u64, false).await?;
     }
     let form = form_for(context, actor, bucket).await?;
@@ -196,6 +196,17 @@ async fn form_for<E: Env>(
     context.meta.read(Freshness::Local, read).await
 }
 
+/// Returns the bucket that a commit writes to, or `None` for a pin.
+fn bucket_of(op: &Op) -> Option<&BucketName> {
+    if let Op::Put { bucket, .. } = op {
+        Some(bucket)
+    } else if let Op::S3(S3Op::NativePut(put)) = op {
+        Some(&put.name.bucket)
+    } else {
+        None
+    }
+}
+
 /// Returns the form in which a commit first looks for its leaves: the one in which they were
 /// uploaded, even if the bucket's class has changed since.
 async fn form_to_commit<E: Env>(
@@ -205,13 +216,10 @@ async fn form_to_commit<E: Env>(
     reference: Reference,
 ) -> Result<LeafForm, Fault> {
     let mut form = LeafForm::of_uploads(context, vec![reference.upload]).await?;
-    let bucket = if let Op::Put { bucket, .. } = op {
-        bucket
-    } else if let Op::S3(S3Op::NativePut(put)) = op {
-        &put.name.bucket
-    } else if form == LeafForm::Replicas {
-        return Ok(form);
-    } else {
+    let Some(bucket) = bucket_of(op) else {
+        if form == LeafForm::Replicas {
+            return Ok(form);
+        }
         // Nothing converts a pin, so its fragments would keep their class in use.
         let detail =
             "this upload has fragments for a coded bucket; pin its content with a new upload";
@@ -266,7 +274,9 @@ pub async fn refer_with_base<E: Env>(
             if let Some(principal) = principal {
                 let user = &principal.user().name;
                 let root = reference.root;
-                let meter = UploadMeter::of(context, &actor, reference.upload).await?;
+                let meter =
+                    UploadMeter::of(context, &actor, reference.upload, bucket_of(&op).cloned())
+                        .await?;
                 let metered = meter.as_ref().map(|_| reference.upload);
                 let reused = require_uploaded(context, user, root, metered, base).await?;
                 if let Some(meter) = meter {

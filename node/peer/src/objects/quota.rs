@@ -1,7 +1,8 @@
 //! Applies byte quotas to data that is not committed yet, which the state machine cannot see.
 //!
-//! A multi-request upload is charged before each block is stored. That takes a Raft commit, so only
-//! users who have a byte quota are charged. A single request is stopped once it cannot fit.
+//! A multi-request upload is charged before each block is stored. That takes a Raft commit, so it
+//! happens only if the sender or the bucket's owner has a byte quota. A single request is stopped
+//! once it cannot fit.
 
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
@@ -11,7 +12,7 @@ use node_services::meta::{Freshness, Meta};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, OwnerId, WallTime};
 use protocol_metadata::metadata::{
-    Actor, BucketName, Command, Op, QuotaOp, RequestId, Source, query,
+    Actor, BucketName, Command, FeatureLevel, Op, QuotaOp, RequestId, Source, query,
 };
 
 use super::ObjectContext;
@@ -20,30 +21,48 @@ use super::propose::COMMIT_TIMEOUT;
 /// Bytes of a request body between two checks. Most requests end before the first.
 const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
 
-/// Charges one upload of a user who has a byte quota.
+/// Charges one upload to its sender, or to the owner of the bucket that it is for.
 pub(super) struct UploadMeter<E: Env> {
     meta: Meta<E>,
     actor: Actor,
     upload: OwnerId,
+    /// `None` below feature level 5, where the sender always pays.
+    bucket: Option<BucketName>,
 }
 
 impl<E: Env> UploadMeter<E> {
-    /// Returns `None` if the actor has no byte quota.
+    /// Returns `None` if neither the actor nor the owner of `bucket` has a byte quota.
     pub(super) async fn of(
         context: &ObjectContext<E>,
         actor: &Actor,
         upload: OwnerId,
+        bucket: Option<BucketName>,
     ) -> Result<Option<Self>, Fault> {
         let Some(user) = actor.user().cloned() else { return Ok(None) };
-        let read = move |state: &dyn Source| query::user_quota(state, &user);
-        let quota = context.meta.read(Freshness::Local, read).await?;
-        Ok(quota.bytes.map(|_| Self { meta: context.meta.clone(), actor: actor.clone(), upload }))
+        let read = move |state: &dyn Source| {
+            let owner_pays = query::level(state)? >= FeatureLevel::RESILIENCE;
+            let bucket = bucket.clone().filter(|_| owner_pays);
+            let record = bucket.as_ref().map(|it| query::bucket(state, it)).transpose()?.flatten();
+            let owner = record.as_ref().map_or(&user, |it| &it.owner);
+            let limit = query::user_quota(state, &user)?.bytes;
+            Ok((limit.or(query::user_quota(state, owner)?.bytes), bucket))
+        };
+        let (limit, bucket) = context.meta.read(Freshness::Local, read).await?;
+        Ok(limit.map(|_| Self { meta: context.meta.clone(), actor: actor.clone(), upload, bucket }))
+    }
+
+    fn op(&self, bytes: u64, is_shared: bool) -> Op {
+        let upload = self.upload;
+        Op::Quota(match self.bucket.clone() {
+            Some(bucket) => QuotaOp::ChargeUploadFor { upload, bytes, is_shared, bucket },
+            None => QuotaOp::ChargeUpload { upload, bytes, is_shared },
+        })
     }
 
     /// Charges for the block `cid`, or for the shared blocks below it. A client's retry is not
     /// charged again while the state machine remembers the request.
     pub(super) async fn charge(&self, cid: Cid, bytes: u64, is_shared: bool) -> Result<(), Fault> {
-        let op = Op::Quota(QuotaOp::ChargeUpload { upload: self.upload, bytes, is_shared });
+        let op = self.op(bytes, is_shared);
         let identity = format!("charge {} {cid} {bytes} {is_shared}", self.upload);
         let digest = *Cid::of(Codec::Raw, identity.as_bytes()).digest();
         let request = RequestId(std::array::from_fn(|index| digest[index]));
@@ -71,9 +90,7 @@ impl<E: Env> UploadMeter<E> {
             if chunk.is_empty() {
                 return Ok(None);
             }
-            let upload = meter.upload;
-            let bytes = chunk.len() as u64;
-            let op = Op::Quota(QuotaOp::ChargeUpload { upload, bytes, is_shared: false });
+            let op = meter.op(chunk.len() as u64, false);
             meter.meta.propose(op, meter.actor.clone(), COMMIT_TIMEOUT).await?;
             Ok::<_, Fault>(Some((chunk.freeze(), (meter, source))))
         });

@@ -17,6 +17,7 @@ pub(super) struct Probe {
 fn values(route: &str, name: &str) -> Vec<&'static str> {
     match name {
         "bucket" | "X-Shoal-Bucket" => vec!["$bucket"],
+        "prefix" if route.contains("/renamed") => vec!["$key/"],
         "key" | "prefix" => vec!["$key"],
         "cid" => vec!["$root", "$leaf", "$pin"],
         "below" => vec!["$root", "$own_root", "$own_root,$root"],
@@ -97,6 +98,10 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST restore-check/{bucket}" => {
             let changes = bodies("POST trash/{bucket}").into_iter();
             changes.map(|change| json!({ "changes": [change] })).collect()
+        }
+        "POST shares/end" => vec![json!({ "bucket": "$bucket", "key": "$key" })],
+        "POST shares/restore" => {
+            vec![json!({ "bucket": "$bucket", "prefix": "$key", "at": "2025-01-01T00:00:00Z" })]
         }
         "POST shares/follow" => {
             vec![json!({ "bucket": "$bucket", "from": "$key/", "to": "moved/" })]

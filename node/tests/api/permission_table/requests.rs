@@ -258,6 +258,7 @@ fn native(row: &Row) -> Template {
         "text-status" => {
             Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
         }
+        "room" => Some(request.query("size=1")),
         "indexing" => Some(request.query("bucket={searchable}").shows("\"indexed\":1")),
         "photos" if route.ends_with("months") => {
             Some(request.query("bucket={album}").shows("\"count\""))
@@ -338,6 +339,7 @@ impl Native<'_> {
                 set(json!({ "keep_deleted_ms": 7_200_000 }))
             }
             ("PATCH buckets/{name}", "index contents") => set(json!({ "index_contents": true })),
+            ("PATCH buckets/{name}", "thin history") => set(json!({ "thin_history": true })),
             ("PATCH buckets/{name}", "quota") => set(json!({ "quota_bytes": 5 })),
             ("PATCH buckets/{name}", "class") => set(json!({ "class": "replicated" })),
             ("PATCH buckets/{name}", "class and quota") => {

@@ -48,3 +48,23 @@ pub const FORMER_VERSIONS_MAX: usize = 2_000;
 
 /// The trash period of a new home, in milliseconds.
 pub const HOME_TRASH_MS: u64 = 30 * 86_400_000;
+
+/// With thinned history, the files, old versions and trash together may reach this multiple of a
+/// byte quota.
+pub const HISTORY_QUOTA_FACTOR: u64 = 5;
+
+/// A restore may reach this multiple of an object quota, because it brings back the old name of a
+/// renamed file before it deletes the new one.
+pub const RESTORE_OBJECTS_FACTOR: u64 = 2;
+
+/// Versions of one file above which a write thins them, even if there is room.
+pub const THINNED_VERSIONS_MAX: usize = 100;
+
+/// How long content must have been current for the next write to start a burst, in milliseconds.
+pub const BURST_GAP_MS: u64 = 600_000;
+
+/// Rows that thinning reads of one file, and after which a step of a sweep ends.
+pub const THIN_ROWS_STEP: usize = 256;
+
+/// Versions with content that one command thins.
+pub const THIN_VERSIONS_STEP: usize = 32;

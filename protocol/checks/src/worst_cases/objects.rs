@@ -8,7 +8,8 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    Actor, ClassOp, Content, Match, ObjectName, Op, Outcome, Precondition, SettingOp, Tag, query,
+    Actor, BucketSetting, ClassOp, Content, Match, ObjectName, Op, Outcome, Precondition, QuotaOp,
+    SettingOp, Tag, query,
 };
 
 use super::buckets::{add_webhooks, configure, lifecycle, publish, purge_op};
@@ -101,6 +102,26 @@ pub(super) fn large_versions(world: &mut World) {
     world.run(slow_policy(Subject::Tag));
     world.measure(owner(), [discard]);
     measure_longest_move(world, &object(1), &object(0));
+
+    world.state = "large versions, thinned";
+    let set = |setting| Op::Setting(SettingOp::Bucket { name: bucket(0), setting });
+    world.run(set(BucketSetting::Policy(None)));
+    world.run(keep_versions(None));
+    for number in 2..THIN_ROWS_STEP {
+        world.write(&object(number), &large, 1);
+    }
+    world.measure_and_run(owner(), set(BucketSetting::ThinHistory(true)));
+    world.measure_and_run(Actor::System, Op::Quota(QuotaOp::Sweep));
+    world.measure(owner(), [world.put_op(object(0), large, Origin::Body)]);
+    world.run(Op::SetBucket {
+        name: bucket(0),
+        owner: None,
+        keep_versions: None,
+        quota_bytes: Some(Some(1)),
+        quota_objects: None,
+    });
+    world.elapsed_ms += DAY_MS;
+    world.measure(Actor::System, [Op::Quota(QuotaOp::Sweep)]);
 }
 
 /// `version` is the current version of the first object.

@@ -140,6 +140,8 @@ pub(super) fn leases(world: &mut World) {
         owner(),
         Op::Quota(QuotaOp::ChargeUpload { upload, bytes: 1, is_shared: false }),
     );
+    let charge = QuotaOp::ChargeUploadFor { upload, bytes: 1, is_shared: false, bucket: bucket(0) };
+    world.measure(owner(), [Op::Quota(charge)]);
     world.measure(
         owner(),
         [

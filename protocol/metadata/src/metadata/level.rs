@@ -5,6 +5,7 @@ use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
 use super::notification::NotificationOp;
+use super::quota::QuotaOp;
 use super::setting::{BucketSetting, SettingOp};
 use super::share::ShareOp;
 pub use protocol_base::level::{FeatureLevel, UnsupportedLevel};
@@ -39,11 +40,15 @@ impl Op {
             ) => FeatureLevel::FILES,
             Self::Setting(
                 SettingOp::WaitForZones(_)
+                | SettingOp::Bucket { setting: BucketSetting::ThinHistory(_), .. }
                 | SettingOp::Friend(_)
                 | SettingOp::Audience(_)
                 | SettingOp::PublishFolder { .. }
                 | SettingOp::Follow(_),
             ) => FeatureLevel::RESILIENCE,
+            Self::Quota(QuotaOp::ChargeUploadFor { .. } | QuotaOp::Sweep) => {
+                FeatureLevel::RESILIENCE
+            }
             Self::Class(ClassOp::Announce { .. }) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
@@ -54,6 +59,7 @@ impl Op {
             ) => FeatureLevel::FILES,
             Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
             Self::Share(ShareOp::Follow { .. } | ShareOp::Grant(_)) => FeatureLevel::FILES,
+            Self::Share(ShareOp::End { .. } | ShareOp::Return { .. }) => FeatureLevel::RESILIENCE,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

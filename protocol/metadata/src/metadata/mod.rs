@@ -51,6 +51,7 @@ mod setting;
 pub mod share;
 mod source;
 mod table;
+pub mod thinning;
 pub mod trash;
 mod value;
 pub mod voters;
@@ -86,7 +87,7 @@ mod voters_test;
 
 pub use access::{Access, AccessOp, Grant};
 pub use accounts::PasswordHash;
-pub use apply::{ApplyError, apply, apply_stamped, check, may_write, recall};
+pub use apply::{ApplyError, apply, apply_stamped, check, check_room, may_write, recall};
 pub use audit::AuditEntry;
 pub use class::{BucketClass, ClassOp, PendingVersion, UploadForm};
 pub use clock::{ClockReading, ClusterClock, StampedCommand};

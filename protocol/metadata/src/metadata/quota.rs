@@ -1,14 +1,15 @@
 //! Commands and records for user quotas. They need feature level 3.
 //!
 //! A user pays for the buckets that they own, regardless of the writer, for their pins, and for the
-//! blocks of their multi-request uploads that no object or pin accounts for.
+//! blocks of their multi-request uploads that no object or pin accounts for. From level 5, an
+//! upload for a bucket is charged to that bucket's owner.
 
 use protocol_base::OwnerId;
 use serde::{Deserialize, Serialize};
 
 use super::command::Change;
 use super::keys::{Key, table};
-use super::name::UserName;
+use super::name::{BucketName, UserName};
 
 /// The limits of one user. `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +23,7 @@ pub struct UserQuota {
 /// The bytes that count against a user's quota, before replication and deduplication.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// All versions in the user's buckets.
+    /// The versions in the user's buckets, except thinned history and restored copies.
     pub objects: u64,
     /// The parts of unfinished S3 multipart uploads in those buckets.
     pub parts: u64,
@@ -80,6 +81,21 @@ pub enum QuotaOp {
     /// Counts the next [`protocol_base::limits::USAGE_COUNT_STEP`] buckets or pins that predate level 3.
     /// Does nothing once all are counted. For the leader.
     Count,
+    /// Like [`Self::ChargeUpload`], but charges the owner of `bucket` for the whole upload if the
+    /// sender may write there. Needs feature level 5.
+    ChargeUploadFor { upload: OwnerId, bytes: u64, is_shared: bool, bucket: BucketName },
+    /// Counts or thins the next files of a bucket with thinned history. Needs feature level 5. For
+    /// the leader.
+    Sweep,
+}
+
+/// The bucket that a charged upload is for. It lasts as long as the [`UploadCharge`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct UploadTarget {
+    pub(super) bucket: BucketName,
+    /// Whether the charge counts as thinned history, so that a file and its replacement need not
+    /// fit in the quota together.
+    pub(super) is_history: bool,
 }
 
 /// What a multi-request upload was charged. It lasts as long as the upload's lease or content.
@@ -122,4 +138,13 @@ pub(super) const CHARGE_PREFIX: &[u8] = &[table::QUOTA, 3];
 
 pub(super) fn charge_key(upload: OwnerId) -> Vec<u8> {
     [CHARGE_PREFIX, upload.as_bytes()].concat()
+}
+
+pub(super) fn target_key(upload: OwnerId) -> Vec<u8> {
+    Key::of(table::QUOTA).bytes(&[4]).bytes(upload.as_bytes()).end()
+}
+
+/// The key of the size of a user's thinned history. Absent if that is 0.
+pub(super) fn history_key(user: &UserName) -> Vec<u8> {
+    Key::of(table::QUOTA).bytes(&[5]).text(user.as_str()).end()
 }

@@ -376,7 +376,7 @@ pub enum Refusal {
     },
     /// A user would store more than their quota allows.
     #[error(
-        "user {user} would exceed their quota of {limit} bytes, of which {used} are in use; `shoal user quota {user}` shows what counts, and an administrator can raise it"
+        "user {user} would exceed their quota of {limit} bytes, of which {used} are in use; `shoal user quota {user}` shows what counts, and an administrator can raise it; old versions and the trash count unless the owner has run `shoal bucket set BUCKET --thin-history true`"
     )]
     UserQuotaExceeded {
         /// The user who pays for the data.
@@ -450,9 +450,10 @@ const fn bounded(what: Bounded) -> &'static str {
 const fn quota_advice(quota: Quota) -> &'static str {
     match quota {
         Quota::Bytes => {
-            "bytes, which also counts old versions, deleted objects in the trash and unfinished \
-             multipart uploads; raise the quota with `shoal bucket set --quota`, or remove data \
-             permanently with `shoal rm --deleted` or `shoal rm --version`"
+            "bytes, which also counts unfinished multipart uploads, and old versions and the trash \
+             unless the owner has run `shoal bucket set BUCKET --thin-history true`; raise the quota \
+             with `shoal bucket set --quota`, or remove data permanently with `shoal rm --deleted` \
+             or `shoal rm --version`"
         }
         Quota::Objects => {
             "objects; remove objects, or raise the quota with `shoal bucket set --quota-objects`"

@@ -75,6 +75,8 @@ pub enum BucketSetting {
     KeepDeleted(Option<u64>),
     /// Whether search covers the text inside the bucket's documents. Needs feature level 4.
     IndexContents(bool),
+    /// Whether old versions are thinned instead of counting against quotas. Needs feature level 5.
+    ThinHistory(bool),
 }
 
 impl BucketSetting {
@@ -90,7 +92,9 @@ impl BucketSetting {
             Self::Website(Some(_)) => Action::PutBucketWebsite,
             Self::Website(None) => Action::DeleteBucketWebsite,
             Self::Encryption(_) => Action::PutEncryptionConfiguration,
-            Self::KeepDeleted(_) | Self::IndexContents(_) => Action::PutLifecycleConfiguration,
+            Self::KeepDeleted(_) | Self::IndexContents(_) | Self::ThinHistory(_) => {
+                Action::PutLifecycleConfiguration
+            }
         }
     }
 
@@ -110,6 +114,7 @@ impl BucketSetting {
             }
             Self::KeepDeleted(None) => (false, "the period for deleted objects"),
             Self::IndexContents(is_on) => return format!("index contents {is_on}"),
+            Self::ThinHistory(is_on) => return format!("thin history {is_on}"),
         };
         format!("{} {what}", if is_set { "set" } else { "remove" })
     }

@@ -75,6 +75,7 @@ impl Step<'_> {
             BucketTrash { keep_ms: Some(HOME_TRASH_MS), ..BucketTrash::of(&self.draft, name)? };
         self.set(trash_rows::bucket(name), &trash)?;
         self.set_index_contents(name, true)?;
+        self.set_thin_history(name, self.level()? >= FeatureLevel::RESILIENCE)?;
         self.set_flag(home::private_key(name));
         self.increment(home::PRIVATE_COUNT_KEY.to_vec())?;
         Ok(self.set(home::home_key(user), name)?)

@@ -37,6 +37,7 @@ mod pin;
 mod public_bucket;
 mod quota;
 mod rename;
+mod room;
 mod s3;
 mod s3_key;
 mod save;
@@ -45,6 +46,8 @@ mod share;
 mod single_copies;
 mod step;
 mod successor;
+mod tenure;
+mod thinning;
 mod ticket;
 mod trash;
 mod upload;
@@ -70,6 +73,7 @@ use step::{Step, Stop};
 
 pub use access::may_write;
 pub use object::check;
+pub use room::check_room;
 
 /// A fatal error. The peer must stop, and must never skip the command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -218,7 +222,8 @@ impl Step<'_> {
         self.authenticate(&command.actor)?;
         let outcome = self.dispatch_saving(command)?;
         self.settle_names(&command.op)?;
-        self.settle_quotas(&command.op)?;
+        self.settle_history()?;
+        self.settle_quotas(Some(&command.op))?;
         // Only the last step of a bucket's removal is audited.
         let is_partial =
             matches!((&command.op, &outcome), (Op::RemoveBucket { .. }, Outcome::Purged { .. }));

@@ -75,6 +75,7 @@ impl Step<'_> {
         let Content { root, size, .. } = new.content;
         let version = self.version_of(record, Some(new));
         self.add_version(&record.name, key, &version, attributes)?;
+        self.history.written = Some(name_of(&record.name, key));
         self.check_quotas(record)?;
         self.notify_created(&record.name, key, &version)?;
         let version = self.index;
@@ -165,6 +166,7 @@ impl Step<'_> {
             self.authorize_write(&to.bucket, &new.described(&to.key, &attributes, Some(from)))?;
         check(from_precondition, Some(&source))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
+        self.history.is_restore = from == to && version.is_some();
         self.write(&record, &to.key, new, attributes)
     }
 
@@ -177,6 +179,7 @@ impl Step<'_> {
     ) -> Result<Outcome, Stop> {
         let (record, new, attributes) =
             self.restorable(&name_of(bucket, key), version, precondition)?;
+        self.history.is_restore = true;
         self.write(&record, key, new, attributes)
     }
 

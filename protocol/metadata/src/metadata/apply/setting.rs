@@ -99,7 +99,7 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    fn require_resilience(&self) -> Result<(), Stop> {
+    pub(super) fn require_resilience(&self) -> Result<(), Stop> {
         self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))
     }
 
@@ -123,6 +123,11 @@ impl Step<'_> {
             self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
             self.authorize_owner(name, setting.action())?;
             return self.set_index_contents(name, *is_on);
+        }
+        if let BucketSetting::ThinHistory(is_on) = setting {
+            self.require_resilience()?;
+            self.authorize_owner(name, setting.action())?;
+            return self.set_thin_history(name, *is_on);
         }
         self.authorize(name, &Operation::on_bucket(setting.action()))?;
         let mut settings = access_settings(&self.draft, name)?;
@@ -161,6 +166,7 @@ impl Step<'_> {
             }
             BucketSetting::Acl(_)
             | BucketSetting::KeepDeleted(_)
+            | BucketSetting::ThinHistory(_)
             | BucketSetting::IndexContents(_) => {}
         }
         self.set_access_settings(name, &settings)
@@ -237,7 +243,7 @@ impl Step<'_> {
         self.set_section(Section::Access, name, settings, *settings == AccessSettings::default())
     }
 
-    fn set_optional(
+    pub(super) fn set_optional(
         &mut self,
         section: Section,
         name: &BucketName,

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::ApplyError;
 use super::events::Cause;
 use super::save::SaveEffects;
+use super::thinning::HistoryEffects;
 use crate::metadata::access::Access;
 use crate::metadata::accounts::{self, AccountRefusal};
 use crate::metadata::clock::ClusterClock;
@@ -81,6 +82,7 @@ pub(super) struct Step<'a> {
     /// Whether the command is an S3 request on an object.
     pub(super) is_s3: bool,
     pub(super) save: SaveEffects,
+    pub(super) history: HistoryEffects,
     pub(super) cause: Cause,
     /// Whether new versions leave the older ones alone, whatever the bucket's version limit.
     pub(super) spares_history: bool,
@@ -101,6 +103,7 @@ impl<'a> Step<'a> {
             is_s3: false,
             spares_history: false,
             save: SaveEffects::default(),
+            history: HistoryEffects::default(),
             cause: Cause::Upload,
         }
     }

@@ -142,6 +142,7 @@ impl Step<'_> {
         for marker in markers.iter().rev() {
             self.remove_version(bucket, key, marker, Release::AfterGrace)?;
         }
+        self.history.is_restore = true;
         self.check_quotas(&record)?;
         self.notify_created(bucket, key, &old)?;
         Ok(Outcome::Written(Written {
@@ -222,6 +223,7 @@ impl Step<'_> {
         new.public = false;
         let record = self
             .authorize_write(&name.bucket, &new.described(&name.key, &attributes, Some(&from)))?;
+        self.history.is_restore = from.bucket == name.bucket;
         self.write(&record, &name.key, new, attributes)
     }
 }

@@ -13,6 +13,7 @@ use crate::metadata::clock::VersionTimes;
 use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::refusal::{Quota, Refusal};
 use crate::metadata::s3::{Attributes, S3Refusal};
@@ -137,6 +138,7 @@ impl Step<'_> {
         version: &ObjectVersion,
     ) -> Result<(), Stop> {
         if let Some(content) = &version.content {
+            self.history.count_copy(&record.name, content, 1);
             self.add_reference(content.upload, content.root, content.size)?;
             self.update_pending(&record.name, key, version.version, content.upload, content.size)?;
         }
@@ -160,6 +162,7 @@ impl Step<'_> {
         record.versions = record.versions.saturating_sub(1);
         record.bytes = record.bytes.saturating_sub(version.size());
         if let Some(content) = &version.content {
+            self.history.count_copy(&record.name, content, -1);
             self.set_pending(&record.name, key, version.version, content.size, false)?;
             self.remove_reference(content.upload, release)?;
         }
@@ -184,6 +187,7 @@ impl Step<'_> {
             }
         }
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
+        self.track_current(&name, before, after)?;
         self.settle_copy_record(&name, before, after)?;
         self.update_catalog(&name, before, after)?;
         self.effect(Effect::ObjectChanged { name });
@@ -239,6 +243,10 @@ impl Step<'_> {
         let after = self.bucket(&before.name)?;
         if after.objects > before.objects {
             self.check_catalog_room(&after.name)?;
+        }
+        // From level 5, `settle_quotas` decides, once thinning has made room.
+        if self.level()? >= FeatureLevel::RESILIENCE {
+            return Ok(());
         }
         let over = |limit: Option<u64>, before: u64, after: u64| {
             limit.filter(|limit| after > *limit && after > before)

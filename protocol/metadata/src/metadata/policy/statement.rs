@@ -84,6 +84,11 @@ impl Policy {
         })
     }
 
+    /// Returns whether a statement forbids someone to remove versions.
+    pub(in crate::metadata) fn keeps_versions(&self) -> bool {
+        self.statements.iter().any(|it| it.is_deny && it.has(Action::DeleteObjectVersion))
+    }
+
     /// Returns whether a statement can hide the content or the name of an object.
     pub(in crate::metadata) fn denies_reading(&self) -> bool {
         self.statements.iter().any(|it| it.is_deny && READS.iter().any(|read| it.has(*read)))

@@ -54,7 +54,7 @@ pub use public_bucket::{
     is_bucket_public, is_listed, is_object_public, is_scanning, public_folder_of, public_folders,
     scan_budget, scanning_buckets,
 };
-pub use quota::{check_size, is_counting_usage, user_quota, user_usage};
+pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
 pub use user::{is_valid, tokens, user, user_ignoring_case, user_of_token, users};

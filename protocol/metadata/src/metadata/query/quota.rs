@@ -19,6 +19,11 @@ pub fn user_usage(source: &dyn Source, user: &UserName) -> Result<Usage, SourceE
     Ok(table::get(source, &quota::usage_key(user))?.unwrap_or_default())
 }
 
+/// Returns the size of a user's thinned history, which is not part of their usage.
+pub fn user_history(source: &dyn Source, user: &UserName) -> Result<u64, SourceError> {
+    Ok(table::get(source, &quota::history_key(user))?.unwrap_or(0))
+}
+
 /// Returns whether some buckets or pins that predate level 3 have yet to be counted.
 pub fn is_counting_usage(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(super::level(source)? >= FeatureLevel::DATA_SAFETY

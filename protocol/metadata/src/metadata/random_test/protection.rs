@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
+use protocol_base::limits::HISTORY_QUOTA_FACTOR;
 
 use super::accounts::{GroupModel, check_change};
 use super::side_tables::{multiparts, names, versions};
@@ -11,6 +12,7 @@ use crate::metadata::accounts::query::grants_on as group_grants;
 use crate::metadata::policy::access_settings;
 use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionChange};
 use crate::metadata::testing::{World, bucket, user};
+use crate::metadata::thinning::BucketHistory;
 use crate::metadata::{
     Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, friends,
     https, query, trash,
@@ -204,14 +206,32 @@ impl Change<'_> {
     fn check_quotas(&self) {
         for name in BUCKETS.map(bucket) {
             let found = query::bucket(&self.after.map, &name).unwrap();
+            let history = |world: &World| BucketHistory::of(&world.map, &name).unwrap();
+            let keys = || names().filter(|it| it.bucket == name);
+            let thinning = history(self.after).thinning;
+            if let Some(thinning) = &thinning {
+                let current =
+                    keys().filter_map(|it| Some(self.after.versions(&it).first()?.size()));
+                assert_eq!(thinning.current_bytes, current.sum::<u64>(), "{:?}", self.op);
+            }
+            let mut seen = BTreeSet::new();
+            let contents =
+                keys().flat_map(|it| self.after.versions(&it)).filter_map(|it| it.content);
+            let copies: u64 = contents.filter(|it| !seen.insert(it.root)).map(|it| it.size).sum();
+            assert!(
+                history(self.after).restored_bytes <= copies,
+                "{:?} left content unpaid",
+                self.op
+            );
             let Some(limit) = found.and_then(|bucket| bucket.quota_bytes) else { continue };
+            let limit = thinning.map_or(limit, |_| limit.saturating_mul(HISTORY_QUOTA_FACTOR));
             let counts_parts = is_latest(self.after) && self.actor.user().is_some();
             let [old, new] = [self.before, self.after].map(|world| {
-                let stored =
-                    names().filter(|it| it.bucket == name).flat_map(|it| world.versions(&it));
+                let stored = keys().flat_map(|it| world.versions(&it));
                 let uploads = multiparts(world).into_iter();
                 let uploads = uploads.filter(|(it, _)| counts_parts && it.bucket == name);
                 stored.map(|it| it.size()).chain(uploads.map(|(_, it)| it.bytes)).sum::<u64>()
+                    - history(world).restored_bytes
             });
             assert!(new <= old.max(limit), "{:?} took {name} to {new} of {limit} bytes", self.op);
         }

@@ -13,7 +13,7 @@ impl Generator {
     pub(super) fn setting_op(&mut self) -> SettingOp {
         let name = self.object();
         let is_set = !self.one_in(3);
-        let setting = match self.below(16) {
+        let setting = match self.below(18) {
             0 => return SettingOp::AuthenticatedRead { name, version: None },
             1 => return SettingOp::RequireEncryption(is_set),
             2 => return SettingOp::Encrypts { raft_id: self.below(3) },
@@ -37,6 +37,7 @@ impl Generator {
             }
             8..=10 => return self.cluster_option(is_set),
             11 => BucketSetting::IndexContents(is_set),
+            16 | 17 => BucketSetting::ThinHistory(is_set),
             _ => BucketSetting::Policy(is_set.then(|| self.policy(&name.bucket))),
         };
         SettingOp::Bucket { name: name.bucket, setting }

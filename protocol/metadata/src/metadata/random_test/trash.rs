@@ -54,7 +54,10 @@ pub(super) fn check(world: &World) {
         assert_eq!(is_timed, is_due && is_latest, "exactly the objects that are due have a time");
     }
     let expiring: BTreeSet<Vec<u8>> = section(5).map(|key| rows::expiring(&key).to_vec()).collect();
-    assert_eq!(expiring, section(3).chain(section(4)).collect(), "every record expires");
+    let former_keys = world.map.keys().filter(|key| key.starts_with(&[keys::table::FILE, 9]));
+    let records =
+        section(3).chain(section(4)).chain(section(6)).chain(former_keys.map(|key| key.to_vec()));
+    assert_eq!(expiring, records.collect(), "every record expires");
 }
 
 type State = BTreeMap<ObjectName, ObjectVersion>;

@@ -26,10 +26,12 @@ pub(in crate::metadata) enum Section {
     Encryption = 11,
     /// The bucket's name, if its contents are indexed.
     IndexContents = 12,
+    /// What the bucket's history costs, unless every version counts against quotas.
+    History = 13,
 }
 
 impl Section {
-    pub(in crate::metadata) const ALL: [Self; 13] = [
+    pub(in crate::metadata) const ALL: [Self; 14] = [
         Self::Config,
         Self::Cors,
         Self::Tags,
@@ -43,6 +45,7 @@ impl Section {
         Self::Website,
         Self::Encryption,
         Self::IndexContents,
+        Self::History,
     ];
 
     pub(in crate::metadata) fn prefix(self) -> Key {

@@ -172,7 +172,7 @@ impl Labels {
 }
 
 /// Follows a version through the moves and renumberings since it had this name and number.
-fn locate(
+pub(super) fn locate(
     source: &dyn Source,
     mut name: ObjectName,
     mut number: u64,

@@ -4,11 +4,13 @@
 
 mod deleted;
 mod history;
+pub mod lineage;
 mod obstacle;
 mod rehearsal;
 pub(super) mod rows;
 mod scan;
 
+use protocol_base::limits::HISTORY_QUOTA_FACTOR;
 use protocol_base::{Kind, WallTime};
 use serde::{Deserialize, Serialize};
 
@@ -71,6 +73,12 @@ pub enum TrashRefusal {
     /// The key of a file, or of a folder with its final slash. From feature level 4.
     #[error("a file and a folder would have the same name; rename or delete {0:?} first")]
     Obstructed(String),
+    /// From feature level 5.
+    #[error(
+        "files, old versions and the trash together would exceed {HISTORY_QUOTA_FACTOR} times the \
+         quota; the owner can make room with `shoal rm --deleted` or `shoal rm --version`"
+    )]
+    HistoryFull,
 }
 
 impl TrashRefusal {
@@ -80,6 +88,7 @@ impl TrashRefusal {
             Self::BeforeHistory { .. } | Self::NotRetained => Kind::NotFound,
             Self::MovedOutOfReach => Kind::Denied,
             Self::Obstructed(_) => Kind::Conflict,
+            Self::HistoryFull => Kind::Full,
             Self::Changed => Kind::Precondition,
         }
     }

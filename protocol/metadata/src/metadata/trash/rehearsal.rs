@@ -10,9 +10,11 @@ use super::obstacle::{obstacle_to_time, obstacle_to_version};
 use crate::metadata::apply::{ApplyError, apply_stamped};
 use crate::metadata::clock::StampedCommand;
 use crate::metadata::command::Op;
+use crate::metadata::files::sharing;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::source::{Draft, Source, SourceError};
+use crate::metadata::thinning::BucketHistory;
 use crate::metadata::value::Bucket;
 use crate::metadata::{keys, query, quota, table};
 
@@ -30,6 +32,9 @@ pub struct Rehearsed {
     pub result: Result<Option<ContentRoots>, Refusal>,
     /// The file, or the folder with its final slash, that the restored object would clash with.
     pub obstacle: Option<String>,
+    /// Sentences about the shares, links and publications that it ends.
+    #[doc(hidden)]
+    pub notices: Vec<String>,
 }
 
 /// The growth of a bucket over the parts that have been rehearsed.
@@ -68,16 +73,20 @@ impl Rehearsal {
         let mut results = Vec::new();
         for (command, index) in commands.iter().zip(indexes) {
             let obstacle = obstacle_to(&draft, bucket, &command.command.op)?;
+            let shared = sharing::at_stake(&draft, &command.command.op)?;
             let result = apply_stamped(&mut draft, index, command)?.map(|outcome| {
                 let Outcome::Written(written) = outcome else { return None };
                 Some(ContentRoots::new(written.root, None))
             });
             // Someone who may not restore the object learns nothing about its neighbours.
             let obstacle = obstacle.filter(|_| matches!(result, Ok(Some(_))));
-            results.push(Rehearsed { result, obstacle });
+            let notices = sharing::describe_ended(&draft, &bucket.name, shared)?;
+            results.push(Rehearsed { result, obstacle, notices });
         }
         if let Some(after) = query::bucket(&draft, &bucket.name)? {
-            self.added_bytes = after.bytes.saturating_sub(bucket.bytes);
+            let free = BucketHistory::of(&draft, &bucket.name)?.restored_bytes;
+            let free = free.saturating_sub(BucketHistory::of(source, &bucket.name)?.restored_bytes);
+            self.added_bytes = after.bytes.saturating_sub(bucket.bytes).saturating_sub(free);
             self.added_objects = after.objects.saturating_sub(bucket.objects);
         }
         Ok(results)

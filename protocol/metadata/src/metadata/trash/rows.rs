@@ -55,7 +55,7 @@ pub(in crate::metadata) struct Labels {
     pub(in crate::metadata) metadata: UserMetadata,
 }
 
-/// When a row of [`change`] or [`forward`] was written.
+/// When a row of [`change`], [`forward`] or [`stable`] was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct Recorded {
     pub(in crate::metadata) bucket: BucketName,
@@ -123,4 +123,9 @@ pub(in crate::metadata) fn expiring(key: &[u8]) -> &[u8] {
 /// Returns the key range of the [`expiry`] rows that are due by `now`.
 pub(in crate::metadata) fn expired_by(now: WallTime) -> (Vec<u8>, Vec<u8>) {
     (section(5).end(), keys::prefix_end(&expiry(now, &[])))
+}
+
+/// The prefix of the records that some content was current for a while. Each ends in a log index.
+pub(in crate::metadata) fn stable(bucket: &BucketName, root: Cid) -> Key {
+    section(6).terminated(bucket.as_str()).bytes(root.digest())
 }

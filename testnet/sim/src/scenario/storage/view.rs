@@ -17,6 +17,7 @@ use protocol_metadata::metadata::s3::{
     self, BucketConfig, LifecycleRule, NewObject, PageQuery, Part, Version, Versioning, Website,
 };
 use protocol_metadata::metadata::share::{self, Share};
+use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{
     Access, Bucket, BucketName, ObjectName, Pin, Principal, Role, Source, SourceError, UploadForm,
     UserName, UserQuota, home, query, trash,
@@ -35,6 +36,9 @@ pub(super) struct BucketView {
     pub(super) group_grants: BTreeMap<GroupName, Access>,
     pub(super) class: StorageClass,
     pub(super) trash_period: Option<Duration>,
+    pub(super) is_thinned: bool,
+    /// The size of the versions that the cluster counts against quotas.
+    pub(super) counted_bytes: u64,
     pub(super) access: AccessView,
 }
 
@@ -166,7 +170,10 @@ impl View {
                 view.notifications.insert(bucket.clone(), notifications);
             }
             let grants = query::grants_on(state, &bucket)?.into_iter();
+            let history = BucketHistory::of(state, &bucket)?;
             let settings = BucketView {
+                is_thinned: history.is_thinned(),
+                counted_bytes: history.counted_bytes(&record),
                 record,
                 config: s3::query::config(state, &bucket)?,
                 rules: s3::query::lifecycle(state, &bucket)?,

@@ -14,6 +14,7 @@ use crate::metadata::s3::keys::{self, Section};
 use crate::metadata::s3::{
     Algorithm, ChecksumType, Multipart, NewObject, Part, Pending, S3Outcome, S3Refusal, query,
 };
+use crate::metadata::thinning::BucketHistory;
 use crate::metadata::value::Due;
 
 impl Step<'_> {
@@ -68,8 +69,10 @@ impl Step<'_> {
         let mut pending = self.pending(&name.bucket)?;
         upload.bytes = upload.bytes.saturating_sub(freed).saturating_add(part.size);
         pending.bytes = pending.bytes.saturating_sub(freed).saturating_add(part.size);
+        // `settle_quotas` checks the buckets in which not every version counts.
         if let Some(limit) = record.quota_bytes
             && part.size > freed
+            && BucketHistory::of(&self.draft, &record.name)? == BucketHistory::default()
             && record.bytes.saturating_add(pending.bytes) > limit
         {
             let bucket = record.name;

@@ -45,6 +45,10 @@ impl Step<'_> {
                 };
                 let source = self.get::<ObjectVersion>(&at)?.filter(|it| it.version == *version);
                 self.authorize_source(!is_current, from, source.as_ref())?;
+                let copied = source.as_ref().and_then(|it| it.content.as_ref());
+                self.history.is_restore = from == name
+                    && !is_current
+                    && copied.is_some_and(|it| (it.root, it.size) == (*root, *size));
                 // A conversion may have replaced the source's upload since the gateway read it.
                 if let Some(source) = source.ok_or(S3Refusal::SourceChanged)?.content
                     && source.root == *root

@@ -158,6 +158,7 @@ fn native_settings<'a>(view: &'a View, name: &BucketName) -> Option<impl Partial
     Some((
         bucket.record.keep_versions,
         bucket.trash_period,
+        bucket.is_thinned,
         &bucket.grants,
         &bucket.group_grants,
         bucket.class,

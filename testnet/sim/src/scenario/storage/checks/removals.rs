@@ -2,9 +2,9 @@
 
 use protocol_metadata::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
-use protocol_metadata::metadata::{Access, BucketName, ObjectKey, ObjectName, Op};
+use protocol_metadata::metadata::{Access, BucketName, ObjectKey, ObjectName, Op, QuotaOp};
 
-use super::{Change, files};
+use super::{Change, files, trash};
 use crate::scenario::storage::policy::{Sender, covers};
 use crate::scenario::storage::view::upload_of;
 
@@ -37,7 +37,11 @@ fn has_cause(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
     let is_renumbered = || change.added(name).any(|new| upload_of(new) == upload_of(old));
     let is_named =
         |bucket: &BucketName, key: &ObjectKey| name.bucket == *bucket && name.key == *key;
-    let is_replaced = || is_displaced(change, name, old) || files::is_redundant(change, name, old);
+    let is_replaced = || {
+        is_displaced(change, name, old)
+            || files::is_redundant(change, name, old)
+            || trash::may_thin(change, name, old)
+    };
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other command removes versions")]
     match &change.command.op {
         Op::DeleteVersion { bucket, key, version } => {
@@ -64,6 +68,7 @@ fn has_cause(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
         }
         // `moved_history` covers the source.
         Op::Move { from, to, .. } => from == name || (to == name && is_replaced()),
+        Op::Quota(QuotaOp::Sweep) => trash::may_thin(change, name, old),
         // The deadline checks cover these.
         Op::Purge { .. } | Op::S3(S3Op::Expire { .. }) => true,
         _ => false,
@@ -117,7 +122,8 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
         {
             return Err(format!("a recipient took version {number} of {from:?} from its owner"));
         }
-        let is_surplus = fill_history(change, to, change.after.versions(to).iter());
+        let is_surplus = fill_history(change, to, change.after.versions(to).iter())
+            || trash::may_thin(change, to, old);
         let is_safe = has_moved || (rank > 0 && (stays || is_surplus));
         if !old.object.is_delete_marker() && !is_safe {
             return Err(format!("the move discarded version {number} of {from:?}"));

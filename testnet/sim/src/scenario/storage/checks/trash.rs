@@ -3,14 +3,20 @@
 use std::time::Duration;
 
 use protocol_base::limits::HOME_TRASH_MS;
+use protocol_metadata::metadata::s3::{Version, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
-use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
+use protocol_metadata::metadata::{BucketSetting, ObjectName, Op, SettingOp};
 
 use super::Change;
+use crate::scenario::storage::policy::Verb;
 
 /// Events without which the checks of trash periods and restores are vacuous.
-pub(in crate::scenario::storage) const EVENTS: [&str; 3] =
-    ["object purged after its bucket's period", "earlier content restored", "newer object deleted"];
+pub(in crate::scenario::storage) const EVENTS: [&str; 4] = [
+    "object purged after its bucket's period",
+    "earlier content restored",
+    "newer object deleted",
+    "version thinned",
+];
 
 pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, times, command, .. } = change;
@@ -54,9 +60,31 @@ pub(super) fn periods(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether thinning may have removed a version. No run writes enough versions to be thinned
+/// without a quota.
+pub(super) fn may_thin(change: &Change<'_>, name: &ObjectName, old: &Version) -> bool {
+    let Some(bucket) = change.before.buckets.get(&name.bucket) else { return false };
+    let owner = &bucket.record.owner;
+    let kept = change.after.versions(name).iter().map(|it| &it.object);
+    let mut newer = kept.filter(|it| it.version > old.object.version && !it.is_delete_marker());
+    bucket.is_thinned
+        && bucket.config.versioning == Versioning::Native
+        && !bucket.access.policy.iter().any(|it| it.is_deny && it.verb == Verb::Erase)
+        && bucket.record.quota_bytes.or(change.before.quotas[owner].bytes).is_some()
+        && newer.clone().count() >= 2
+        && (old.object.owner != *owner || newer.any(|it| it.owner == *owner))
+}
+
 /// Returns the entry of [`EVENTS`] that a change reaches.
 pub(in crate::scenario::storage) fn event(change: &Change<'_>) -> Option<&'static str> {
-    let [purged, restored, deleted] = EVENTS;
+    let [purged, restored, deleted, thinned] = EVENTS;
+    let keeps_all =
+        |name: &ObjectName| change.before.buckets[&name.bucket].record.keep_versions.is_none();
+    if matches!(change.command.op, Op::Put { .. } | Op::Quota(_))
+        && change.removed().any(|(name, old)| keeps_all(name) && may_thin(change, name, old))
+    {
+        return Some(thinned);
+    }
     if let Op::Trash(TrashOp::Revert { name, to, .. }) = &change.command.op {
         let then = change.times.timeline.at(*to)?;
         return Some(if then.root(name).is_some() { restored } else { deleted });

@@ -6,6 +6,7 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use protocol_metadata::metadata::s3::{NewObject, Origin, S3Op, Website};
 use protocol_metadata::metadata::share::ShareRefusal;
+use protocol_metadata::metadata::trash::TrashRefusal;
 use protocol_metadata::metadata::{
     Access, Actor, BucketName, BucketSetting, ObjectName, Op, Refusal, SettingOp, SettingRefusal,
     UserName,
@@ -146,14 +147,16 @@ pub(super) async fn write_as_anyone(mut client: Client) -> Result<(), Fault> {
     ))));
     let result = Box::pin(s3::commit(&client.objects(), actor.clone(), op, Some(staged))).await?;
     let sender = Sender::of(&actor, &client.context);
-    let is_refused = matches!(
-        result,
-        Err(Refusal::Denied { .. }
-            | Refusal::NoBucket { .. }
-            | Refusal::Setting(_)
-            | Refusal::Share(ShareRefusal::NotShared { .. })
-            | Refusal::TokenRevoked { .. })
-    );
+    let is_full = result == Err(TrashRefusal::HistoryFull.into());
+    let is_refused = !is_full
+        && matches!(
+            result,
+            Err(Refusal::Denied { .. }
+                | Refusal::NoBucket { .. }
+                | Refusal::Setting(_)
+                | Refusal::Share(ShareRefusal::NotShared { .. })
+                | Refusal::TokenRevoked { .. })
+        );
     client.expect(
         Property::Permitted,
         &format!("{sender:?} writing {name:?} gets {result:?}"),

@@ -1,4 +1,4 @@
-//! Requests that set trash periods, restore or discard deleted objects, and go back in time.
+//! Requests that set trash periods and thinning, restore or discard deleted objects, and go back in time.
 
 use std::sync::Arc;
 
@@ -8,10 +8,12 @@ use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::trash::{self, Deleted, RevertAction, Scope, TrashOp};
 use protocol_metadata::metadata::{
-    Access, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp, Source,
-    Tag, query,
+    Access, Actor, BucketName, BucketSetting, ObjectName, Op, Precondition, Refusal, SettingOp,
+    Source, Tag, query,
 };
+use protocol_samples::ops;
 
+use super::writes::put_to;
 use crate::properties::Property;
 use crate::scenario::storage::client::{Client, bucket};
 
@@ -32,6 +34,22 @@ pub(super) async fn set_trash_period(mut client: Client) -> Result<(), Fault> {
         (target(&mut client)?, BucketSetting::KeepDeleted(client.pick(PERIODS_MS)?));
     let op = Op::Setting(SettingOp::Bucket { name: name.clone(), setting });
     client.send(&name, Access::Manage, op).await
+}
+
+/// Turns thinning on or off, and saves one file repeatedly under a tight quota.
+pub(super) async fn thin_history(mut client: Client) -> Result<(), Fault> {
+    let name = ObjectName { bucket: target(&mut client)?, ..client.name()? };
+    let setting = BucketSetting::ThinHistory(!client.one_in(4));
+    let op = Op::Setting(SettingOp::Bucket { name: name.bucket.clone(), setting });
+    client.send(&name.bucket, Access::Manage, op).await?;
+    let used = client.view.buckets.get(&name.bucket).map_or(0, |bucket| bucket.counted_bytes);
+    let quota = |bytes| ops::quota_bytes(name.bucket.clone(), bytes);
+    client.commit(Actor::System, quota(Some(used + 10_000)), None).await?;
+    for _ in 0..8 {
+        // The oracle judges each write, and a refused one must not end the series.
+        put_to(&mut client, &name).await.ok();
+    }
+    client.commit(Actor::System, quota(None), None).await.map(drop)
 }
 
 /// Lists a bucket's trash, checks the listing, and draws an entry.

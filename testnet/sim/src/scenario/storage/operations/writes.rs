@@ -38,12 +38,17 @@ fn expect_current(client: &Client, name: &ObjectName, root: Cid) {
 }
 
 pub(super) async fn native_put(mut client: Client) -> Result<(), Fault> {
-    let (name, bytes) = (client.name()?, client.content());
-    let (change, options) = (change(&mut client, &name)?, UploadOptions::default());
+    let name = client.name()?;
+    put_to(&mut client, &name).await
+}
+
+pub(super) async fn put_to(client: &mut Client, name: &ObjectName) -> Result<(), Fault> {
+    let bytes = client.content();
+    let (change, options) = (change(client, name)?, UploadOptions::default());
     let (objects, description) = (client.objects(), Description::default());
     let written = put_object(&objects, change, description, body(bytes.clone()), options).await?;
     client.ledger.record_content(written.root, bytes);
-    expect_current(&client, &name, written.root);
+    expect_current(client, name, written.root);
     Ok(())
 }
 
