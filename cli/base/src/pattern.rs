@@ -1,6 +1,6 @@
 //! Parses and matches the globs of `--exclude`.
 
-use std::path::Path;
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use std::str::FromStr;
 
 use globset::{GlobBuilder, GlobMatcher};
@@ -9,11 +9,33 @@ use globset::{GlobBuilder, GlobMatcher};
 /// relative to the top of the tree, and a trailing slash matches only directories.
 #[derive(Clone, Debug)]
 pub struct Pattern {
+    text: String,
     glob: GlobMatcher,
     directories_only: bool,
 }
 
 impl Pattern {
+    /// Returns the patterns for the tree at `root`. One that spells out a full path inside the tree
+    /// also matches that path.
+    pub fn for_tree(patterns: &[Self], root: &Path) -> Vec<Self> {
+        let relative = patterns.iter().filter_map(|pattern| pattern.relative_to(root));
+        patterns.iter().cloned().chain(relative).collect()
+    }
+
+    fn relative_to(&self, root: &Path) -> Option<Self> {
+        let resolve = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
+        let root = resolve(root)?;
+        // A shell expands no tilde in quotes or after `--exclude=`.
+        let full = match self.text.strip_prefix("~/") {
+            Some(rest) => std::env::home_dir()?.join(rest),
+            None => PathBuf::from(&self.text),
+        };
+        let is_root = |path: &&Path| path.is_absolute() && resolve(path).as_ref() == Some(&root);
+        let rest = full.strip_prefix(full.ancestors().find(is_root)?).ok()?.to_str()?;
+        let relative: Self = format!("/{}", rest.replace(MAIN_SEPARATOR, "/")).parse().ok()?;
+        Some(Self { directories_only: self.directories_only, ..relative })
+    }
+
     /// Whether it matches this path, which is relative to the top of the tree.
     pub fn matches(&self, path: &Path, is_directory: bool) -> bool {
         (is_directory || !self.directories_only) && self.glob.is_match(path)
@@ -38,6 +60,6 @@ impl FromStr for Pattern {
         };
         let glob = GlobBuilder::new(&glob).literal_separator(true).build();
         let glob = glob.map_err(|error| error.kind().to_string())?.compile_matcher();
-        Ok(Self { glob, directories_only: text.ends_with('/') })
+        Ok(Self { text: text.to_owned(), glob, directories_only: text.ends_with('/') })
     }
 }

@@ -13,6 +13,7 @@ pub mod home;
 pub mod learned;
 pub mod listing;
 pub mod metadata;
+pub mod moves;
 pub mod origin;
 pub mod profile;
 pub mod request;

@@ -15,7 +15,7 @@ pub(crate) enum FolderCommand {
                       The folder uses a profile that `shoal login` saved. A missing directory or bucket is \
                       created, and files that exist on either side are merged.")]
     Add(AddFolder),
-    /// Show each folder's state, progress, conflicts and errors
+    /// Show each folder's state, progress, waiting files, conflicts and errors
     #[command(after_help = "Examples:\n  shoal folder ls\n  shoal folder ls ~/Documents --json")]
     Ls {
         /// Show only this folder, in more detail. It need not be registered
@@ -32,15 +32,14 @@ pub(crate) enum FolderCommand {
     #[command(after_help = "Example: shoal folder rm ~/Documents\n\n\
                       Removing the last folder also uninstalls the service.")]
     Rm(SelectedFolder),
-    /// Let a stopped folder continue, and accept its deletions
+    /// Accept a change that waits for your decision, such as a mass deletion
     #[command(after_help = "Example: shoal folder confirm ~/Documents\n\n\
-                      A folder stops after a mass deletion, or if its directory, bucket or cluster looks \
-                      unmounted or replaced. The folder need not be registered.")]
-    Confirm(SelectedFolder),
-    /// Let a stopped folder continue, and copy the deleted files back
+                      `shoal folder ls` prints the exact command and its effect. The folder need not be registered.")]
+    Confirm(SelectedGroup),
+    /// Undo a mass change that waits for your decision, and bring the files back
     #[command(after_help = "Example: shoal folder merge ~/Documents\n\n\
                       The folder need not be registered.")]
-    Merge(SelectedFolder),
+    Merge(SelectedGroup),
     /// Sync the registered folders in the foreground, as the service does
     #[command(after_help = "Example: shoal folder run\n\n\
                       The command runs until it is interrupted or no folder is registered.")]
@@ -52,6 +51,14 @@ pub(crate) struct SelectedFolder {
     /// The folder's local directory
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SelectedGroup {
+    #[command(flatten)]
+    pub(crate) folder: SelectedFolder,
+    /// The waiting group, from `shoal folder ls`
+    pub(crate) group: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -71,7 +78,7 @@ pub(crate) struct AddFolder {
     /// Download at most this many bytes per second
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub(crate) limit_download: Option<u64>,
-    /// Stop and wait for confirmation if more than N files would be deleted
+    /// Wait for confirmation if more than N files would be deleted
     #[arg(long, value_name = "N")]
     pub(crate) max_delete: Option<usize>,
     /// Install no service. The folder then syncs while `shoal folder run` is running

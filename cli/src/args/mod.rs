@@ -110,6 +110,7 @@ pub(crate) enum LocalCommand {
                       With one URL, the profile also learns the other peers' endpoints, and uses them when that URL fails. \
                       A link from `shoal cluster ca --link` makes the profile trust the cluster's own CA. \
                       Without --token or SHOAL_TOKEN, the token is read from a hidden prompt or from standard input. \
+                      To renew a saved login, you can give its password there instead. \
                       Profiles are stored in ~/.config/shoal/profiles.toml with mode 0600."
     )]
     Login {

@@ -4,11 +4,12 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use cli_base::failure::Failure;
+use cli_base::pattern::Pattern;
+use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
-use cli_sync::mirror::{Mirror, Side};
-use cli_sync::route::Route;
+use cli_sync::one_way::{Mirror, Route, SyncContext, SyncOptions, continuous};
 use cli_sync::two_way::TwoWay;
-use cli_sync::{SyncContext, SyncOptions, watch};
+use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
 use cli_transfer::preserve;
 use cli_transfer::remote::Folder;
@@ -18,21 +19,24 @@ use protocol_base::{Fault, Kind};
 
 use crate::args::Common;
 use crate::args::sync::SyncArgs;
+use crate::commands::folder::registry::Registry;
 use crate::commands::sync_sides::{Remote, Sides};
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
     let sides = Sides::open(&options.connection(), args)?;
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
-    let filter = &Filter { patterns: args.exclude.clone(), no_hidden: args.no_hidden };
-    let remotes = match &sides {
-        Sides::Push { to: remote, .. } | Sides::Pull { from: remote, .. } => vec![remote],
-        Sides::Mirror { from, to } => vec![from, to],
+    let (remotes, patterns) = match &sides {
+        Sides::Push { directory, to: remote } | Sides::Pull { from: remote, directory } => {
+            (vec![remote], Pattern::for_tree(&args.exclude, directory))
+        }
+        Sides::Mirror { from, to } => (vec![from, to], args.exclude.clone()),
     };
+    let filter = &Filter { patterns, no_hidden: args.no_hidden };
     for remote in remotes {
         remote.endpoints.limit_bandwidth(args.limit_upload, args.limit_download);
     }
     if args.two_way {
-        return Box::pin(two_way(&sides, args, filter, report, options.json)).await;
+        return Box::pin(two_way(&sides, args, filter.clone(), report, options.json)).await;
     }
     let shared = SyncOptions {
         filter,
@@ -54,7 +58,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
     if !args.continuous.watch {
         return runs.await;
     }
-    let terminate = watch::termination()?;
+    let terminate = termination()?;
     tokio::select! {
         biased; // dropping a pass cancels its transfers without committing them
         () = terminate => Ok(()),
@@ -95,7 +99,7 @@ async fn one_way(
         }
     };
     if args.continuous.watch {
-        let options = watch::Options {
+        let options = continuous::Options {
             settle: args.continuous.settle,
             checksum: args.continuous.checksum,
             max_delete: args.max_delete,
@@ -103,7 +107,7 @@ async fn one_way(
         };
         return tokio::select! {
             biased; // an error ends the command, even if a share has changed too
-            result = Box::pin(watch::run(route, options)) => {
+            result = Box::pin(continuous::run(route, options)) => {
                 result.map(ControlFlow::Break).map_err(Failure::from)
             }
             () = route.outdated() => Ok(ControlFlow::Continue(())),
@@ -111,7 +115,7 @@ async fn one_way(
     }
     route.run().await?;
     if args.trust_source && !args.dry_run {
-        watch::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
+        continuous::trust_source(route).await.unwrap_or_else(|fault| report.fail(fault));
     }
     report.summarize(json).map(ControlFlow::Break)
 }
@@ -126,7 +130,7 @@ async fn bind(remote: &Remote, other_side: &Path, args: &SyncArgs) -> Result<Fol
 async fn two_way(
     sides: &Sides<'_>,
     args: &SyncArgs,
-    filter: &Filter,
+    mut filter: Filter,
     report: &Report,
     json: bool,
 ) -> Result<(), Failure> {
@@ -136,17 +140,25 @@ async fn two_way(
             Fault::new(Kind::Invalid, "cannot sync: --two-way needs one local directory").into()
         );
     };
+    let folder = &Folder::new(remote.location.clone());
+    let mut registry = Registry::load()?;
+    registry.check_nesting(directory, &format!("{SCHEME}{folder}"))?;
+    let mut max_delete = args.max_delete;
+    if let Ok(registered) = registry.require(directory) {
+        filter.patterns.extend(registered.patterns()?);
+        max_delete = max_delete.or(registered.max_delete);
+    }
     let sync = TwoWay {
         endpoints: &remote.endpoints,
         directory,
-        folder: &Folder::new(remote.location.clone()),
-        filter,
+        folder,
+        filter: &filter,
         jobs: args.jobs.into(),
-        max_delete: args.max_delete,
+        max_delete,
         checksum: args.continuous.checksum,
     };
     if args.continuous.watch {
-        let terminate = watch::termination()?;
+        let terminate = termination()?;
         return tokio::select! {
             biased; // the next start completes whatever this interrupts
             () = terminate => Ok(()),

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use cli_base::failure::{Failure, io_fault};
 use cli_base::output::{self, Progress};
+use cli_base::pattern::Pattern;
 use cli_base::target::{BucketPrefix, Destination, Name};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::{cid_of, read_for_update};
@@ -71,7 +72,8 @@ struct PlannedFile {
 
 impl UploadCommand<'_> {
     async fn scan(&self, path: &Path) -> Result<Scan, Fault> {
-        let filter = Filter { patterns: self.args.exclude.clone(), no_hidden: self.args.no_hidden };
+        let patterns = Pattern::for_tree(&self.args.exclude, path);
+        let filter = Filter { patterns, no_hidden: self.args.no_hidden };
         Scan::of(path, &filter, self.args.follow_symlinks).await
     }
 

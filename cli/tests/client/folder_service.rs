@@ -118,6 +118,19 @@ fn a_corrupt_registry_is_reported_and_kept() {
 }
 
 #[test]
+fn a_limit_in_the_registry_may_have_a_unit_and_an_error_names_its_line() {
+    let computer = Computer::with_folders(&["docs"]);
+    let folder = computer.read(REGISTRY);
+    for line in ["limit-upload = 'fast'", "limit-download = -1", "paused = 1"] {
+        computer.write(REGISTRY, &format!("{folder}{line}"));
+        assert_exit(&computer.run("ls"), 2, "line 5");
+    }
+    computer.write(REGISTRY, &format!("{folder}limit-upload = '1MB'\nlimit-download = 5"));
+    assert_exit(&computer.run("pause docs"), 0, "");
+    assert!(computer.read(REGISTRY).contains("limit-upload = 1000000\nlimit-download = 5"));
+}
+
+#[test]
 fn the_list_says_how_to_start_syncing_and_prints_no_control_characters() {
     let listing = text(&Computer::with_folders(&["a\u{1b}[2J"]).run("ls"));
     assert!(listing.contains("shoal folder run") && !listing.contains('\u{1b}'), "{listing:?}");

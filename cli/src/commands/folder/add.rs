@@ -30,6 +30,7 @@ pub(super) async fn run(options: &Common, args: &AddFolder) -> Result<(), Failur
     if !trial.folders.contains(&folder) {
         trial.add(folder.clone())?;
         trial.encode()?;
+        trial.check_nesting(&folder.directory, &folder.remote)?;
         check_directory(&folder)?;
         folder.with_sync(async |sync| Box::pin(sync.prepare()).await).await??;
         Registry::update(|registry| registry.add(folder.clone()))?;

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_sync::two_way::status::{self, Decision, FolderStatus};
+use cli_sync::two_way::decision::{self, Decision};
+use cli_sync::two_way::status::FolderStatus;
 use protocol_base::{Fault, Kind};
 
 use super::registry::Registry;
 use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files, print_result, service};
+use crate::args::folder::SelectedGroup;
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,14 +41,31 @@ pub(super) async fn remove(directory: &Path, json: bool) -> Result<(), Failure> 
         Ok(())
     })?;
     service::uninstall_if_unused().unwrap_or_else(|fault| output::fault(&fault));
-    wait_until_stopped(&directory).await?;
+    let stopped = wait_until_stopped(&directory).await;
+    decision::mark_removed(&directory).unwrap_or_else(|fault| output::warning(&fault.detail));
+    stopped?;
     let message = format!("unregistered {}; no files were deleted", directory.display());
     print_result(&directory, &message, json)
 }
 
-pub(super) fn decide(given: &Path, decision: Decision, json: bool) -> Result<(), Failure> {
-    let directory = registered_path(given).or_else(|_| files::resolve(given))?;
-    print_result(&directory, &status::decide(&directory, given, decision)?, json)
+pub(super) fn decide(args: &SelectedGroup, decision: Decision, json: bool) -> Result<(), Failure> {
+    let given = &args.folder.directory;
+    let registered = registered_path(given);
+    let directory = registered.clone().or_else(|_| files::resolve(given))?;
+    let status = FolderStatus::read(&directory);
+    let mut message =
+        decision::decide(&directory, given, &status, args.group.as_deref(), decision)?;
+    match status.moved_to.filter(|_| decision == Decision::Confirm) {
+        Some(remote) if registered.is_ok() => Registry::update(|registry| {
+            registry.require(&directory)?.remote = remote;
+            Ok(())
+        })?,
+        Some(remote) => {
+            message = format!("to follow the folder, run your sync command with {remote}")
+        }
+        None => {}
+    }
+    print_result(&directory, &message, json)
 }
 
 fn registered_path(directory: &Path) -> Result<PathBuf, Fault> {

@@ -13,7 +13,7 @@ use super::registry::{RegisteredFolder, Registry};
 use super::runner_status::RunnerStatus;
 use super::{HOW_TO_RUN, files};
 
-/// How many conflicts, errors and skipped paths the list of all folders shows for each folder.
+/// How many paths of each kind the list of all folders shows for each folder.
 const OVERVIEW_ITEMS_MAX: usize = 5;
 
 #[derive(Debug, Serialize)]
@@ -98,12 +98,15 @@ impl FolderRow {
 
     fn fields(&self, items_max: usize) -> Vec<(&'static str, String)> {
         let status = &self.status;
+        let is_partial = self.state == Activity::Stopped.name() && status.is_partly_stopped();
+        let state = if is_partial { "stopped only for the waiting files" } else { self.state };
         let mut fields = vec![
             ("folder", self.directory.clone()),
             ("remote", status.remote.clone()),
-            ("state", self.state.to_owned()),
+            ("state", state.to_owned()),
         ];
-        fields.extend(status.problem.clone().map(|problem| ("problem", problem)));
+        let problem = status.problem.clone().filter(|_| !status.is_partly_stopped());
+        fields.extend(problem.map(|problem| ("problem", problem)));
         if status.is_running && status.pending_files > 0 {
             let done = output::bytes_text(status.done_bytes);
             let total = output::bytes_text(status.total_bytes);
@@ -120,6 +123,13 @@ impl FolderRow {
                 fields.push(("", format!("and {omitted} more{hint}")));
             }
         };
+        if status.is_running {
+            add_items("syncing", &status.pending, status.pending.len() as u64);
+        }
+        for group in &status.waiting {
+            add_items("waiting", std::slice::from_ref(&group.message), 1);
+            add_items("", &group.paths, group.count as u64);
+        }
         add_items("conflict", &status.conflicts, status.conflict_count);
         add_items("error", &status.errors, status.error_count);
         add_items("skipped", &status.skipped, status.skipped.len() as u64);

@@ -7,7 +7,8 @@ mod add;
 mod control;
 mod files;
 mod list;
-mod registry;
+mod notice;
+pub(super) mod registry;
 mod runner;
 mod runner_status;
 mod service;
@@ -16,7 +17,7 @@ use std::path::Path;
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_sync::two_way::status::Decision;
+use cli_sync::two_way::decision::Decision;
 use serde_json::json;
 
 use crate::args::Common;
@@ -33,8 +34,8 @@ pub(super) async fn run(options: &Common, command: &FolderCommand) -> Result<(),
         FolderCommand::Pause(args) => control::pause(&args.directory, json).await,
         FolderCommand::Resume(args) => control::resume(&args.directory, json),
         FolderCommand::Rm(args) => control::remove(&args.directory, json).await,
-        FolderCommand::Confirm(args) => control::decide(&args.directory, Decision::Confirm, json),
-        FolderCommand::Merge(args) => control::decide(&args.directory, Decision::Merge, json),
+        FolderCommand::Confirm(args) => control::decide(args, Decision::Confirm, json),
+        FolderCommand::Merge(args) => control::decide(args, Decision::Merge, json),
         FolderCommand::Run => Ok(runner::run(json).await?),
     }
 }

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use cli_base::{output, platform};
 use cli_client::learned;
-use futures::future::{LocalBoxFuture, join_all};
+use futures::future::{LocalBoxFuture, join, join_all};
 use protocol_base::{Fault, Kind};
 use tokio::time::sleep;
 
 use super::files;
+use super::notice::notify_forever;
 use super::registry::{REGISTRY_LOCK, RegisteredFolder, Registry};
 use super::runner_status::{RUNNER_LOCK, RunnerStatus};
 
@@ -118,7 +119,8 @@ impl Runner {
     fn publish(&mut self) -> Result<(), Fault> {
         let mut status = RunnerStatus::default();
         for task in &self.tasks {
-            status.folders.insert(task.folder.directory.clone(), task.error.borrow().clone());
+            let error = task.error.borrow().as_ref().map(|fault| fault.detail.clone());
+            status.folders.insert(task.folder.directory.clone(), error);
         }
         if self.published.as_ref() != Some(&status) {
             status.write()?;
@@ -131,25 +133,31 @@ impl Runner {
 /// The sync of one folder. Dropping the task stops the sync.
 struct FolderTask {
     folder: RegisteredFolder,
-    error: Rc<RefCell<Option<String>>>,
+    error: Rc<RefCell<Option<Fault>>>,
     future: LocalBoxFuture<'static, ()>,
 }
 
 impl FolderTask {
     fn new(folder: RegisteredFolder, json: bool) -> Self {
         let error = Rc::new(RefCell::new(None));
-        let future = Box::pin(sync_forever(folder.clone(), Rc::clone(&error), json));
+        let future = Box::pin({
+            let (folder, error) = (folder.clone(), Rc::clone(&error));
+            async move {
+                let notices = notify_forever(&folder.directory, &error);
+                join(sync_forever(&folder, &error, json), notices).await;
+            }
+        });
         Self { folder, error, future }
     }
 }
 
 /// Syncs a folder, and restarts the sync whenever it fails. `error` holds the reason in between.
-async fn sync_forever(folder: RegisteredFolder, error: Rc<RefCell<Option<String>>>, json: bool) {
+async fn sync_forever(folder: &RegisteredFolder, error: &RefCell<Option<Fault>>, json: bool) {
     loop {
         let ended = folder.with_sync(async |sync| Box::pin(sync.watch(SETTLE, json)).await).await;
         let (Ok(fault) | Err(fault)) = ended;
         output::warning(&format!("cannot sync {}: {fault}", folder.directory.display()));
-        *error.borrow_mut() = Some(fault.detail);
+        *error.borrow_mut() = Some(fault);
         sleep(RESTART_DELAY).await;
         *error.borrow_mut() = None;
     }

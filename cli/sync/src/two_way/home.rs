@@ -10,7 +10,7 @@ use cli_plan::two_way::ledger::Revision;
 use cli_transfer::cache;
 use serde::{Deserialize, Serialize};
 
-use crate::baseline::DirectoryId;
+use crate::local::DirectoryId;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct HomeRecord {
@@ -59,6 +59,11 @@ impl HomeRecord {
 
     pub(super) fn forget(directory: &Path) -> io::Result<()> {
         fs::remove_file(record_path(directory)?)
+    }
+
+    /// Whether the disk that held the directory is mounted, even if the directory is gone.
+    pub(super) fn is_mounted(&self, directory: &Path) -> bool {
+        directory.ancestors().find_map(mount_point) == self.mount_point
     }
 
     /// Whether a directory without state stands in for a missing one, instead of having lost its state.

@@ -6,6 +6,7 @@
 mod bucket;
 mod conflict;
 mod continuous;
+pub mod decision;
 mod directory;
 mod engine;
 mod home;
@@ -15,30 +16,35 @@ mod listing;
 #[cfg(test)]
 mod model_test;
 mod monitor;
+mod privacy;
 mod scan;
 mod session;
 mod sides;
 pub mod status;
+mod versions;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cli_base::failure::io_fault;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
 use cli_plan::two_way::ignore::IGNORE_FILE;
-use cli_plan::two_way::{FileAction, FolderAction, Target};
+use cli_plan::two_way::{FileAction, FolderAction, Reason, Target};
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use cli_transfer::share_binding::{BindOptions, OnReplacement};
 use protocol_base::{Fault, Kind};
 
-use self::engine::Hold;
+use self::home::HomeRecord;
 use self::monitor::{report_action, report_events, report_problems};
-use self::session::Session;
+use self::session::{FolderEngine, Session, moved_to};
+use self::status::Waiting;
 
 /// The most rounds of a sync without `--watch`. Only a folder that keeps changing needs as many.
-const ROUNDS_MAX: usize = 12;
+const ROUNDS_MAX: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
 pub struct TwoWay<'a> {
@@ -64,19 +70,29 @@ impl<'a> TwoWay<'a> {
         Self { folder, ..self }
     }
 
-    /// Checks both sides and creates what is missing, but syncs nothing.
+    /// Checks both sides and creates what is missing, but syncs nothing. The next sync copies back
+    /// the files that either side has deleted since an earlier one.
     pub async fn prepare(self) -> Result<(), Fault> {
         let folder = self.bind(false).await?;
         let sync = self.with_folder(&folder);
+        let directory = self.directory;
+        if journal::is_missing(directory)
+            && HomeRecord::load(directory).is_some_and(|it| it.is_mounted(directory))
+        {
+            HomeRecord::forget(directory)
+                .map_err(|error| io_fault("cannot add", directory, &error))?;
+        }
         sync.check_first_use().await?;
         let session = Session::open(sync, None).await?;
+        // An older client leaves no mark when it removes a folder.
+        session.engine.forget_deletions()?;
         if !Box::pin(session.engine.refresh()).await? {
             session.round(&|_| false).await?;
         }
         Ok(())
     }
 
-    /// Syncs once. Fails only if a whole side is unusable or the sync is held.
+    /// Syncs once. Fails only if a whole side is unusable. Paths that wait are failures in the report.
     pub async fn run(self, report: &Report) -> Result<(), Fault> {
         self.check_first_use().await?;
         let session =
@@ -84,10 +100,16 @@ impl<'a> TwoWay<'a> {
         let result = tokio::select! {
             biased; // the status never ends
             result = Box::pin(run_rounds(session, report)) => result,
-            never = session.monitor.keep_publishing(session) => match never {},
+            never = session.monitor.keep_publishing(session, &Vec::new) => match never {},
         };
+        // A file without room is among the problems, which give it another exit status.
+        for (reason, group) in self.waiting(&session.engine) {
+            if result.is_ok() && !matches!(reason, Reason::NoRoom(_)) {
+                report.fail(Fault::new(Kind::Conflict, group.message));
+            }
+        }
         report_problems(&session.engine.agenda.borrow(), &BTreeSet::new(), report);
-        session.monitor.publish(session);
+        session.monitor.publish(session, Vec::new());
         result.and_then(|()| session.rest())
     }
 
@@ -95,7 +117,12 @@ impl<'a> TwoWay<'a> {
     pub async fn preview(self, report: &Report) -> Result<(), Fault> {
         self.check_directory()?;
         let engine = self.engine(None, journal::load(self.directory)?.replay.ledger, None);
-        let plan = Box::pin(engine.preview()).await?.ok_or_else(|| self.held(Hold::OtherBucket))?;
+        if self.directory.join(status::REMOVED_FILE).exists() {
+            engine.forget_deletions()?;
+        }
+        let Some(plan) = Box::pin(engine.preview()).await? else {
+            return Err(self.replaced(moved_to(&engine).await.as_deref()));
+        };
         for task in plan.files.iter().chain(&plan.deferred) {
             report_action(report, &task.path, &task.action, task.transfer_bytes().unwrap_or(0));
             if task.path == IGNORE_FILE
@@ -121,13 +148,26 @@ impl<'a> TwoWay<'a> {
             };
             report.plan(verb, &format!("{path}/"));
         }
+        for (reason, paths) in engine.agenda.borrow().waiting() {
+            let group = waiting::describe(self, reason, &paths);
+            report.warn(&format!("a sync holds back {} paths ({})", group.count, group.reason));
+            let verb = if reason == Reason::Deletions(Target::Local) {
+                "delete locally"
+            } else {
+                "delete remotely"
+            };
+            for path in &paths {
+                if group.is_deletion() {
+                    report.deleted_as(verb, path);
+                } else {
+                    report.plan("hold back", path);
+                }
+            }
+        }
         let mut agenda = engine.agenda.borrow_mut();
         report.set_unchanged(agenda.unchanged);
         report_events(&mut agenda, report);
         report_problems(&agenda, &BTreeSet::new(), report);
-        if plan.is_mass_deletion {
-            report.warn("a sync stops before so many deletions, until you confirm them");
-        }
         Ok(())
     }
 
@@ -148,8 +188,13 @@ impl<'a> TwoWay<'a> {
         format!("{SCHEME}{}", self.folder)
     }
 
-    fn held(self, hold: Hold) -> Fault {
-        status::held(hold, self.directory, &self.location())
+    fn replaced(self, moved_to: Option<&str>) -> Fault {
+        status::replaced(self.directory, &self.location(), moved_to)
+    }
+
+    fn waiting(self, engine: &FolderEngine<'_>) -> Vec<(Reason, Waiting)> {
+        let groups = engine.agenda.borrow().waiting().into_iter();
+        groups.map(|(reason, paths)| (reason, waiting::describe(self, reason, &paths))).collect()
     }
 }
 

@@ -7,18 +7,20 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::Duration;
 
 use chrono::{SecondsFormat, Utc};
+use cli_base::output;
 use cli_plan::two_way::ignore::IGNORE_FILE;
-use cli_plan::two_way::{FileAction, Target};
+use cli_plan::two_way::{FileAction, Reason, Target};
 use cli_transfer::is_transient;
 use cli_transfer::report::Report;
 use protocol_base::{Fault, Kind};
 
-use super::engine::{Agenda, Event, Omission, Round};
+use super::engine::{Agenda, Event, Hold, Omission, Round};
 use super::session::Session;
-use super::status::{Activity, FolderStatus, LISTED_MAX};
+use super::status::{Activity, FolderStatus, LISTED_MAX, Waiting};
 use super::{TwoWay, conflict};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,21 +31,45 @@ pub(super) struct Monitor {
     written: RefCell<FolderStatus>,
     /// The commit for which the conflict copies were last listed.
     listed_sequence: Cell<Option<u64>>,
+    /// A watch logs each group as it begins to wait. A single run reports those that remain.
+    is_watch: bool,
 }
 
 impl Monitor {
-    pub(super) fn new(sync: TwoWay<'_>) -> Self {
+    pub(super) fn new(sync: TwoWay<'_>, is_watch: bool) -> Self {
         let last_synced = FolderStatus::read(sync.directory).last_synced;
         let status =
             FolderStatus { remote: sync.location(), last_synced, ..FolderStatus::default() };
+        // The previous process may have left "up to date". `publish` retries after a failure.
+        drop(status.write(sync.directory));
         Self {
+            is_watch,
             status: RefCell::new(status),
             written: RefCell::default(),
             listed_sequence: Cell::new(None),
         }
     }
 
-    pub(super) fn end_round(&self, session: &Session<'_>, result: &Result<Round, Fault>) {
+    /// Publishes why the folder cannot be opened, if its disk takes the write.
+    pub(super) fn stop(&self, directory: &Path, fault: &Fault) {
+        let problem = Some(fault.detail.clone());
+        let status = FolderStatus { activity: Activity::Stopped, problem, ..self.status.take() };
+        drop(status.write(directory));
+    }
+
+    pub(super) fn begin_round(&self) {
+        let mut status = self.status.borrow_mut();
+        if status.activity == Activity::UpToDate {
+            status.activity = Activity::Scanning;
+        }
+    }
+
+    pub(super) fn end_round(
+        &self,
+        session: &Session<'_>,
+        result: &Result<Round, Fault>,
+        moved_to: Option<&str>,
+    ) {
         let agenda = session.engine.agenda.borrow();
         let mut status = self.status.borrow_mut();
         let (skipped, errors): (Vec<_>, Vec<_>) =
@@ -56,22 +82,42 @@ impl Monitor {
             .collect();
         status.skipped =
             skipped.iter().map(|(path, why)| describe(path, why)).take(LISTED_MAX).collect();
-        status.hold = if let Ok(Round::Held(hold)) = result { Some(*hold) } else { None };
-        status.problem = status
-            .hold
-            .map(|hold| session.sync.held(hold))
-            .or(result.clone().err())
-            .map(|it| it.detail);
+        let is_held = matches!(result, Ok(Round::Held(_)));
+        let waiting = if is_held { Vec::new() } else { session.sync.waiting(&session.engine) };
+        for (reason, group) in &waiting {
+            let is_new = !status.waiting.iter().any(|old| old.reason == group.reason);
+            // An incomplete group is normal while another computer sends it.
+            if self.is_watch && is_new && *reason != Reason::Incomplete {
+                output::warning(&format!(
+                    "{}: {}",
+                    session.sync.directory.display(),
+                    group.message
+                ));
+            }
+        }
+        status.hold = if is_held { Some(Hold::OtherBucket) } else { held_deletions(&waiting) };
+        status.moved_to = moved_to.map(str::to_owned);
+        status.waiting = waiting.into_iter().map(|(_, group)| group).collect();
+        let questions = status.waiting.iter().filter(|it| it.is_question());
+        let questions: Vec<_> = questions.map(|it| it.message.clone()).collect();
+        status.problem = match result {
+            Err(fault) => Some(fault.detail.clone()),
+            Ok(_) if is_held => Some(session.sync.replaced(moved_to).detail),
+            Ok(_) => (!questions.is_empty()).then(|| questions.join(". ")),
+        };
         status.activity = match result {
             Err(fault) if is_transient(fault) => Activity::Offline,
-            Err(_) | Ok(Round::Held(_)) => Activity::Stopped,
+            Err(_) => Activity::Stopped,
+            Ok(_) if status.problem.is_some() => Activity::Stopped,
             Ok(round) if *round == Round::Acted || agenda.has_backlog() || agenda.unsettled > 0 => {
                 Activity::Syncing
             }
-            Ok(_) if status.error_count > 0 => Activity::Incomplete,
+            Ok(_) if status.error_count > 0 || !status.waiting.is_empty() => Activity::Incomplete,
             Ok(_) => Activity::UpToDate,
         };
-        if matches!(status.activity, Activity::UpToDate | Activity::Incomplete) {
+        if status.waiting.is_empty()
+            && matches!(status.activity, Activity::UpToDate | Activity::Incomplete)
+        {
             status.last_synced = Some(Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true));
         }
         if !agenda.has_backlog() {
@@ -80,19 +126,24 @@ impl Monitor {
         // The user may answer as soon as the problem is printed.
         if status.problem.is_some() {
             drop(status);
-            self.publish(session);
+            self.publish(session, Vec::new());
         }
     }
 
-    pub(super) async fn keep_publishing(&self, session: &Session<'_>) -> Infallible {
+    /// `changing` returns local paths whose changes no round has seen yet.
+    pub(super) async fn keep_publishing(
+        &self,
+        session: &Session<'_>,
+        changing: &dyn Fn() -> Vec<String>,
+    ) -> Infallible {
         loop {
-            self.publish(session);
+            self.publish(session, changing());
             tokio::time::sleep(STATUS_INTERVAL).await;
         }
     }
 
     /// Writes the status file if anything in it has changed.
-    pub(super) fn publish(&self, session: &Session<'_>) {
+    pub(super) fn publish(&self, session: &Session<'_>, changing: Vec<String>) {
         let agenda = session.engine.agenda.borrow();
         let ledger = session.engine.ledger.borrow();
         let progress = &session.engine.remote.progress;
@@ -103,11 +154,11 @@ impl Monitor {
                 ledger.files.iter().filter(|(_, base)| !base.was_ignored).map(|(path, _)| path);
             // A user who may only read cannot upload a conflict copy.
             let tracked = synced.clone().chain(ledger.remote_intents.keys());
-            let copies: BTreeSet<&String> =
-                tracked.filter(|path| conflict::is_copy(path)).collect();
+            let copies: BTreeSet<&str> =
+                tracked.filter_map(|path| conflict::copy_of(path)).collect();
             status.files = synced.count() as u64;
             status.conflict_count = copies.len() as u64;
-            status.conflicts = copies.into_iter().take(LISTED_MAX).cloned().collect();
+            status.conflicts = copies.into_iter().take(LISTED_MAX).map(str::to_owned).collect();
         }
         status.pending_files = agenda.pending_files + agenda.unsettled as u64;
         status.total_bytes = agenda.planned_bytes;
@@ -116,11 +167,25 @@ impl Monitor {
         if agenda.pending_files > 0 && status.problem.is_none() {
             status.activity = Activity::Syncing;
         }
+        let mut shown = status.clone();
+        if !changing.is_empty() && shown.activity == Activity::UpToDate {
+            shown.activity = Activity::Syncing;
+        }
+        let pending = agenda.postponed.iter().chain(&agenda.in_flight).cloned().chain(changing);
+        shown.pending = BTreeSet::from_iter(pending.take(LISTED_MAX)).into_iter().collect();
         // After a failure the next call tries again. The round reports a disk that takes no writes.
-        if *self.written.borrow() != *status && status.write(session.sync.directory).is_ok() {
-            self.written.replace(status.clone());
+        if *self.written.borrow() != shown && shown.write(session.sync.directory).is_ok() {
+            self.written.replace(shown);
         }
     }
+}
+
+pub(super) fn held_deletions(waiting: &[(Reason, Waiting)]) -> Option<Hold> {
+    let [local, remote] = [Target::Local, Target::Remote].map(|side| {
+        let group = waiting.iter().find(|(reason, _)| *reason == Reason::Deletions(side));
+        group.map_or(0, |(_, group)| group.count)
+    });
+    (local + remote > 0).then_some(Hold::Deletions { local, remote })
 }
 
 fn describe(path: &str, why: &Omission) -> String {
@@ -165,6 +230,7 @@ pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
                 }
                 report.conflict(&copy);
             }
+            Event::NotRestored(fault) => report.fail(fault),
             Event::RolledBack => report.warn("the cluster was recovered from a disaster or a backup, so both sides are merged and nothing is deleted"),
         }
     }

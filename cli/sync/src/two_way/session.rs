@@ -4,7 +4,6 @@
     reason = "the client is not simulated: it waits in real time"
 )]
 
-use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -12,21 +11,22 @@ use std::time::Duration;
 
 use cli_base::failure::io_fault;
 use cli_base::output::{self, Progress};
+use cli_base::target::SCHEME;
 use cli_plan::two_way::ledger::Ledger;
-use cli_transfer::blocking;
 use cli_transfer::trash::{Trash, create_state_directory};
+use cli_transfer::{blocking, is_transient};
 use protocol_base::{Fault, Kind};
 
-use super::TwoWay;
 use super::bucket::Bucket;
+use super::decision::{Answer, Decision};
 use super::directory::Directory;
 use super::engine::{Engine, EngineSettings, Hold, IsUnsettled, Round};
 use super::journal::{self, Journal};
-use super::listing::LiveListing;
-use super::monitor::Monitor;
-use super::sides::STAGING;
-use super::status::{self, Answer, Decision};
-use crate::mirror::Side;
+use super::monitor::{Monitor, held_deletions};
+use super::sides::{RemoteSide, STAGING};
+use super::status::{self, REMOVED_FILE};
+use super::{TwoWay, privacy};
+use crate::remote::Side;
 
 /// `shoal folder ls` holds the lock for a moment, so one attempt is not enough.
 const LOCK_ATTEMPTS: usize = 10;
@@ -73,15 +73,10 @@ impl<'a> TwoWay<'a> {
             checksum: self.checksum,
             round_bytes_max: progress.is_none().then_some(WATCH_ROUND_BYTES),
         };
-        let listing = LiveListing::new(side, journal.is_none());
+        let is_dry_run = journal.is_none();
         let local = Directory::new(self.directory, journal, self.filter);
-        let remote = Bucket {
-            side,
-            root: local.root.clone(),
-            listing,
-            folder_moves: RefCell::default(),
-            progress: progress.unwrap_or_else(Progress::hidden),
-        };
+        let remote =
+            Bucket::new(side, &local, is_dry_run, progress.unwrap_or_else(Progress::hidden));
         Engine::new(local, remote, ledger, settings)
     }
 }
@@ -102,14 +97,18 @@ impl<'a> Session<'a> {
             );
             Fault::new(Kind::Conflict, detail)
         })?;
-        let stored = journal::load(directory)?;
+        let monitor = Monitor::new(sync, progress.is_none());
+        let stored =
+            journal::load(directory).inspect_err(|fault| monitor.stop(directory, fault))?;
         if stored.has_lost_base {
             output::warning(&format!(
                 "the sync state of {} is lost or is an old copy, so both sides are merged and nothing is deleted",
                 directory.display()
             ));
         }
-        let journal = Journal::open(directory, lock, &stored).map_err(failed)?;
+        let journal = Journal::open(directory, lock, &stored)
+            .map_err(failed)
+            .inspect_err(|fault| monitor.stop(directory, fault))?;
         fs::create_dir_all(directory.join(STAGING)).map_err(failed)?;
         if let Err(error) = journal.remember(&stored.replay.ledger.revision) {
             output::warning(&format!(
@@ -119,22 +118,27 @@ impl<'a> Session<'a> {
         let session = Self {
             sync,
             engine: sync.engine(Some(journal), stored.replay.ledger, progress),
-            monitor: Monitor::new(sync),
+            monitor,
         };
+        if directory.join(REMOVED_FILE).exists() {
+            session.engine.forget_deletions()?;
+            fs::remove_file(directory.join(REMOVED_FILE)).map_err(failed)?;
+        }
         session.prune_trash().await;
         Ok(session)
     }
 
-    /// Runs a round, and returns whether another must follow. Fails if the sync is held.
+    /// Runs a round, and returns whether another must follow. Fails if the whole folder is held.
     pub(super) async fn round(&self, is_unsettled: IsUnsettled<'_>) -> Result<bool, Fault> {
+        self.monitor.begin_round();
         let mut result = Box::pin(self.engine.round(is_unsettled)).await;
-        match result {
-            Ok(Round::Held(hold)) => result = self.apply_answer(hold).await,
-            // The question has gone away, and its answer must not apply to a later one.
-            Ok(Round::Quiet) if self.engine.agenda.borrow().unsettled == 0 => {
-                drop(Answer::take(self.sync.directory))
-            }
-            _ => {}
+        if matches!(result, Ok(Round::Acted | Round::Quiet)) {
+            Box::pin(privacy::exchange(&self.engine.local, &self.engine.remote)).await;
+        }
+        if let Ok(round) = result
+            && Answer::is_waiting(self.sync.directory)
+        {
+            result = Box::pin(self.apply_answer(round)).await;
         }
         if let Some(share) = self.sync.folder.share()
             && self.engine.ledger.borrow().location == share.identity()
@@ -142,32 +146,54 @@ impl<'a> Session<'a> {
             // The user may have accepted another share. Without the record, only renames are missed.
             drop(share.save());
         }
-        self.monitor.end_round(self, &result);
+        let is_held = matches!(result, Ok(Round::Held(_)));
+        let moved_to = if is_held { moved_to(&self.engine).await } else { None };
+        self.monitor.end_round(self, &result, moved_to.as_deref());
         match result? {
-            Round::Held(hold) => Err(self.sync.held(hold)),
+            Round::Held(_) => Err(self.sync.replaced(moved_to.as_deref())),
             round @ (Round::Acted | Round::Quiet) => Ok(round == Round::Acted),
         }
     }
 
-    async fn apply_answer(&self, hold: Hold) -> Result<Round, Fault> {
-        let answer =
-            Answer::take(self.sync.directory).filter(|it| it.remote == self.sync.location());
-        match (hold, answer.map(|it| (it.hold, it.decision))) {
-            (Hold::OtherBucket, Some((Hold::OtherBucket, _))) => {
-                Box::pin(self.engine.forget_base()).await?
-            }
-            (
-                Hold::Deletions { .. },
-                Some((Hold::Deletions { local, remote }, Decision::Confirm)),
-            ) => {
-                self.engine.confirm_deletions(local.saturating_add(remote))?;
-            }
-            (Hold::Deletions { .. }, Some((Hold::Deletions { .. }, Decision::Merge))) => {
-                self.engine.undo_deletions()?
-            }
-            _ => return Ok(Round::Held(hold)),
+    /// Applies the decisions that answer the questions of the last round.
+    async fn apply_answer(&self, mut round: Round) -> Result<Round, Fault> {
+        let directory = self.sync.directory;
+        let mut answer = Answer::read(directory);
+        if answer.remote != self.sync.location() {
+            answer = Answer::default();
         }
-        Ok(Round::Acted)
+        if let Round::Held(_) = round {
+            if answer.hold != Some(Hold::OtherBucket) {
+                return Ok(round);
+            }
+            Answer::clear(directory)?;
+            return Box::pin(self.engine.forget_base()).await.map(|()| Round::Acted);
+        }
+        let waiting = self.sync.waiting(&self.engine);
+        // An older client names deletions only by their number.
+        let by_number = answer.decision.filter(|_| answer.hold == held_deletions(&waiting));
+        for (reason, group) in waiting {
+            let by_id = answer.groups.iter().find(|(id, it)| group.is_answered_by(id, **it));
+            let decision = by_id.map(|(_, it)| *it).or(by_number.filter(|_| group.is_deletion()));
+            let Some(decision) = decision else { continue };
+            let applied = Box::pin(self.engine.decide(reason, decision == Decision::Confirm)).await;
+            if !applied.as_ref().is_err_and(is_transient) {
+                Answer::update(directory, |stored| {
+                    stored.hold = None;
+                    stored.groups.retain(|id, _| !id.starts_with(&group.reason));
+                })?;
+            }
+            round = applied.map(|()| Round::Acted)?;
+        }
+        // The question has changed or gone away, and its answer must not apply to a later one.
+        if round == Round::Quiet && self.engine.agenda.borrow().unsettled == 0 {
+            output::warning(&format!(
+                "{} has changed since your decision, so it was not applied",
+                directory.display()
+            ));
+            Answer::clear(directory)?;
+        }
+        Ok(round)
     }
 
     /// Tidies up after a burst of changes.
@@ -175,8 +201,8 @@ impl<'a> Session<'a> {
         let Engine { local, agenda, ledger, .. } = &self.engine;
         self.engine.rest()?;
         // A download that an outage has interrupted can resume from its staged file.
-        let may_resume = agenda.borrow().has_backlog()
-            || agenda.borrow().failures.values().any(cli_transfer::is_transient);
+        let may_resume =
+            agenda.borrow().has_backlog() || agenda.borrow().failures.values().any(is_transient);
         if may_resume || !ledger.borrow().local_intents.is_empty() {
             return Ok(());
         }
@@ -196,6 +222,14 @@ impl<'a> Session<'a> {
             output::warning(&fault.detail);
         }
     }
+}
+
+/// Returns where the remote folder that was synced is now, if it was renamed.
+pub(super) async fn moved_to(engine: &FolderEngine<'_>) -> Option<String> {
+    if engine.ledger.borrow().location != engine.remote.location() {
+        return None;
+    }
+    Some(format!("{SCHEME}{}", Box::pin(engine.remote.moved_to()).await.ok()??))
 }
 
 async fn lock(directory: &Path) -> io::Result<Option<File>> {

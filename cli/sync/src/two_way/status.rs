@@ -1,21 +1,20 @@
-//! The files through which `shoal folder` sees a sync and answers its questions.
+//! The file through which `shoal folder` sees a sync.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 
-use cli_base::failure::io_fault;
 use cli_base::platform::names::System;
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::engine::Hold;
-use super::home::HomeRecord;
 use super::journal::{self, LOCK_FILE};
 
 const STATUS_FILE: &str = ".shoal/status.json";
-const DECISION_FILE: &str = ".shoal/decision.json";
+/// Exists from `shoal folder rm` until the next sync.
+pub(super) const REMOVED_FILE: &str = ".shoal/removed";
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The most entries in each list of a status.
 pub(super) const LISTED_MAX: usize = 100;
@@ -27,10 +26,10 @@ pub enum Activity {
     Scanning,
     Syncing,
     UpToDate,
-    /// Everything is synced, except for the files with errors.
+    /// Everything is synced, except for the files that have errors or wait.
     Incomplete,
     Offline,
-    /// The sync needs the user.
+    /// The sync needs the user, for the whole folder or for some of the waiting paths.
     Stopped,
 }
 
@@ -66,11 +65,46 @@ pub struct FolderStatus {
     pub skipped: Vec<String>,
     /// Why the folder is offline or stopped.
     pub problem: Option<String>,
-    /// What `shoal folder confirm` would accept.
+    /// What `shoal folder confirm` would accept without the id of a group.
     pub hold: Option<Hold>,
+    /// The new name of the remote folder, if it was renamed.
+    pub moved_to: Option<String>,
+    /// Paths that are being transferred or are still changing.
+    pub pending: Vec<String>,
+    pub waiting: Vec<Waiting>,
+}
+
+/// The paths that wait for one reason, while the rest of the folder syncs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Waiting {
+    /// The reason, followed by a digest of all the paths.
+    pub id: String,
+    pub reason: String,
+    pub message: String,
+    pub paths: Vec<String>,
+    pub count: usize,
+    pub needs_person: bool,
+    /// What `shoal folder confirm` would do, if it applies.
+    pub confirm: Option<String>,
+    /// What `shoal folder merge` would do, if it applies.
+    pub merge: Option<String>,
+}
+
+impl Waiting {
+    pub(super) const fn is_question(&self) -> bool {
+        self.needs_person && self.confirm.is_some()
+    }
 }
 
 impl FolderStatus {
+    /// Whether the folder's problem is only that some paths wait for a decision.
+    pub fn is_partly_stopped(&self) -> bool {
+        let problem = self.problem.as_deref().unwrap_or_default();
+        self.waiting.iter().any(|it| problem.starts_with(&it.message))
+    }
+
     pub fn read(directory: &Path) -> Self {
         if journal::is_missing(directory) {
             return Self {
@@ -92,62 +126,10 @@ impl FolderStatus {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Decision {
-    Confirm,
-    /// Continue, but copy the deleted files back.
-    Merge,
-}
-
-/// A decision, and the question that it answers.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Answer {
-    pub(super) remote: String,
-    pub(super) hold: Hold,
-    pub(super) decision: Decision,
-}
-
-impl Answer {
-    pub(super) fn is_waiting(directory: &Path) -> bool {
-        directory.join(DECISION_FILE).exists()
-    }
-
-    pub(super) fn take(directory: &Path) -> Option<Self> {
-        let path = directory.join(DECISION_FILE);
-        let answer = read(&path);
-        fs::remove_file(path).ok().and(answer)
-    }
-}
-
-/// Records the user's decision for the next round, and returns a line that says what will happen.
-/// `given` is the path as the user wrote it, by which `shoal sync` remembers a missing directory.
-pub fn decide(directory: &Path, given: &Path, decision: Decision) -> Result<String, Fault> {
-    let shown = directory.display();
-    let failed = |error: io::Error| io_fault("cannot record the decision for", directory, &error);
-    let mut is_missing = false;
-    for path in [given, directory].into_iter().filter(|path| journal::is_missing(path)) {
-        HomeRecord::forget(path).map_err(failed)?;
-        is_missing = true;
-    }
-    if is_missing {
-        return Ok(format!(
-            "the next sync downloads the folder into {shown} again, and deletes nothing"
-        ));
-    }
-    let FolderStatus { hold, remote, is_running, .. } = FolderStatus::read(directory);
-    let hold = hold.ok_or_else(|| {
-        Fault::new(Kind::Conflict, format!("no sync of {shown} is waiting for a decision"))
-    })?;
-    let effect = match (hold, decision) {
-        (Hold::OtherBucket, _) => format!("merges {shown} with {remote}, and deletes nothing"),
-        (Hold::Deletions { local, remote }, Decision::Confirm) => {
-            format!("deletes {}", files(local.saturating_add(remote)))
-        }
-        (Hold::Deletions { .. }, Decision::Merge) => "copies the deleted files back".to_owned(),
-    };
-    write(&directory.join(DECISION_FILE), &Answer { remote, hold, decision }).map_err(failed)?;
-    Ok(format!("the {} {effect}", if is_running { "running sync now" } else { "next sync" }))
+/// Returns the remote folder that a directory syncs with, unless it was unregistered.
+pub fn synced_remote(directory: &Path) -> Option<String> {
+    let status: FolderStatus = read(&directory.join(STATUS_FILE))?;
+    (!directory.join(REMOVED_FILE).exists()).then_some(status.remote)
 }
 
 /// Returns the error for a directory that looks unmounted.
@@ -159,55 +141,53 @@ pub(super) fn missing(directory: &Path) -> Fault {
     ))
 }
 
-pub(super) fn held(hold: Hold, directory: &Path, location: &str) -> Fault {
+/// Returns the error for a remote folder that is not the one which was synced.
+pub(super) fn replaced(directory: &Path, location: &str, moved_to: Option<&str>) -> Fault {
     let shown = directory.display();
     let confirm = command("confirm", directory);
-    let Hold::Deletions { local, remote } = hold else {
-        return stopped(&format!(
+    stopped(&match moved_to {
+        Some(new) => format!(
+            "{location} was moved to {new}; to follow it, run {confirm}; to upload your files under the old name, run {}",
+            command("merge", directory)
+        ),
+        None => format!(
             "{location} is gone, or is not the folder that {shown} was synced with; check the name and your login, or run {confirm} to merge the two"
-        ));
-    };
-    let sides = [(local, shown.to_string()), (remote, location.to_owned())];
-    let sides = sides
-        .iter()
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, side)| format!("{} from {side}", files(*count)));
-    stopped(&format!(
-        "it would delete {}, which the other side has deleted (--dry-run lists them); to delete them, run {confirm}; to keep them on both sides, run {}",
-        sides.collect::<Vec<_>>().join(" and "),
-        command("merge", directory)
-    ))
+        ),
+    })
 }
 
 fn stopped(reason: &str) -> Fault {
     Fault::new(Kind::Conflict, format!("the sync has stopped: {reason}"))
 }
 
-fn files(count: usize) -> String {
-    format!("{count} {}", if count == 1 { "file" } else { "files" })
-}
-
 /// Returns a command that can be pasted into a shell.
 pub(super) fn command(verb: &str, directory: &Path) -> String {
+    format!("`shoal folder {verb} {}`", shell_argument(directory))
+}
+
+pub(super) fn command_for(verb: &str, directory: &Path, group: &str) -> String {
+    format!("`shoal folder {verb} {} {group}`", shell_argument(directory))
+}
+
+fn shell_argument(directory: &Path) -> String {
     let path = std::path::absolute(directory)
         .unwrap_or_else(|_| directory.to_owned())
         .display()
         .to_string();
-    let argument = if System::CURRENT == System::Windows {
+    if System::CURRENT == System::Windows {
         format!("\"{path}\"")
     } else if path.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter)) {
         path
     } else {
         format!("'{}'", path.replace('\'', r"'\''"))
-    };
-    format!("`shoal folder {verb} {argument}`")
+    }
 }
 
-fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
+pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     serde_json::from_reader(BufReader::new(File::open(path).ok()?.take(FILE_BYTES_MAX))).ok()
 }
 
-fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
+pub(super) fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, serde_json::to_vec(value)?)?;
     fs::rename(new, path)

@@ -1,0 +1,112 @@
+//! Shows a desktop notification when a folder needs its user, once for each cause.
+#![expect(clippy::disallowed_methods, reason = "the client waits in real time")]
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use cli_base::output;
+use cli_base::platform::names::System;
+use cli_sync::two_way::status::{Activity, FolderStatus};
+use cli_transfer::is_transient;
+use protocol_base::Fault;
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// For how many checks a cause must last. Even a stop may pass by itself.
+const CHECKS_URGENT: u32 = 2;
+/// The same for a cause that usually passes by itself: a quarter of an hour.
+const CHECKS_PATIENT: u32 = 300;
+/// The delay after a failure. The service may have started before the desktop.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(30);
+const TITLE: &str = "Shoal needs your attention";
+const BUS_CALL: &str = "--user call org.freedesktop.Notifications /org/freedesktop/Notifications \
+    org.freedesktop.Notifications Notify susssasa{sv}i Shoal 0 dialog-warning";
+const APPLESCRIPT: &str =
+    "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run";
+const POWERSHELL: &str = "Add-Type -AssemblyName System.Windows.Forms, System.Drawing; \
+    $icon = New-Object Windows.Forms.NotifyIcon; $icon.Icon = [Drawing.SystemIcons]::Warning; \
+    $icon.Visible = $true; $icon.ShowBalloonTip(10000, $env:TITLE, $env:BODY, 'Warning'); \
+    Start-Sleep 10; $icon.Dispose()";
+
+/// Follows a folder's status until it is dropped. `error` is why its sync cannot start.
+pub(super) async fn notify_forever(directory: &Path, error: &RefCell<Option<Fault>>) {
+    let mut ages = BTreeMap::<String, u32>::new();
+    let mut shown = BTreeSet::<String>::new();
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let status = FolderStatus::read(directory);
+        let causes = causes(&status, error.borrow().as_ref());
+        ages.retain(|cause, _| causes.contains_key(cause.as_str()));
+        // An outage, a restart or a retry hides a cause without ending it.
+        let is_settled = matches!(status.activity, Activity::UpToDate | Activity::Incomplete);
+        if status.is_running && (is_settled || status.is_partly_stopped()) {
+            shown.retain(|cause| causes.contains_key(cause.as_str()));
+        }
+        for (cause, (checks, text)) in causes {
+            let age = ages.entry(cause.to_owned()).or_default();
+            *age = age.saturating_add(1);
+            if *age >= checks && !shown.contains(cause) {
+                if !show(&output::plain(&format!("{}: {text}", directory.display()))).await {
+                    sleep(RETRY_DELAY).await;
+                    break;
+                }
+                shown.insert(cause.to_owned());
+            }
+        }
+    }
+}
+
+/// Returns each cause, with the number of checks for which it must last and its text.
+fn causes<'a>(status: &'a FolderStatus, error: Option<&Fault>) -> BTreeMap<&'a str, (u32, String)> {
+    let is_stopped = status.activity == Activity::Stopped && !status.is_partly_stopped();
+    let error = error.filter(|fault| !status.is_running && !is_transient(fault));
+    let stop = error.map(|it| &it.detail).or(status.problem.as_ref().filter(|_| is_stopped));
+    let lacks_room = status.waiting.iter().any(|it| it.reason.starts_with("no-room"));
+    let failure = status.errors.first().filter(|_| !lacks_room);
+    let mut causes = BTreeMap::new();
+    causes.extend(stop.map(|text| ("stop", (CHECKS_URGENT, text.clone()))));
+    causes.extend(failure.map(|text| ("error", (CHECKS_PATIENT, text.clone()))));
+    if let Some(copy) = status.conflicts.first() {
+        causes.insert(
+            "conflict",
+            (CHECKS_URGENT, format!("edits conflicted, and both were kept; see {copy}")),
+        );
+    }
+    for group in &status.waiting {
+        let checks = if group.needs_person { CHECKS_URGENT } else { CHECKS_PATIENT };
+        causes.insert(group.reason.as_str(), (checks, group.message.clone()));
+    }
+    causes
+}
+
+/// Returns whether the desktop took the notification. File names never become script or markup.
+async fn show(body: &str) -> bool {
+    match System::CURRENT {
+        System::Linux => {
+            let body = body.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            // `notify-send` expands backslash escapes.
+            let escaped = body.replace('\\', r"\\");
+            let arguments = [TITLE, body.as_str(), "0", "0", "0"];
+            run(Command::new("notify-send").args(["-a", "Shoal", "-t", "0", TITLE]).arg(escaped))
+                .await
+                || run(Command::new("busctl").args(BUS_CALL.split(' ')).args(arguments)).await
+        }
+        System::MacOs => {
+            run(Command::new("osascript").args(["-e", APPLESCRIPT, TITLE, body])).await
+        }
+        System::Windows => {
+            let arguments = ["-NoProfile", "-Command", POWERSHELL];
+            run(Command::new("powershell").args(arguments).env("TITLE", TITLE).env("BODY", body))
+                .await
+        }
+    }
+}
+
+async fn run(command: &mut Command) -> bool {
+    let ended = timeout(PROGRAM_TIMEOUT, command.kill_on_drop(true).output()).await;
+    matches!(ended, Ok(Ok(output)) if output.status.success())
+}

@@ -1,0 +1,104 @@
+//! Explains why a group of paths waits, and which commands end the wait.
+
+use cli_plan::two_way::{Reason, Target};
+use sha2::{Digest, Sha256};
+
+use super::TwoWay;
+use super::status::{LISTED_MAX, Waiting, command_for};
+
+/// How many paths a message names.
+const EXAMPLES_MAX: usize = 3;
+/// How much of the paths' digest a group's id has.
+const ID_BYTES: usize = 4;
+
+/// Returns the reason's name, its explanation, and what `confirm` and `merge` do.
+const fn wording(
+    reason: Reason,
+) -> (&'static str, &'static str, Option<&'static str>, Option<&'static str>) {
+    let undo = Some("bring back the earlier files on both sides");
+    let keep = Some("copy the deleted files back");
+    match reason {
+        Reason::Open => {
+            ("open", "in use by a program; the sync continues when it has finished", None, None)
+        }
+        Reason::Incomplete => (
+            "incomplete",
+            "part of a database or repository that another computer has not finished sending; decide only if it never will",
+            Some("take the server's files as they are"),
+            Some("replace the server's files with this computer's"),
+        ),
+        Reason::Deletions(Target::Local) => (
+            "deleted-remotely",
+            "deleted on the server",
+            Some("delete them on this computer too"),
+            keep,
+        ),
+        Reason::Deletions(Target::Remote) => (
+            "deleted-locally",
+            "deleted on this computer",
+            Some("delete them on the server too"),
+            keep,
+        ),
+        Reason::Rewrites(Target::Local) => (
+            "rewritten-remotely",
+            "rewritten in a burst on the server, which can mean ransomware",
+            Some("download the changes"),
+            undo,
+        ),
+        Reason::Rewrites(Target::Remote) => (
+            "rewritten-locally",
+            "rewritten in a burst on this computer, which can mean ransomware",
+            Some("upload the changes"),
+            undo,
+        ),
+        Reason::Unignored => (
+            "unignored",
+            "no longer ignored; to keep them private, list them in .shoalignore or move them out of the folder",
+            Some("upload them"),
+            None,
+        ),
+        Reason::Outdated => (
+            "outdated",
+            "equal to what the server has since replaced or deleted",
+            Some("take the server's side and move these files to the trash"),
+            Some("keep the files of both sides"),
+        ),
+        Reason::NoRoom(Target::Local) => {
+            ("no-room-locally", "too large for the free space on this disk", None, None)
+        }
+        Reason::NoRoom(Target::Remote) => (
+            "no-room-remotely",
+            "too large for the quota or the free space on the server",
+            None,
+            None,
+        ),
+    }
+}
+
+pub(super) fn describe(sync: TwoWay<'_>, reason: Reason, paths: &[String]) -> Waiting {
+    let (name, explanation, confirm, merge) = wording(reason);
+    let digest = Sha256::digest(paths.join("\0"));
+    let digits: String = digest.iter().take(ID_BYTES).map(|byte| format!("{byte:02x}")).collect();
+    let id = format!("{name}-{digits}");
+    // A name must not pass for one of the message's commands.
+    let mut message = paths[..paths.len().min(EXAMPLES_MAX)].join(", ").replace('`', "'");
+    if paths.len() > EXAMPLES_MAX {
+        message += &format!(" and {} more", paths.len() - EXAMPLES_MAX);
+    }
+    message += &format!(": {explanation}");
+    for (verb, effect) in [("merge", merge), ("confirm", confirm)] {
+        if let Some(effect) = effect {
+            message += &format!("; to {effect}, run {}", command_for(verb, sync.directory, &id));
+        }
+    }
+    Waiting {
+        id,
+        reason: name.to_owned(),
+        message,
+        paths: paths.iter().take(LISTED_MAX).cloned().collect(),
+        count: paths.len(),
+        needs_person: reason.needs_person(),
+        confirm: confirm.map(str::to_owned),
+        merge: merge.map(str::to_owned),
+    }
+}
