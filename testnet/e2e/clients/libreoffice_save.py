@@ -1,6 +1,7 @@
 """Saves a document with LibreOffice Writer once for each line of input, which becomes its text.
 
-It prints a line after each save. Run it with the Python that has LibreOffice's `uno` module.
+With `--append` after the path, the line is added to the text. It prints a line after each save.
+Run it with the Python that has LibreOffice's `uno` module.
 """
 
 import os
@@ -34,7 +35,7 @@ def save(desktop: Any, path: Path, text: str) -> None:
     exists = path.exists()
     source = path.as_uri() if exists else "private:factory/swriter"
     document = desktop.loadComponentFromURL(source, "_blank", 0, (hidden,))
-    document.Text.String = text
+    document.Text.String = f"{document.Text.String} {text}" if "--append" in sys.argv else text
     if exists:
         document.store()
     else:

@@ -2,6 +2,9 @@
 
 import json
 import os
+import re
+import shlex
+import shutil
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -22,6 +25,8 @@ class Computer:
         self.remote = f"shoal://{remote}"
         self.scope = scope
         self.client = ["shoal"]
+        # The command that runs a program as this computer's user.
+        self.as_user: list[str] = []
         self.folder = home / "folder"
         self.log = home.with_suffix(".log")
         self.variables = {"HOME": str(home), "XDG_RUNTIME_DIR": str(home / "runtime")}
@@ -30,8 +35,22 @@ class Computer:
         for directory in self.variables.values():
             Path(directory).mkdir(mode=0o700)
 
+    def drop_privileges(self, user_id: int) -> None:
+        """If the tests run as root, hands the home to an ordinary user, who runs every later command."""
+        if os.geteuid() != 0:
+            return
+        for directory in self.home.parents[:2]:
+            directory.chmod(0o711)
+        # The build directory may be private.
+        client = self.scope.directory / "shoal"
+        if not client.exists():
+            shutil.copy(shutil.which("shoal") or "shoal", client)
+        self.client = [str(client)]
+        run("chown", "-R", f"{user_id}:{user_id}", self.home)
+        self.as_user = ["setpriv", f"--reuid={user_id}", f"--regid={user_id}", "--clear-groups"]
+
     def run(self, *command: str | Path, status: int | None = 0, stdin: str = "") -> Result:
-        result = run(*command, status=status, stdin=stdin, cwd=None, **self.variables)
+        result = run(*self.as_user, *command, status=status, stdin=stdin, cwd=None, **self.variables)
         with self.log.open("a") as log:
             log.write(transcript(result))
         return result
@@ -40,7 +59,7 @@ class Computer:
         return self.run(*self.client, *arguments, status=status, stdin=stdin)
 
     def start(self, *arguments: str | Path) -> Background:
-        return self.scope.start(self.home.name, *self.client, *arguments, **self.variables)
+        return self.scope.start(self.home.name, *self.as_user, *self.client, *arguments, **self.variables)
 
     def sync(self, *flags: str, status: int | None = 0) -> Result:
         return self.shoal("sync", "--two-way", *flags, self.folder, self.remote, status=status)
@@ -53,6 +72,13 @@ class Computer:
 
     def watch(self) -> Background:
         return self.start_sync("--watch", "--settle=100ms")
+
+    def answer(self, verb: str, message: str = "") -> Result:
+        """Runs the first `shoal folder VERB` that a message names, word for word. The default is `folder ls`."""
+        message = message or self.shoal("folder", "ls", self.folder).stdout
+        found = re.search(rf"`shoal (folder {verb} [^`]+)`", message)
+        assert found, f"no `shoal folder {verb}` in: {message}"
+        return self.shoal(*shlex.split(found[1]))
 
     def folder_argument(self) -> str:
         """Returns the folder as the client spells it in a suggested command."""

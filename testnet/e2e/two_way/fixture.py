@@ -17,6 +17,7 @@ class Fixture:
     scope: Scope
     cluster: Cluster
     full: bool
+    duration_s: int
     can_mount: bool
     # The command with which the laptop runs the Windows client.
     windows_client: list[str] | None

@@ -38,6 +38,7 @@ def test_lost_state(fixture: Fixture) -> None:
     laptop.write({"file0": b"edit"})
     laptop.delete("file1")
     fixture.cluster.shoal("rm", f"{fixture.remote}/file2")
+    laptop.answer("merge", laptop.sync(status=4).stderr)
     converge(laptop, desktop)
     (copy,) = laptop.conflicts()
     laptop.assert_files(numbered(4) | {copy: b"edit"})
@@ -53,6 +54,7 @@ def restore_old_copy(fixture: Fixture, in_place: bool) -> None:
         shutil.rmtree(laptop.folder)
     run("cp", "-aT", backup, laptop.folder)
     laptop.write({"file1": b"after the restore"})
+    laptop.answer("merge", laptop.sync(status=4).stderr)
     converge(laptop, desktop)
     assert desktop.read("file0") == b"newer" and desktop.read("added") == b"added"
     desktop.assert_keeps(b"after the restore", b"content 2")
@@ -123,6 +125,8 @@ def test_mass_deletion_confirmed(fixture: Fixture) -> None:
     laptop.delete(*numbered(10))
     laptop.write({"a": b"edit"})
     for computer in (laptop, desktop):
+        computer.sync(status=4)
+        assert fixture.get("a") == computer.read("a") == b"edit", "only the deletions wait"
         assert f"shoal folder merge {computer.folder_argument()}" in assert_stops(fixture, computer)
         computer.shoal("folder", "confirm", computer.folder)
         computer.sync()

@@ -41,8 +41,11 @@ def test_default_ignores(fixture: Fixture) -> None:
     files = {name: name.encode() for name in ignored + synced}
     laptop = fixture.computer("laptop")
     laptop.write(files)
-    laptop.sync()
+    assert ".lock: in use" in laptop.sync(status=4).stderr
     laptop.assert_files(files)
+    assert set(fixture.objects()) == {"a.txt", "repo/Cargo.lock"}, "a repository waits while it has lock files"
+    laptop.delete(*ignored[-2:])
+    laptop.sync()
     assert set(fixture.objects()) == set(synced), fixture.objects()
 
 
