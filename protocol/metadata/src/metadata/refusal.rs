@@ -450,10 +450,10 @@ const fn bounded(what: Bounded) -> &'static str {
 const fn quota_advice(quota: Quota) -> &'static str {
     match quota {
         Quota::Bytes => {
-            "bytes, which also counts unfinished multipart uploads, and old versions and the trash \
-             unless the owner has run `shoal bucket set BUCKET --thin-history true`; raise the quota \
-             with `shoal bucket set --quota`, or remove data permanently with `shoal rm --deleted` \
-             or `shoal rm --version`"
+            "bytes, which also counts unfinished multipart uploads, and old versions and deleted \
+             objects unless the owner has run `shoal bucket set BUCKET --thin-history true`; raise \
+             the quota with `shoal bucket set --quota`, or remove data permanently with \
+             `shoal rm --deleted` or `shoal rm --version`"
         }
         Quota::Objects => {
             "objects; remove objects, or raise the quota with `shoal bucket set --quota-objects`"

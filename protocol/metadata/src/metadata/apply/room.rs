@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use protocol_base::{Cid, Codec, WallTime};
 
-use super::authorize::on_object;
 use super::object::NewVersion;
 use super::step::{Step, Stop};
 use crate::metadata::command::{Actor, ObjectName};
 use crate::metadata::name::{ContentType, Tags};
-use crate::metadata::policy::{Action, RequestContext};
+use crate::metadata::policy::RequestContext;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::Attributes;
 use crate::metadata::source::{Source, SourceError};
@@ -40,8 +39,6 @@ pub fn check_room(
 
 impl Step<'_> {
     fn rehearse_write(&mut self, name: &ObjectName, size: u64) -> Result<(), Stop> {
-        let put = on_object(Action::PutObject, name, None).preliminary();
-        let record = self.authorize(&name.bucket, &put)?;
         let content = Content {
             root: Cid::of(Codec::Raw, &[]),
             // A client supplies the size, so it is capped where no counter can overflow.
@@ -50,7 +47,10 @@ impl Step<'_> {
             upload: upload_in(INDEX, 0),
         };
         let new = NewVersion { content, tags: Tags::default(), public: false };
-        self.write(&record, &name.key, new, Attributes::default())?;
+        let attributes = Attributes::default();
+        let described = new.described(&name.key, &attributes, None);
+        let record = self.authorize_write(&name.bucket, &described)?;
+        self.write(&record, &name.key, new, attributes)?;
         self.settle_history()?;
         self.settle_quotas(None)
     }
