@@ -64,7 +64,7 @@ pub(super) fn request(row: &Row) -> Option<Template> {
             with_body(row.operation, "application/json", &body.to_string(), "")
         }
         ("GET /api/v1/renamed/{bucket}", _) => {
-            send("GET /api/v1/renamed/{bucket}?prefix={new}/", "")
+            send("GET /api/v1/renamed/{bucket}?prefix=seed/", "")
         }
         ("DELETE /api/v1/shares/{id}", _) => send("DELETE /api/v1/shares/{folder_link.id}", ""),
         ("POST /api/v1/file-grants", access) => {
