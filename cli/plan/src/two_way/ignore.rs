@@ -69,7 +69,7 @@ impl IgnoreFile {
         let mut count = 0;
         for (line, text) in (1_usize..).zip(text.trim_start_matches('\u{feff}').lines()) {
             let is_git_pattern =
-                git.add_line(Some(line.to_string().into()), &escape_braces(text)).is_ok()
+                git.add_line(Some(line.to_string().into()), &translate(text)).is_ok()
                     && !text.starts_with('#');
             let parts = text.split('\r').map(|it| it.trim_start_matches('\u{feff}').trim());
             for part in parts.filter(|it| !it.is_empty() && !it.starts_with('#')) {
@@ -115,18 +115,35 @@ fn unicode_forms(path: &str) -> impl Iterator<Item = String> {
     forms.into_iter().flatten().filter(move |form| form != path)
 }
 
-/// The `ignore` crate expands braces, which Git takes literally.
-fn escape_braces(line: &str) -> String {
-    let mut escaped = String::new();
-    let mut is_escaped = false;
-    for letter in line.chars() {
-        if matches!(letter, '{' | '}') && !is_escaped {
-            escaped.push('\\');
+/// Rewrites what the `ignore` crate reads differently from Git: braces, runs of stars, and escapes in
+/// a character class, where it takes `]` literally only at the start and `-` at the end.
+fn translate(line: &str) -> String {
+    let mut text = String::new();
+    let mut class_start = None;
+    let mut class_end = "]";
+    let mut letters = line.chars().peekable();
+    while let Some(letter) = letters.next() {
+        let escaped = letters.next_if(|_| letter == '\\');
+        match (letter, escaped, class_start) {
+            (_, Some(']'), Some(start)) => text.insert(start, ']'),
+            (_, Some('-'), Some(_)) => class_end = "-]",
+            (_, Some(escaped), _) => text.extend([letter, escaped]),
+            ('{' | '}', _, None) => text.extend(['\\', letter]),
+            ('*', _, None) if text.rsplit('/').next() == Some("**") => {}
+            ('[', _, None) => {
+                text.push(letter);
+                text.extend(letters.next_if(|next| matches!(next, '!' | '^')));
+                class_start = Some(text.len());
+                class_end = "]";
+            }
+            (']', _, Some(_)) => {
+                text.push_str(class_end);
+                class_start = None;
+            }
+            _ => text.push(letter),
         }
-        is_escaped = letter == '\\' && !is_escaped;
-        escaped.push(letter);
     }
-    escaped
+    text
 }
 
 /// The text of each ignore file, by its path. A file above the synced folder has the key `/A/B/`
@@ -303,6 +320,8 @@ mod tests {
             (".shoalignore", "Icon[\r]\n", "Icon\r", "Icon"),
             (".shoalignore", "end\\ \n", "end ", "end"),
             (".shoalignore", "{{project}}/", "{{project}}/a", "{{project}}"),
+            (".shoalignore", "[a\\]][a\\-z]", "]-", "bb"),
+            (".shoalignore", "a/***/b", "a/c/d/b", "b"),
             (".shoalignore", "*.{key,pem}", "a.pem", "a.txt"),
             (".shoalignore", "./private", "private/a", "a/private"),
             (".shoalignore", "*\n!*.{jpg,png}", "{a}", "a.png"),
