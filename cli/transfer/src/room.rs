@@ -4,7 +4,7 @@
 //! version with the same content, and has read each of its blocks.
 #![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,12 +51,16 @@ pub struct Room {
     /// The file and final size of each running download.
     claims: RefCell<BTreeMap<PathBuf, u64>>,
     trash: Mutex<TrashState>,
+    /// Whether a file has entered the trash since the last [`Self::tidy`].
+    pub has_trashed: Cell<bool>,
 }
 
 #[derive(Debug, Default)]
 struct TrashState {
     /// The bytes to download before the next measurement.
     allowance: u64,
+    /// Whether the last measurement found the trash near its part of the free space.
+    is_large: bool,
     /// Thousands of downloads may wait, so listing the trash in vain gets a tenth of the time.
     paused_until: Option<Instant>,
     /// The files that must stay, and whether each was examined for a download that did not fit.
@@ -82,7 +86,12 @@ fn unwritten_bytes(file: &Path, size: u64) -> u64 {
 
 impl Room {
     pub fn new(root: &Path) -> Self {
-        Self { root: root.to_owned(), claims: RefCell::default(), trash: Mutex::default() }
+        Self {
+            root: root.to_owned(),
+            claims: RefCell::default(),
+            trash: Mutex::default(),
+            has_trashed: Cell::default(),
+        }
     }
 
     fn free_bytes(&self) -> u64 {
@@ -122,6 +131,16 @@ impl Room {
         Ok(())
     }
 
+    /// Shrinks a large trash that has just grown. A bucket may keep only the previous version, which
+    /// is gone by the next download.
+    pub async fn tidy(&self, endpoints: &Endpoints, folder: &Folder) {
+        match self.trash.try_lock() {
+            Ok(mut state) if state.is_large && self.has_trashed.take() => state.allowance = 0,
+            Ok(_) | Err(_) => return,
+        }
+        self.release_trash(endpoints, folder, 0).await;
+    }
+
     /// Shrinks the trash before a download of `needed` bytes, and returns whether they fit.
     pub async fn release_trash(&self, endpoints: &Endpoints, folder: &Folder, needed: u64) -> bool {
         let mut state = self.trash.lock().await;
@@ -139,6 +158,7 @@ impl Room {
         state.kept.retain(|(path, _)| paths.contains(path));
         let kept_max = state.kept.len() + KEPT_FILES_MAX;
         let mut total = files.iter().map(|file| file.bytes).fold(0, u64::saturating_add);
+        state.is_large = total.saturating_add(needed.max(state.allowance)) > free / TRASH_DIVISOR;
         // The trash is not given up for a download that cannot fit anyway.
         let can_fit = needed <= free.saturating_add(total);
         for file in &files {

@@ -80,6 +80,7 @@ def test_deleted_folder_with_litter(fixture: Fixture) -> None:
 
 def test_trash_yields_only_stored_content(fixture: Fixture) -> None:
     fixture.use_restricted_user()
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--keep-versions=2")
     laptop = small_laptop(fixture)
     edit = random_bytes("local edit", 2 * MIB)
     laptop.write({"file": edit})

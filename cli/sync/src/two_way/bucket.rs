@@ -56,7 +56,7 @@ pub(super) struct Bucket<'a> {
     /// The old and new prefix of each renamed folder whose shares have not followed it yet.
     pub(super) folder_moves: RefCell<BTreeMap<String, String>>,
     pub(super) progress: Progress,
-    room: Room,
+    room: Rc<Room>,
     ignore_files: Rc<RefCell<IgnoreFiles>>,
     above_read_at: Cell<Option<Instant>>,
     privacy: Rc<RefCell<Privacy>>,
@@ -92,7 +92,7 @@ impl<'a> Bucket<'a> {
             listing: LiveListing::new(side, is_dry_run),
             folder_moves: RefCell::default(),
             progress,
-            room: Room::new(&local.root),
+            room: Rc::clone(&local.room),
             ignore_files: Rc::clone(&local.ignore_files),
             above_read_at: Cell::default(),
             privacy: Rc::clone(&local.privacy),
@@ -266,6 +266,7 @@ impl RemoteSide for Bucket<'_> {
 
     async fn refresh(&self, cursor: &str) -> Result<Refreshed, Fault> {
         Box::pin(self.read_ignore_files_above()).await?;
+        Box::pin(self.room.tidy(self.side.endpoints, self.side.folder)).await;
         let refreshed = self.listing.refresh(cursor).await?;
         self.privacy.borrow_mut().note(&self.listing.objects(), refreshed.changed.as_ref());
         self.finish_folder_moves().await;

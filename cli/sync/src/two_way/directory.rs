@@ -17,6 +17,7 @@ use cli_plan::two_way::base::LocalFile;
 use cli_plan::two_way::ignore::{IgnoreRules, is_disposable};
 use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::filter::Filter;
+use cli_transfer::room::Room;
 use cli_transfer::scope::Scope;
 use cli_transfer::trash::Trash;
 use cli_transfer::upload::source::Source;
@@ -47,6 +48,7 @@ pub(super) struct Directory<'a> {
     filter: &'a Filter,
     abilities: Abilities,
     pub(super) ignore_files: Rc<RefCell<IgnoreFiles>>,
+    pub(super) room: Rc<Room>,
     pub(super) privacy: Rc<RefCell<Privacy>>,
 }
 
@@ -122,6 +124,7 @@ impl<'a> Directory<'a> {
         let privacy = Rc::new(RefCell::new(Privacy::load(&root)));
         Self {
             abilities: probe(&root),
+            room: Rc::new(Room::new(&root)),
             root,
             journal,
             filter,
@@ -310,6 +313,7 @@ impl LocalSide for Directory<'_> {
 
     fn discard(&self, displaced: &str, name: &str, is_synced: bool) -> Result<String, Fault> {
         let trash = Trash::new(&self.root);
+        self.room.has_trashed.set(true);
         let take = if is_synced { Trash::take_synced } else { Trash::take };
         let kept = take(&trash, &self.root.join(displaced), name);
         let kept = kept.map_err(|error| io_fault("cannot write to", &trash.directory(), &error))?;
