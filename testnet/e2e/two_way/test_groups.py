@@ -5,6 +5,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
+from harness.files import random_bytes
 from harness.processes import eventually, run, wait_until
 
 from two_way.computer import Computer, converge, numbered
@@ -116,6 +117,19 @@ def test_repository(fixture: Fixture) -> None:
     converge(laptop, desktop)
 
 
+def test_bare_repository(fixture: Fixture) -> None:
+    """One branch is a file where the other needs a directory."""
+    laptop, desktop = fixture.pair({"note": b"note"})
+    commit(laptop, "first")
+    git(laptop, "clone", "--quiet", "--bare", "--template=", ".", "../hub")
+    converge(laptop, desktop)
+    for computer, branch in ((laptop, "x"), (desktop, "x/y")):
+        git(computer, "--git-dir=../hub", "branch", branch)
+    converge(laptop, desktop)
+    copies = sorted(laptop.folder.glob("hub*"))
+    assert [git(laptop, f"--git-dir={path}", "branch", "--list", "x*").strip() for path in copies] == ["x", "x/y"]
+
+
 def test_slow_deletion_merged(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(numbered(20))
     watch = laptop.watch()
@@ -181,3 +195,13 @@ def test_outdated_copy(fixture: Fixture) -> None:
     new.answer("confirm")
     converge(new, laptop, laptop.files() | {"own": b"own"})
     assert "old" not in new.paths()
+
+
+def test_new_file_passes(fixture: Fixture) -> None:
+    laptop, _ = fixture.pair({"note": b"note"})
+    laptop.write({"film": random_bytes("film", 40 << 20)})
+    laptop.start_sync("--watch", "--limit-upload=2MiB")
+    wait_until("the upload to begin", lambda: laptop.status().get("done_bytes"))
+    laptop.write({"photo": random_bytes("photo", 5 << 20)})
+    wait_until("the photo to be stored", lambda: "photo" in fixture.objects())
+    assert "film" not in fixture.objects()

@@ -202,6 +202,10 @@ impl View {
             let is_unread =
                 file.is_paused || new_name.is_some_and(|it| self.files[*it].local_cid.is_none());
             let is_lost = !is_unread && !arriving.contains(&content(&base));
+            // A file that is hit twice was probably edited by its owner the first time.
+            if is_lost && origin == path && base.local.size > 0 && !entry.is_gone {
+                entry.before = base;
+            }
             entry.is_gone |= is_gone;
             entry.is_deleted = (entry.is_deleted || is_lost)
                 && is_gone

@@ -13,7 +13,7 @@ use protocol_base::{Cid, Codec};
 
 use super::base::RemoteObject;
 use super::ledger::{Ledger, Record};
-use super::{FileAction, FileState, FileTask, Reason, RoundPlan, Target, View};
+use super::{FileAction, FileState, FileTask, FolderState, Reason, RoundPlan, Target, View};
 
 /// The endings of SQLite's side files.
 const SIDE_ENDINGS: [&str; 3] = ["-journal", "-shm", "-wal"];
@@ -294,8 +294,9 @@ impl View {
                     .insert(path.clone(), Box::new(FileState { remote, ..FileState::default() }));
             }
             if let Some(directory) = root.strip_suffix('/') {
-                let folders = self.folders.range_mut(super::below(directory));
-                folders.for_each(|(_, folder)| folder.is_paused = true);
+                for (_, folder) in self.folders.range_mut(super::below(directory)) {
+                    *folder = FolderState { is_paused: true, ..FolderState::default() };
+                }
             }
         }
         self.overrule(root, group, Target::Local);

@@ -85,7 +85,10 @@ fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
     let bytes = frame(&records).unwrap();
     let snapshot = Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot());
     assert_eq!(snapshot[3..records.len()], records[3..]);
-    assert_eq!(Cid::of(Codec::Raw, &bytes).to_string(), "GOLDEN");
+    assert_eq!(
+        Cid::of(Codec::Raw, &bytes).to_string(),
+        "bafkreig5kqlseujufz767py26y7lubj5gfh5owj6bjm67avd646gt2kbye"
+    );
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! Recognises renames: a deletion and a copy in the same direction that concern the same file.
 
+use std::collections::BTreeSet;
+
+use cli_base::target::parents;
 use protocol_base::Cid;
 
 use super::{Draft, FileAction, FileState, FileTask, Target};
@@ -40,6 +43,8 @@ impl<'a> Draft<'a> {
 
     /// Replaces the deletion and the copy of each proven rename with a move.
     pub(super) fn pair_moves(&mut self, target: Target) {
+        let folders = self.view.folders.values().filter(|folder| folder.is_remote);
+        let synced_folders = folders.filter_map(|folder| folder.base_id).collect();
         for rank in 0..PROOFS {
             let deletions = self.paths_with(&FileAction::Delete(target)).into_iter();
             let mut old_names: Renames<'_> = deletions
@@ -62,6 +67,11 @@ impl<'a> Draft<'a> {
                 if matches!(likeness, Likeness::Content(_)) && !(is_same_file && is_telling) {
                     continue;
                 }
+                // The old content would be readable at the new name until the edit follows.
+                let is_edited = state.local_cid.is_some_and(|cid| cid != base.local_cid);
+                if is_edited && self.may_gain_readers(from, path, &synced_folders) {
+                    continue;
+                }
                 old_names.take(likeness, path);
                 self.files.remove(from);
                 if state.is_paused || self.view.files[from].is_paused {
@@ -77,6 +87,16 @@ impl<'a> Draft<'a> {
                 }
             }
         }
+    }
+
+    /// Whether a move enters a folder that the bucket has under some name, and so may be shared.
+    fn may_gain_readers(&self, from: &str, to: &str, synced_folders: &BTreeSet<u64>) -> bool {
+        let above = |path| parents(path).filter_map(|it| self.view.folders.get_key_value(it));
+        above(to).any(|(path, new)| {
+            (new.is_remote || new.id.is_some_and(|id| synced_folders.contains(&id)))
+                && !above(from)
+                    .any(|(it, old)| it == path || (new.id.is_some() && old.base_id == new.id))
+        })
     }
 
     /// Keeps each file that may be the old name of another until that one is stored.

@@ -95,6 +95,22 @@ fn only_a_proven_rename_is_a_move() {
 }
 
 #[test]
+fn an_edited_file_does_not_take_its_old_content_into_a_folder_that_may_be_shared() {
+    for is_remote in [false, true] {
+        let mut view = view(&[("f", ["-", "x", "x"]), ("d/f", ["y", "-", "-"])]);
+        for file in view.files.values_mut() {
+            file.local.iter_mut().for_each(|local| local.id = Some(1));
+            file.base.iter_mut().for_each(|base| base.local.id = Some(1));
+        }
+        view.folders.insert(
+            "d".into(),
+            FolderState { is_local: true, is_remote, ..FolderState::default() },
+        );
+        assert_eq!(actions(&view) == [FileAction::Copy(Target::Remote)], is_remote);
+    }
+}
+
+#[test]
 fn names_that_the_file_system_confuses_are_never_written_over_each_other() {
     let folding = Folding { case: true, unicode: true };
     let new = ["-", "-", "x"];

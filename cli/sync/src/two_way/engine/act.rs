@@ -85,6 +85,14 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         for folder in &plan.directory_moves {
             Box::pin(self.move_directory(folder)).await?;
         }
+        let mut intents = Vec::new();
+        for folder in &folder_moves {
+            intents.extend(emptying(std::iter::once(format!("{}/", folder.from).as_str())));
+            let arrival = FolderIntent { is_local: false, creates: true };
+            intents.push(Record::FolderIntent(folder.to.clone(), arrival));
+        }
+        self.flush_and_commit(folder_moves.iter().map(|it| it.to.clone()).collect(), intents)
+            .await?;
         for folder in folder_moves {
             // If the marker is refused, the files must still move.
             if folder.needs_marker

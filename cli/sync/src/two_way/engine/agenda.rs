@@ -224,7 +224,8 @@ impl Agenda {
         if let FileAction::Delete(side) = task.action {
             // The deletion may have made room.
             for (path, _) in Vec::from_iter(self.without_room.extract_if(.., |_, it| *it == side)) {
-                self.change(&path);
+                self.failures.remove(&path);
+                self.postpone(path);
             }
         }
         let bytes = task.transfer_bytes().unwrap_or(0);

@@ -11,7 +11,11 @@ use futures::stream::{self, StreamExt};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::{Engine, Event};
+use crate::local::NANOS_PER_SECOND;
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
+
+/// Edits that ended this long before a burst are no part of it. It allows for a wrong clock.
+const BURST_GAP_NANOS: i64 = 15 * 60 * NANOS_PER_SECOND;
 
 type HeldFiles = BTreeMap<String, FileState>;
 
@@ -146,6 +150,19 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     ) -> Result<Vec<Record>, Fault> {
         let mut burst = self.ledger.borrow().burst.clone();
         burst.retain(|_, file| file.belongs_to(reason));
+        // A watch that was stopped had no chance to forget its last edits.
+        let written = |path: &String| self.remote.listing().get(path).map(|object| object.written);
+        let times = held.values().filter_map(|file| match target {
+            Target::Local => file.remote.map(|object| object.written),
+            Target::Remote => file.local.map(|local| local.modified),
+        });
+        let mut start = times.min().unwrap_or(i64::MIN);
+        for time in BTreeSet::from_iter(burst.keys().filter_map(written)).into_iter().rev() {
+            if time.saturating_add(BURST_GAP_NANOS) >= start {
+                start = start.min(time);
+            }
+        }
+        burst.retain(|path, file| file.is_gone || written(path).is_none_or(|time| time >= start));
         let new_name = |path: &str| burst.get(path).and_then(|file| file.new_name());
         // What someone has changed after the burst stays.
         let is_latest = |path: &str| {

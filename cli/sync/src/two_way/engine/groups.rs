@@ -233,7 +233,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         seen: &BTreeMap<String, u64>,
     ) -> Result<Entries, Fault> {
         let open = self.open_files(seen.keys().cloned().collect()).await?;
-        let entries = self.list(extent(root)).await?;
+        let mut entries = self.list(extent(root)).await?;
+        // A folder may have the name of a side file.
+        entries.retain(|path, _| root_of(path, |prefix| prefix == root) == root);
         let is_same = files_of(&entries).map(|(path, file)| (path, &file.stamp)).eq(seen);
         if !is_same || !open.is_empty() || self.blocker(root, &entries).is_some() {
             return Err(changed(root));

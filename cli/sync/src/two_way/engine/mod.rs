@@ -200,10 +200,6 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         if cursor.is_empty() || (is_rolled_back && !self.bugs.has(Bug::KeepBaseAfterRecovery)) {
             self.forget_base().await?;
-            // After a recovery, the directory is the newer side.
-            self.commit(Vec::from_iter(
-                is_rolled_back.then_some(Record::Flag(Flag::Merging, false)),
-            ))?;
             self.agenda.borrow_mut().events.extend(is_rolled_back.then_some(Event::RolledBack));
         }
         if has_changes || self.ledger.borrow().cursor.is_empty() {
@@ -220,13 +216,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.agenda.borrow_mut().begin_round();
         self.complete_interrupted_changes().await?;
         self.agenda.borrow_mut().scope = None;
-        let mut records = vec![
-            Record::Restart { location: self.remote.location() },
-            Record::Flag(Flag::Merging, true),
-        ];
+        let mut records = vec![Record::Restart { location: self.remote.location() }];
         // No earlier release has skipped anything in a folder that was never synced.
         let is_new = self.ledger.borrow().location.is_empty();
-        records.extend(is_new.then(|| Record::Rules(BTreeMap::new())));
+        // Otherwise the cluster was recovered or the user has chosen to merge, so nothing is outdated.
+        records.push(if is_new {
+            Record::Rules(BTreeMap::new())
+        } else {
+            Record::Flag(Flag::Merging, false)
+        });
         self.commit(records)
     }
 

@@ -15,7 +15,7 @@ use self::run::{Run, Violation};
 use self::world::{COMPUTERS, World};
 
 const DEFAULT_SEEDS: u64 = 150;
-const REPORTS_MAX: usize = 10;
+const REPORTS_MAX: usize = 3;
 const QUICK_SEEDS: u64 = 20;
 /// The most histories in which to look for an injected bug.
 const SEARCH_SEEDS: u64 = 2000;
