@@ -86,6 +86,9 @@ pub(super) fn describe(sync: TwoWay<'_>, reason: Reason, paths: &[String]) -> Wa
         message += &format!(" and {} more", paths.len() - EXAMPLES_MAX);
     }
     message += &format!(": {explanation}");
+    if reason == Reason::Open && paths.iter().any(|path| path.ends_with(".lock")) {
+        message += "; if Git is not running, delete the .lock file that it left in its repository";
+    }
     for (verb, effect) in [("merge", merge), ("confirm", confirm)] {
         if let Some(effect) = effect {
             message += &format!("; to {effect}, run {}", command_for(verb, sync.directory, &id));
