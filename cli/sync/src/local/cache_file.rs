@@ -22,16 +22,15 @@ impl CacheFile {
     }
 
     /// Replaces the record. The error is a warning that names the `risk` of having no record.
-    pub(crate) fn write(&self, bytes: &[u8], risk: &str) -> Result<(), String> {
-        let warning = |error: &io::Error| {
-            format!(
-                "cannot record this sync, so {risk}: {error}; set XDG_CACHE_HOME to a writable directory"
-            )
-        };
-        cache::write(self.0.as_ref().map_err(warning)?, bytes).map_err(|error| warning(&error))
-    }
-
     pub(crate) fn save(&self, value: &impl Serialize, risk: &str) -> Result<(), String> {
-        self.write(&serde_json::to_vec(value).expect("the keys are strings"), risk)
+        let path = self.0.as_ref().map_err(|error| warning(risk, error))?;
+        let bytes = serde_json::to_vec(value).expect("the keys are strings");
+        cache::write(path, &bytes).map_err(|error| warning(risk, &error))
     }
+}
+
+pub(super) fn warning(risk: &str, error: &io::Error) -> String {
+    format!(
+        "cannot record this sync, so {risk}: {error}; set XDG_CACHE_HOME to a writable directory"
+    )
 }

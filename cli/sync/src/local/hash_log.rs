@@ -3,34 +3,34 @@
 //! The last record of a key counts, and a value of zeros removes the key. A corrupt record matches
 //! nothing, so the log needs no checksum or fsync.
 
-use std::cell::{RefCell, RefMut};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read};
 
-use cli_base::platform;
-
-use super::CacheFile;
-
-/// A longer log is discarded. This fits the largest listing more than twice.
-const LOG_BYTES_MAX: u64 = 1 << 30;
-/// A log with fewer records is not worth compacting.
-const COMPACTION_RECORDS_MIN: usize = 1024;
+use super::cache_file::{CacheFile, warning};
+use super::log::{self, Durability, Log};
 
 type Entries<const KEY: usize, const VALUE: usize> = BTreeMap<[u8; KEY], [u8; VALUE]>;
 
 #[derive(Debug)]
 pub(crate) struct HashLog<const KEY: usize, const VALUE: usize> {
-    file: CacheFile,
+    /// `None` if the user has no cache directory.
+    log: Option<Log<([u8; KEY], [u8; VALUE])>>,
     is_read_only: bool,
     /// `None` until the first lookup.
     entries: RefCell<Option<Entries<KEY, VALUE>>>,
-    unsaved: RefCell<Vec<u8>>,
+    unsaved: RefCell<Entries<KEY, VALUE>>,
 }
 
 impl<const KEY: usize, const VALUE: usize> HashLog<KEY, VALUE> {
     pub(crate) fn new(file: CacheFile, is_read_only: bool) -> Self {
-        Self { file, is_read_only, entries: RefCell::default(), unsaved: RefCell::default() }
+        let log = file.0.ok().map(|path| Log {
+            path,
+            durability: Durability::Cached { record_bytes: KEY + VALUE },
+            frame: Self::frame,
+            records: Cell::new(0),
+        });
+        Self { log, is_read_only, entries: RefCell::default(), unsaved: RefCell::default() }
     }
 
     pub(crate) fn get(&self, key: [u8; KEY]) -> Option<[u8; VALUE]> {
@@ -38,7 +38,7 @@ impl<const KEY: usize, const VALUE: usize> HashLog<KEY, VALUE> {
     }
 
     pub(crate) fn set(&self, key: [u8; KEY], value: [u8; VALUE]) {
-        self.unsaved.borrow_mut().extend(key.into_iter().chain(value));
+        self.unsaved.borrow_mut().insert(key, value);
         if let Some(entries) = &mut *self.entries.borrow_mut() {
             entries.insert(key, value);
         }
@@ -48,24 +48,18 @@ impl<const KEY: usize, const VALUE: usize> HashLog<KEY, VALUE> {
     pub(crate) fn retain(&self, keys: &BTreeSet<[u8; KEY]>) -> Result<(), String> {
         let mut entries = self.entries();
         entries.retain(|key, _| keys.contains(key));
-        self.unsaved.take();
-        self.rewrite(&entries)
+        // The flush also creates the directory.
+        let saved = self.flush().and_then(|()| match &self.log {
+            Some(log) if log.records.get() != entries.len() => log.rewrite(Self::records(&entries)),
+            Some(_) | None => Ok(()),
+        });
+        saved.map_err(|error| warning("the next start reads all files again", &error))
     }
 
     pub(crate) fn flush(&self) -> io::Result<()> {
         let records = self.unsaved.take();
-        let log = self.file.0.as_ref().ok().filter(|_| !records.is_empty() && !self.is_read_only);
-        let Some(log) = log else { return Ok(()) };
-        match log.metadata() {
-            Ok(found) if found.len() > LOG_BYTES_MAX => fs::remove_file(log)?,
-            Ok(_) => {}
-            Err(_) => platform::create_private(log.parent().unwrap_or(log))?,
-        }
-        let mut file = File::options().append(true).create(true).open(log)?;
-        let length = usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?;
-        // Padding completes a torn record, which would misalign all later ones.
-        let padding = vec![0; length.next_multiple_of(KEY + VALUE) - length];
-        file.write_all(&[padding, records].concat())
+        let log = self.log.as_ref().filter(|_| !records.is_empty() && !self.is_read_only);
+        log.map_or(Ok(()), |log| log.append(records))
     }
 
     fn entries(&self) -> RefMut<'_, Entries<KEY, VALUE>> {
@@ -74,20 +68,31 @@ impl<const KEY: usize, const VALUE: usize> HashLog<KEY, VALUE> {
 
     /// Reads the log, and compacts it if most of its records are outdated.
     fn load(&self) -> Entries<KEY, VALUE> {
-        let (saved, unsaved) = (self.file.read().unwrap_or_default(), self.unsaved.borrow());
-        let records = saved.chunks_exact(KEY + VALUE).chain(unsaved.chunks_exact(KEY + VALUE));
         let mut entries = Entries::<KEY, VALUE>::new();
-        entries.extend(records.filter_map(|it| it.first_chunk().zip(it.last_chunk())));
-        entries.retain(|_, value| *value != [0; VALUE]);
-        let count = saved.len() / (KEY + VALUE);
-        if !self.is_read_only && count > COMPACTION_RECORDS_MIN.max(2 * entries.len()) {
-            drop(self.rewrite(&entries));
+        if let Some(log) = &self.log {
+            let count = log::read(&log.path, |mut file| {
+                let (mut key, mut value, mut count) = ([0; KEY], [0; VALUE], 0_usize);
+                while file.read_exact(&mut key).is_ok() && file.read_exact(&mut value).is_ok() {
+                    entries.insert(key, value);
+                    count += 1;
+                }
+                Ok(count)
+            });
+            log.records.set(count.unwrap_or(0));
+            entries.retain(|_, value| *value != [0; VALUE]);
+            if !self.is_read_only {
+                drop(log.compact(entries.len(), Self::records(&entries)));
+            }
         }
+        entries.extend(self.unsaved.borrow().iter());
         entries
     }
 
-    fn rewrite(&self, entries: &Entries<KEY, VALUE>) -> Result<(), String> {
-        let bytes = entries.iter().flat_map(|(key, value)| key.iter().chain(value)).copied();
-        self.file.write(&bytes.collect::<Vec<u8>>(), "the next start reads all files again")
+    fn records(entries: &Entries<KEY, VALUE>) -> impl Iterator<Item = ([u8; KEY], [u8; VALUE])> {
+        entries.iter().map(|(key, value)| (*key, *value))
+    }
+
+    fn frame(records: &[([u8; KEY], [u8; VALUE])]) -> io::Result<Vec<u8>> {
+        Ok(records.iter().flat_map(|(key, value)| key.iter().chain(value)).copied().collect())
     }
 }

@@ -3,6 +3,7 @@
 mod cache_file;
 mod directory_id;
 mod hash_log;
+pub(crate) mod log;
 mod stamp;
 
 pub(crate) use self::cache_file::CacheFile;

@@ -10,12 +10,13 @@ use cli_transfer::report::Report;
 use cli_transfer::{cache, is_transient, preserve};
 use protocol_base::{Fault, Kind};
 
+use super::baseline::{Baseline, Layout, ROOT};
 pub use super::identity::trust_source;
 use super::identity::{Anchor, AnchorStore, Identity};
 use super::interim::Interims;
 use super::ledger::Index;
 use super::pass::{Budget, remedy};
-use super::{Pass, Route, missing};
+use super::{Pass, Route};
 use crate::watch::{self, Job, Outcome, PASSES_MAX, ProblemLog, Queue, Watched, Watches, feed};
 
 /// The most transfers of all concurrent passes. The pool of blocking threads is sized for it.
@@ -169,9 +170,14 @@ impl Watch<'_> {
     /// Whether a sync without `--watch` recorded another source. Between clusters, each pass checks that.
     async fn is_replaced_since_last_sync(&self, identity: &Identity) -> Result<bool, Fault> {
         Ok(match self.route {
-            Route::Push { sync, .. } => missing::is_directory_replaced(sync).await?,
+            Route::Push { sync, .. } => {
+                let (old, now) =
+                    (Baseline::load(sync).layout, Layout::of(sync.directory, []).await?);
+                old.directories.get(ROOT).is_some_and(|id| now.directories.get(ROOT) != Some(id))
+            }
             Route::Pull(sync) => {
-                missing::is_bucket_replaced(sync, identity.bucket_created.as_deref())
+                let old = Baseline::load(sync).bucket_created;
+                old.is_some() && identity.bucket_created.is_some() && old != identity.bucket_created
             }
             Route::Mirror { .. } => false,
         })

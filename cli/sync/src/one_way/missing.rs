@@ -8,18 +8,6 @@ use protocol_base::{Fault, Kind};
 use super::SyncContext;
 use super::baseline::{Baseline, Layout, ROOT, enclosing};
 
-/// Returns whether the last sync of this directory and folder had another source directory.
-pub(crate) async fn is_directory_replaced(sync: SyncContext<'_>) -> Result<bool, Fault> {
-    let (old, now) = (Baseline::load(sync).layout, Layout::of(sync.directory, []).await?);
-    Ok(old.directories.get(ROOT).is_some_and(|id| now.directories.get(ROOT) != Some(id)))
-}
-
-/// Returns whether the last sync of this directory and folder had another bucket than the one that
-/// was `created` at this time.
-pub(crate) fn is_bucket_replaced(sync: SyncContext<'_>, created: Option<&str>) -> bool {
-    Baseline::load(sync).bucket_created.zip(created).is_some_and(|(old, now)| old != now)
-}
-
 /// Why a local directory may not be the one that the remote objects came from.
 #[derive(Clone, Copy, Debug)]
 enum Suspicion<'a> {

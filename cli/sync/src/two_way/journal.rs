@@ -1,28 +1,23 @@
 //! Keeps the ledger in `.shoal/state`, and decides whether a stored one can be trusted.
 
 use std::cell::{Cell, RefCell};
-use std::fs::{self, File, TryLockError};
-use std::io::{self, BufReader, ErrorKind, Write};
+use std::fs::{File, TryLockError};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use cli_base::failure::io_fault;
-use cli_base::platform;
 use cli_client::request::random_hex;
-use cli_plan::two_way::ledger::{
-    FRAME_RECORDS_MAX, Ledger, Record, Replay, Revision, frame, replay,
-};
+use cli_plan::two_way::ledger::{Ledger, Record, Replay, Revision, frame, replay};
 use cli_transfer::trash::STATE_DIRECTORY;
 use protocol_base::{Fault, Kind};
 
 use super::home::HomeRecord;
 use super::sides::STAGING;
+use crate::local::log::{self, Durability, Log};
 use crate::local::{birth, local_file};
 
 const STATE_FILE: &str = ".shoal/state";
-const NEW_STATE_FILE: &str = ".shoal/state.new";
 pub(super) const LOCK_FILE: &str = ".shoal/lock";
-/// The log is rewritten once it has this many records more than three for each path.
-const SPARE_RECORDS: usize = 10_000;
 
 /// Whether the directory was synced before and now looks unmounted.
 pub(super) fn is_missing(directory: &Path) -> bool {
@@ -54,10 +49,8 @@ pub(super) struct StoredLedger {
 /// Reads the ledger. Discards its base if it is a copy, or is older than one that this user has seen.
 pub(super) fn load(directory: &Path) -> Result<StoredLedger, Fault> {
     let path = directory.join(STATE_FILE);
-    let replay = match File::open(&path).and_then(|file| replay(BufReader::new(file))) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Replay::default(),
-        read => read.map_err(|error| io_fault("cannot read", &path, &error))?,
-    };
+    let replay =
+        log::read(&path, replay).map_err(|error| io_fault("cannot read", &path, &error))?;
     let birth = directory.join(LOCK_FILE).metadata().ok().and_then(|found| birth(&found));
     let seen = HomeRecord::load(directory).map(|home| home.revision);
     let stored = &replay.ledger.revision;
@@ -85,26 +78,25 @@ pub(super) struct Journal {
     home: RefCell<HomeRecord>,
     /// The file's stamp after the last commit, or `None` if a commit has failed.
     stamp: Cell<Option<u64>>,
-    records: Cell<usize>,
+    log: Log<Record>,
     _lock: File,
 }
 
 impl Journal {
     pub(super) fn open(directory: &Path, lock: File, stored: &StoredLedger) -> io::Result<Self> {
+        let (path, records) = (directory.join(STATE_FILE), Cell::new(stored.replay.records));
+        let log = Log { path, durability: Durability::Synced, frame, records };
         let journal = Self {
             directory: directory.to_owned(),
             home: RefCell::new(HomeRecord::of(directory)),
             stamp: Cell::new(None),
-            records: Cell::new(stored.replay.records),
+            log,
             _lock: lock,
         };
         if stored.is_new {
-            journal.rewrite(&stored.replay.ledger)?;
+            journal.log.rewrite(stored.replay.ledger.snapshot())?;
         } else {
-            let file = File::options().write(true).open(directory.join(STATE_FILE))?;
-            file.set_len(stored.replay.bytes)?;
-            // A killed process may have left its last commit in the page cache.
-            file.sync_all()?;
+            journal.log.truncate(stored.replay.bytes)?;
         }
         journal.stamp.set(journal.current_stamp());
         Ok(journal)
@@ -125,20 +117,12 @@ impl Journal {
     pub(super) fn append(&self, ledger: &Ledger, records: &[Record]) -> Result<(), Fault> {
         self.check()?;
         self.stamp.set(None);
-        let path = self.directory.join(STATE_FILE);
-        let write = || {
-            if self.records.get() > 3 * (ledger.files.len() + ledger.folders.len()) + SPARE_RECORDS
-            {
-                match self.rewrite(ledger) {
-                    // The old log may still have room for a commit that frees space.
-                    Err(error) if error.kind() == ErrorKind::StorageFull => {}
-                    rewritten => rewritten?,
-                }
-            }
-            write_frames(File::options().append(true).open(&path)?, records.iter().cloned())
-        };
-        let count = write().map_err(|error| io_fault("cannot write", &path, &error))?;
-        self.records.update(|records| records + count);
+        // The snapshot is built only if the log needs it.
+        let snapshot = std::iter::once(ledger).flat_map(Ledger::snapshot);
+        self.log
+            .compact(ledger.files.len() + ledger.folders.len(), snapshot)
+            .and_then(|()| self.log.append(records.iter().cloned()))
+            .map_err(|error| io_fault("cannot write", &self.log.path, &error))?;
         self.stamp.set(self.current_stamp());
         if let Some(Record::Revision(revision)) = records.last() {
             // Opening the folder has already warned of an unwritable cache.
@@ -154,29 +138,7 @@ impl Journal {
         home.save(&self.directory)
     }
 
-    fn rewrite(&self, ledger: &Ledger) -> io::Result<()> {
-        let new = self.directory.join(NEW_STATE_FILE);
-        let count = write_frames(File::create(&new)?, ledger.snapshot())
-            .inspect_err(|_| drop(fs::remove_file(&new)))?;
-        fs::rename(new, self.directory.join(STATE_FILE))?;
-        self.records.set(count);
-        platform::sync_directory(&self.directory.join(STATE_DIRECTORY))
-    }
-
     fn current_stamp(&self) -> Option<u64> {
-        Some(local_file(&self.directory.join(STATE_FILE).metadata().ok()?, false).stamp)
-    }
-}
-
-/// Writes and syncs the records, and returns their number.
-fn write_frames(mut file: File, mut records: impl Iterator<Item = Record>) -> io::Result<usize> {
-    let mut count = 0;
-    loop {
-        let chunk: Vec<Record> = records.by_ref().take(FRAME_RECORDS_MAX).collect();
-        if chunk.is_empty() {
-            return file.sync_data().map(|()| count);
-        }
-        count += chunk.len();
-        file.write_all(&frame(&chunk)?)?;
+        Some(local_file(&self.log.path.metadata().ok()?, false).stamp)
     }
 }
