@@ -35,9 +35,27 @@ def test_ignore_files_at_any_level(fixture: Fixture) -> None:
     assert set(fixture.objects()) == {*synced, "other"}, fixture.objects()
 
 
+def test_partly_ignored_repository(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({".shoalignore": b"*.idx", "paper/text": b"1"})
+    git = ["git", "-C", laptop.folder / "paper", "-c", "user.name=Test", "-c", "user.email=test@example.com"]
+    laptop.run(*git, "init", "--template=")
+    laptop.run(*git, "commit", "--allow-empty", "-m", "First")
+    converge(laptop, desktop)
+    before = desktop.files()
+    laptop.run(*git, "gc")
+    assert "!**/*.git/objects/**" in laptop.sync(status=4).stderr
+    desktop.sync()
+    desktop.assert_files(before)
+    laptop.write({".shoalignore": b"*.idx\n!**/*.git/objects/**"})
+    laptop.sync()
+    desktop.sync("--exclude=*.pack", status=4)
+    desktop.run("git", "-C", desktop.folder / "paper", "fsck")
+    converge(laptop, desktop)
+
+
 def test_private_stays_private(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(dict.fromkeys(["later", "replaced", "both", "diary/page", "open/file"], b"1"))
-    private = {"later", "replaced", "diary"}
+    private = {"later", "replaced", "diary", "diary/page"}
     for name in private:
         (laptop.folder / name).chmod(0o700 if name == "diary" else 0o600)
     converge(laptop, desktop)

@@ -331,14 +331,18 @@ impl RemoteSide for Bucket<'_> {
             self.check_quota(&name, local.size).await?;
         }
         let source = self.open(&upload).await?;
-        let mode =
-            source
-                .metadata()
-                .and_then(|it| FileFacts::of(it).mode)
-                .filter(|_| local.executable.is_some())
-                .map(|mode| {
-                    if is_in_private_folder(&self.root, path) { mode & !OTHERS_BITS } else { mode }
-                });
+        let mode = source
+            .metadata()
+            .and_then(|it| FileFacts::of(it).mode)
+            .filter(|_| local.executable.is_some())
+            .map(|mode| {
+                if !is_private(Some(mode)) && is_in_private_folder(&self.root, path) {
+                    self.privacy.borrow_mut().note_upload(path);
+                    mode & !OTHERS_BITS
+                } else {
+                    mode
+                }
+            });
         let source = source.with_attributes(attributes(
             mode.or(replaces.and_then(|it| it.mode)),
             executable,

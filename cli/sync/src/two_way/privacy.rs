@@ -66,6 +66,11 @@ impl Privacy {
         self.must_rewrite |= self.recorded.len() < count;
     }
 
+    /// Keeps the local mode of a file that is uploaded as private only because of its folder.
+    pub(super) fn note_upload(&mut self, path: &str) {
+        self.must_rewrite |= self.recorded.insert(path.to_owned());
+    }
+
     /// Keeps the local mode of a key that the user has renamed here.
     pub(super) fn note_rename(&mut self, from: &str, to: &str) {
         self.must_rewrite |= self.recorded.contains(from) && self.recorded.insert(to.to_owned());
@@ -147,10 +152,7 @@ async fn narrow(local: &Directory<'_>, remote: &Bucket<'_>, key: &str) -> Result
         return if is_folder && is_closed { Err(changed(path)) } else { Ok(!is_closed) };
     };
     if !is_private(Some(mode)) {
-        if is_closed
-            && (is_folder || local.privacy.borrow().has_record)
-            && !is_in_private_folder(&local.root, path)
-        {
+        if is_closed && (is_folder || local.privacy.borrow().has_record) {
             close_to_others(&full).map_err(|error| io_fault("cannot change", &full, &error))?;
         }
         return Ok(is_closed);
