@@ -128,3 +128,26 @@ test("a complete restore replaces a newer folder with its file", async ({ ui, cl
   await ui.complete("Restore");
   expect(await cluster.keys(bucket)).toEqual(["work/notes"]);
 });
+
+test("a restore takes links back and names those that end", async ({ ui, cluster, page }) => {
+  const bucket = "trash-links";
+  await putAll(cluster, bucket, ["work/menu", "work/tax"]);
+  await cluster.api("POST", "shares", { bucket, key: "work/menu" });
+  const time = await nextSecond(page);
+  for (const key of ["work/menu", "work/tax"]) {
+    await cluster.api("POST", `objects/${bucket}/${key}2`, { op: "move", from: { bucket, key } });
+  }
+  for (const key of ["work/tax", "work/new"]) {
+    await cluster.put(bucket, key, "for everyone");
+    await cluster.api("POST", "shares", { bucket, key });
+  }
+
+  await ui.signIn("folder", { bucket, prefix: "work/" });
+  await ui.act("Restore to a time");
+  await ui.submit("Preview", { Time: time });
+  await expect(ui.dialog).toContainText("ends the links to work/tax");
+  await ui.complete("Restore");
+  await expect(page.getByText("work/new leads nowhere")).toBeVisible();
+  const { shares } = await cluster.api("GET", `shares?bucket=${bucket}`);
+  expect(shares.map(({ state }) => state)).toEqual(["active", "ended", "missing"]);
+});

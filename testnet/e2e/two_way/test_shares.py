@@ -200,17 +200,33 @@ def test_share_name_reused_one_way(fixture: Fixture) -> None:
 
 def test_share_file_identity(fixture: Fixture) -> None:
     owner = fixture.computer("desktop")
-    owner.write({"form": b"blank", "scan1": b"first", "scan2": b"second"})
+    owner.write({"form": b"blank", "scan1": b"first", "scan2": b"second", "offer": b"offer", "pay": b"private"})
     owner.sync()
-    for name in ("form", "scan1"):
+    for name in ("form", "scan1", "offer"):
         open_to_others(fixture, name)
     owner.delete("form")
+    owner.rename("pay", "offer")
     owner.write({"health/claim": b"blank"})
     owner.rename("scan1", "scan0")
     owner.rename("scan2", "scan1")
     owner.sync()
     assert_open(fixture, "scan0")
     assert fixture.get("scan0") == b"first"
+
+
+def test_share_late_changes(fixture: Fixture) -> None:
+    """An offline computer's changes to a renamed folder do not reach the recipients of its namesake."""
+    laptop, desktop = fixture.pair({"tax/return": b"return", "trip/a": b"a", "trip/b": b"b"})
+    open_to_others(fixture, "trip/")
+    laptop.write({"tax/receipt": b"private", "trip/c": b"c"})
+    desktop.rename("tax", "archive")
+    (desktop.folder / "best").mkdir()
+    desktop.rename("trip/a", "best/a")
+    desktop.sync()
+    fixture.put("tax/form", b"for the adviser")
+    open_to_others(fixture, "tax/")
+    assert "tax/" in laptop.sync().stderr
+    assert_open(fixture, "trip/")
 
 
 def test_share_restored(fixture: Fixture) -> None:

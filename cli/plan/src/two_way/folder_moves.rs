@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 
-use super::ledger::Record;
+use super::ledger::{Ledger, Record};
 use super::{Draft, FileAction, FileTask, FolderAction, RoundPlan, Target, View, below, subtree};
 use crate::renames::{Likeness, Renames};
 
@@ -136,7 +136,7 @@ impl RoundPlan {
 impl View {
     /// Finds the folders that were renamed in the bucket. Their objects move one by one, so this
     /// returns the paths of the renames that may not have ended.
-    pub fn find_directory_moves(&mut self) -> Vec<String> {
+    pub fn find_directory_moves(&mut self, ledger: &Ledger) -> Vec<String> {
         let leaving = self.files.iter().filter(|(_, it)| it.local.is_some() && it.remote.is_none());
         let old_names: Renames<'_> = leaving
             .filter_map(|(path, it)| Some((Likeness::Content(it.base?.remote_cid), path.as_str())))
@@ -159,6 +159,7 @@ impl View {
         let mut unfinished = Vec::new();
         for ((from, to), paths) in candidates {
             if self.folders.get(&from).is_none_or(|it| it.is_remote) {
+                self.separate_late_changes(ledger, &from, &to);
                 unfinished.extend(paths.into_iter().chain([to]));
             } else if let Some(tasks) = self.moves_between(&from, &to) {
                 self.pause_subtree(&from);

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 
+use super::ledger::Ledger;
 use super::{FileAction, FileState, FolderState, Target, View, below, subtree};
 
 /// Whether an editor may have given a file the name `new` while it saved `old`.
@@ -24,6 +25,7 @@ impl View {
         let mut hidden = BTreeSet::new();
         self.separate_folders(&mut hidden);
         self.separate_files(&mut hidden);
+        self.find_files_moved_over_others();
         // What has moved to a vacated name keeps its old one until it can move in the bucket too.
         let is_hidden = |id: Option<u64>| id.is_some_and(|id| hidden.contains(&id));
         let files = self.files.iter().filter(|(_, it)| {
@@ -110,6 +112,38 @@ impl View {
             } else {
                 self.replaced.push(old);
             }
+        }
+    }
+
+    /// Another synced file that takes a name is not a save, unless it was an editor's temporary file.
+    fn find_files_moved_over_others(&mut self) {
+        let old_names: BTreeMap<u64, &String> =
+            self.files.iter().filter_map(|(path, it)| Some((it.base?.local.id?, path))).collect();
+        let taken = self.files.iter().filter_map(|(path, file)| {
+            let id = file.local?.id?;
+            let is_replaced =
+                file.base?.local.id? != id && file.remote.is_some() && !file.is_paused;
+            let is_save = is_backup_name(path, old_names.get(&id)?);
+            (is_replaced && !is_save && !self.root_of(path).ends_with('/')).then(|| path.clone())
+        });
+        let taken = Vec::from_iter(taken);
+        self.replaced.extend(taken);
+    }
+
+    /// Ends the shares of a new remote folder at `from`, if this computer is about to send it changes
+    /// that belong to the earlier folder, which was renamed to `to`.
+    pub(super) fn separate_late_changes(&mut self, ledger: &Ledger, from: &str, to: &str) {
+        let moved = self.files.range(below(to)).filter_map(|(_, it)| Some(it.remote?.version));
+        let Some(moved_at) = moved.min() else { return };
+        let has_left = |file: &FileState| file.remote.is_none_or(|it| it.version > moved_at);
+        let is_unsent = |file: &FileState| file.local.is_some() && file.has_changed(Target::Local);
+        let mut synced = ledger.files.range(below(from));
+        if !parents(to).any(|above| above == from)
+            && self.folders.get(from).is_some_and(|it| it.marker.is_none_or(|at| at > moved_at))
+            && synced.all(|(path, _)| self.files.get(path).is_some_and(|it| has_left(it)))
+            && self.files.range(below(from)).any(|(_, it)| is_unsent(it))
+        {
+            self.replaced.push(format!("{from}/"));
         }
     }
 
