@@ -1,7 +1,9 @@
 """Open files, databases, repositories and suspicious changes wait as groups, and the rest goes on."""
 
+import os
 import shutil
 import sqlite3
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -145,6 +147,20 @@ def test_slow_deletion_merged(fixture: Fixture) -> None:
     converge(laptop, desktop, numbered(20) | {"new": b"new"})
 
 
+def test_rewrites_beside_other_work(fixture: Fixture) -> None:
+    """A repository does not hide the damage, and undoing it spares an edit from another hour."""
+    laptop, desktop = fixture.pair(numbered(12) | {"thesis": b"draft"})
+    commit(laptop, "first", count=6)
+    laptop.sync()
+    laptop.write({"thesis": b"final"})
+    expected = laptop.files()
+    for name in numbered(12):
+        laptop.write({name: b"noise"})
+        os.utime(laptop.folder / name, (0, time.time() + 3600))
+    laptop.answer("merge", laptop.sync(status=4).stderr)
+    converge(laptop, desktop, expected)
+
+
 def test_receiver_puts_back(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(numbered(12))
     watch = laptop.watch()
@@ -167,8 +183,9 @@ def test_unignored(fixture: Fixture) -> None:
     for _ in range(2):
         laptop.sync(status=4)
         assert set(fixture.objects()) == {"note"} and waiting(laptop) == {"mine/salary"}
-    laptop.answer("confirm")
-    converge(laptop, desktop, {"mine/salary": b"secret", "note": b"note"})
+    laptop.rename("mine", "renamed")
+    laptop.answer("confirm", laptop.sync(status=4).stderr)
+    converge(laptop, desktop, {"renamed/salary": b"secret", "note": b"note"})
 
 
 def test_renamed_directory(fixture: Fixture) -> None:

@@ -18,6 +18,8 @@ const CHANGES_MAX: usize = 500;
 const MAJORITY_FILES_MIN: usize = 10;
 /// From this many files, emptying the folder is a mass deletion.
 const EMPTIED_FILES_MIN: usize = 3;
+/// A restore brings an older time. A program that keeps a time may round it down by this much.
+const TIME_ROUNDING_NANOS: i64 = 2_000_000_000;
 /// The files that Git writes when it switches, merges or resets a branch.
 const CHECKOUT_MARKS: [&str; 2] = [".git/HEAD", ".git/ORIG_HEAD"];
 
@@ -191,7 +193,9 @@ impl View {
                 }
                 false => {
                     incoming(file) == Some(content(&entry.before))
-                        || times.is_some_and(|(new, old)| target == Target::Local && new < old)
+                        || times.is_some_and(|(new, old)| {
+                            target == Target::Local && new < old.saturating_sub(TIME_ROUNDING_NANOS)
+                        })
                 }
             };
             let is_side_file = database_of(path).is_some_and(|it| self.groups.contains_key(it));
@@ -261,7 +265,8 @@ impl View {
         }
         let work_trees: Vec<&str> = burst
             .iter()
-            .filter(|(_, file)| !file.is_damaged())
+            // Only a switch excuses deletions, because a reset leaves its mark even if it does nothing.
+            .filter(|(path, file)| !file.is_damaged() && (!is_deletion || path.ends_with("/HEAD")))
             .filter_map(|(path, _)| CHECKOUT_MARKS.iter().find_map(|it| path.strip_suffix(it)))
             .collect();
         let is_checkout = |path: &str| {
@@ -274,7 +279,12 @@ impl View {
             burst.iter().filter(|(path, it)| it.is_gone && !is_synced(&path.as_str())).count();
         let added = burst.values().filter_map(BurstFile::new_name).filter(is_synced).count();
         let total = (self.synced_files + removed).saturating_sub(added);
-        (count >= MAJORITY_FILES_MIN && count > total / 2)
+        // The many files of a repository would hide that most documents were rewritten.
+        let in_git = || {
+            let paths = ledger.files.keys().filter(|path| !is_deletion && path.contains(".git/"));
+            paths.filter(|path| !burst.get(*path).is_some_and(BurstFile::is_damaged)).count()
+        };
+        (count >= MAJORITY_FILES_MIN && count > total.saturating_sub(in_git()) / 2)
             || (is_deletion && count >= EMPTIED_FILES_MIN && count >= total)
     }
 }

@@ -24,6 +24,7 @@ impl RoundPlan {
     /// Removes the actions that change the remote folder, and returns their paths.
     pub fn withhold_remote_changes(&mut self) -> Vec<String> {
         self.folder_moves.clear();
+        self.replaced.clear();
         let files = self.files.extract_if(.., |task| is_remote(task));
         let deferred = self.deferred.extract_if(.., |task| is_remote(task));
         let folders = self.folders.extract_if(.., |(_, action)| {

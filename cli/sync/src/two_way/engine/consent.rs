@@ -1,6 +1,7 @@
 //! Finds the files that need the user's consent, and carries out the user's decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use cli_base::target::parents;
 use cli_plan::two_way::ignore::IgnoreRules;
@@ -14,8 +15,8 @@ use super::{Engine, Event};
 use crate::local::NANOS_PER_SECOND;
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide};
 
-/// Edits that ended this long before a burst are no part of it. It allows for a wrong clock.
-const BURST_GAP_NANOS: i64 = 15 * 60 * NANOS_PER_SECOND;
+/// Edits this far from a burst are no part of it. It allows for a wrong clock.
+const BURST_GAP_NANOS: u64 = 15 * 60 * NANOS_PER_SECOND.unsigned_abs();
 
 type HeldFiles = BTreeMap<String, FileState>;
 
@@ -25,6 +26,29 @@ fn overrule(path: &str, file: &FileState, side: Target) -> [Record; 2] {
         Record::File(path.to_owned(), file.base_that_overrules(side)),
         Record::Approved(path.to_owned(), file.cid_towards(side)),
     ]
+}
+
+/// Returns the times that `start` reaches without a gap.
+fn span_around(start: i64, times: &BTreeSet<i64>) -> RangeInclusive<i64> {
+    let extend =
+        |end: i64, time: &i64| if end.abs_diff(*time) <= BURST_GAP_NANOS { *time } else { end };
+    times.range(..start).rev().fold(start, extend)..=times.range(start..).fold(start, extend)
+}
+
+/// Removes the local edits that were made well before or after most of a burst, and returns them.
+fn take_unrelated_edits(held: &mut HeldFiles) -> HeldFiles {
+    let mut times: Vec<i64> = held.values().filter_map(|file| Some(file.local?.modified)).collect();
+    times.sort_unstable();
+    let Some(&median) = times.get(times.len() / 2) else { return HeldFiles::new() };
+    let span = span_around(median, &times.into_iter().collect());
+    let unrelated = held.extract_if(.., |_, file| {
+        file.seal.is_none()
+            && file.local.zip(file.base).is_some_and(|(local, base)| {
+                // Damage that keeps each file's time says nothing about when it happened.
+                local.modified > base.local.modified && !span.contains(&local.modified)
+            })
+    });
+    unrelated.collect()
 }
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
@@ -58,6 +82,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.commit(records)
     }
 
+    /// Returns the records that withhold a path under the new name of its directory too.
+    pub(super) fn follow_withheld(&self, local: &LocalListing) -> Vec<Record> {
+        let ledger = self.ledger.borrow();
+        let folders = local.folder_ids.iter().filter(|_| !ledger.withheld.is_empty());
+        let names: BTreeMap<&u64, &String> = folders.map(|(path, id)| (id, path)).collect();
+        let renamed = ledger.withheld.iter().filter_map(|(path, why)| {
+            let candidates = parents(path).chain([path.as_str()]).filter_map(|folder| {
+                let name = names.get(ledger.folder_ids.get(folder)?)?;
+                Some(format!("{name}{}", &path[folder.len()..]))
+            });
+            let new = candidates.last().filter(|new| !ledger.withheld.contains_key(new))?;
+            Some(Record::Withheld(new, Some(*why)))
+        });
+        renamed.collect()
+    }
+
     /// Withholds the files of a merge that equal an earlier version. They may be a stale copy, or a
     /// deliberate restore.
     pub(super) async fn find_outdated(&self, view: &View) -> Result<(), Fault> {
@@ -87,7 +127,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     /// held for this reason.
     pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<(), Fault> {
         let held = self.agenda.borrow().held.clone().into_iter().filter(|(_, it)| it.0 == reason);
-        let held: HeldFiles = held.map(|(path, (_, file))| (path, *file)).collect();
+        let mut held: HeldFiles = held.map(|(path, (_, file))| (path, *file)).collect();
         let mut records = Vec::new();
         match reason {
             Reason::Open | Reason::NoRoom(_) => return Ok(()),
@@ -122,6 +162,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }
             }
             Reason::Deletions(target) | Reason::Rewrites(target) => {
+                if !is_confirmed && reason == Reason::Rewrites(Target::Remote) {
+                    let kept = take_unrelated_edits(&mut held).into_keys();
+                    self.commit(kept.map(|path| Record::Burst(path, None)).collect())?;
+                }
                 records = match is_confirmed {
                     true => held
                         .iter()
@@ -156,12 +200,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             Target::Local => file.remote.map(|object| object.written),
             Target::Remote => file.local.map(|local| local.modified),
         });
-        let mut start = times.min().unwrap_or(i64::MIN);
-        for time in BTreeSet::from_iter(burst.keys().filter_map(written)).into_iter().rev() {
-            if time.saturating_add(BURST_GAP_NANOS) >= start {
-                start = start.min(time);
-            }
-        }
+        let sent = burst.keys().filter_map(written).collect();
+        let start = *span_around(times.min().unwrap_or(i64::MIN), &sent).start();
         burst.retain(|path, file| file.is_gone || written(path).is_none_or(|time| time >= start));
         let new_name = |path: &str| burst.get(path).and_then(|file| file.new_name());
         // What someone has changed after the burst stays.

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli_base::target::parents;
 use cli_plan::two_way::base::LocalFile;
 use cli_plan::two_way::groups::{Group, Install, MEMBER_SEAL, database_of, extent, root_of};
+use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::ledger::{LocalIntent, Record, Withheld};
 use cli_plan::two_way::{DirectoryMove, FileTask, Reason, Target, View, below, subtree};
 use cli_transfer::scope::Scope;
 use protocol_base::fault_injection::Bug;
 use protocol_base::{Fault, Kind};
 
-use super::Engine;
+use super::{Engine, Omission};
 use crate::two_way::sides::{LocalEntry, LocalSide, RemoteSide, changed};
 
 /// Beyond this, a file system may refuse even to look up the path with a side file's ending.
@@ -107,6 +108,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         })
     }
 
+    /// Returns an object or a reference of a repository, on either side, that the user's rules ignore.
+    fn ignored_member(&self, root: &str, entries: &Entries) -> Option<String> {
+        let directory = root.strip_suffix('/')?;
+        let remote = self.remote.listing();
+        let rules = self.rules.borrow();
+        let local =
+            entries.range(below(directory)).filter(|it| matches!(it.1, LocalEntry::Ignored));
+        let stored =
+            remote.range(below(directory)).map(|it| it.0).filter(|it| rules.ignores_key(it));
+        let is_needed = |path: &&String| {
+            matches!(path[root.len()..].split('/').next(), Some("objects" | "refs" | "packed-refs"))
+                && !IgnoreRules::default().ignores_key(path)
+        };
+        local.map(|it| it.0).chain(stored).find(is_needed).cloned()
+    }
+
     /// Holds the groups that have changed and are in use. Returns the open files.
     pub(super) async fn hold_busy_groups(
         &self,
@@ -128,6 +145,14 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
         }
         for root in &roots {
+            if let Some(path) = self.ignored_member(root, entries) {
+                view.pause_group(root);
+                let detail = format!(
+                    "cannot sync {root} without the ignored {path}; add `!**/*.git/objects/**` and `!**/*.git/refs/**` to the ignore file, or ignore the whole repository"
+                );
+                let omission = Omission::Unreadable(Fault::new(Kind::Conflict, detail));
+                self.agenda.borrow_mut().omissions.insert(path, omission);
+            }
             if let Some((path, entry)) = self.blocker(root, entries) {
                 view.pause_group(root);
                 if !matches!(entry, LocalEntry::Unreadable(_)) {

@@ -37,6 +37,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let (scope, local) = self.scan(ignore_files).await?;
         let scope = scope.as_ref();
         self.commit(self.resolve_remote_intents(scope, &local))?;
+        self.commit(self.follow_withheld(&local))?;
         let (mut view, ignored) = self.view(scope, &local);
         view.is_preliminary = is_preliminary;
         self.commit(ignored)?;
@@ -115,7 +116,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         view.hold_withheld(&ledger, |path| {
             let above = parents(path).filter_map(|it| agenda.omissions.get_key_value(it));
-            is_listed(path) && above.chain(subtree(&agenda.omissions, path)).next().is_none()
+            scope.is_none() && above.chain(subtree(&agenda.omissions, path)).next().is_none()
         });
         if !is_read_only && !self.bugs.has(Bug::TrustFolderName) {
             view.separate_reused_names();
@@ -130,7 +131,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         view.records.extend(ended.map(|root| Record::Claims(root.clone(), None)));
         let mut related = view.hold_bursts(&ledger);
         view.pause_whole_groups();
-        related.extend(view.find_directory_moves());
+        related.extend(view.find_directory_moves(&ledger));
         // A single run sees no further changes, so only a watch waits for them.
         let now =
             self.local.now().filter(|_| self.settings.round_bytes_max.is_some() && !is_preliminary);
