@@ -76,7 +76,8 @@ pub enum TrashRefusal {
     /// From feature level 5.
     #[error(
         "files, old versions and the trash together would exceed {HISTORY_QUOTA_FACTOR} times the \
-         quota; the owner can make room with `shoal rm --deleted` or `shoal rm --version`"
+         quota; the owner can empty the trash permanently with `shoal rm --deleted -r BUCKET`, or \
+         remove old versions with `shoal rm --version`"
     )]
     HistoryFull,
 }
