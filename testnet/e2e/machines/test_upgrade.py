@@ -71,6 +71,21 @@ def test_clients(suite):
         cluster.assert_files(cluster.peers)
 
 
+def test_two_way_state(suite):
+    """The last release and this build take turns in one directory, and each keeps the other's base."""
+    client = released(suite, "SHOAL_RELEASED_CLIENTS")[0]
+    cluster = Machines(suite, "--tls=auto", size=1)
+    run("shoal", "login", cluster.shoal("cluster", "ca", "--link").strip(), "--token", cluster.token)
+    run("shoal", "bucket", "create", "turns")
+    Path("turns").mkdir()
+    for number, program in enumerate([client, "shoal"] * 2):
+        Path(f"turns/file{number - 1}").unlink(missing_ok=True)
+        Path(f"turns/file{number}").write_text(str(number))
+        run(program, "sync", "--two-way", "./turns", "shoal://turns")
+        listing = run("shoal", "ls", "turns").stdout
+        assert f"file{number}" in listing and f"file{number - 1}" not in listing, listing
+
+
 def test_released_cluster(suite):
     """A released cluster exchanges catalogs and files with this build, although it hears of relay addresses."""
     [daemon] = released(suite, "SHOAL_RELEASED")

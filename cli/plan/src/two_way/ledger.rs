@@ -2,12 +2,19 @@
 //!
 //! The state is a log of frames. A frame is a little-endian `u32` length, the first 8 bytes of the
 //! payload's SHA-256, and a payload of [`Record`]s in the encoding of `protocol_base::format`.
+//!
+//! Version 0.4 may sync the same directory, and refuses a record that it does not know. A newer
+//! record is therefore stored as the end of an intent for an impossible path, which changes nothing
+//! there. That path is a NUL followed by the record in Base64.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use protocol_base::format::{decode, encode};
 use protocol_base::{Cid, Codec};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::base::{Base, DeletionCount};
@@ -277,7 +284,42 @@ fn entries<T: Clone>(
     map.iter().map(move |(path, value)| record(path.clone(), Some(value.clone())))
 }
 
+impl Record {
+    fn to_stored(&self) -> io::Result<Cow<'_, Self>> {
+        let is_released = matches!(
+            self,
+            Self::Revision(_)
+                | Self::Restart { .. }
+                | Self::Cursor(_)
+                | Self::File(..)
+                | Self::Folder(..)
+                | Self::RemoteIntent(..)
+                | Self::LocalIntent(..)
+                | Self::Deletions(_)
+                | Self::FolderIntent(..)
+                | Self::FolderId(..)
+        );
+        if is_released && !matches!(self, Self::LocalIntent(_, Some(LocalIntent::Follow { .. }))) {
+            return Ok(Cow::Borrowed(self));
+        }
+        let bytes = encode("sync state", self, FRAME_BYTES_MAX).map_err(io::Error::other)?;
+        Ok(Cow::Owned(Self::LocalIntent(format!("\0{}", BASE64_STANDARD.encode(bytes)), None)))
+    }
+
+    fn from_stored(stored: Self) -> io::Result<Self> {
+        let Self::LocalIntent(path, None) = &stored else { return Ok(stored) };
+        let Some(text) = path.strip_prefix('\0') else { return Ok(stored) };
+        decode_state(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)
+    }
+}
+
+fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    decode("sync state", bytes, FRAME_BYTES_MAX)
+        .map_err(|error| io::Error::other(format!("{error}; upgrade shoal")))
+}
+
 pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
+    let records = records.iter().map(Record::to_stored).collect::<io::Result<Vec<_>>>()?;
     let payload = encode("sync state", &records, FRAME_BYTES_MAX).map_err(io::Error::other)?;
     let length = u32::try_from(payload.len()).map_err(io::Error::other)?.to_le_bytes();
     Ok([&length, &Cid::of(Codec::Raw, &payload).digest()[..CHECKSUM_BYTES], &payload].concat())
@@ -301,10 +343,11 @@ pub fn replay(mut log: impl Read) -> io::Result<Replay> {
         {
             return Ok(replay);
         }
-        let records: Vec<Record> = decode("sync state", &payload, FRAME_BYTES_MAX)
-            .map_err(|error| io::Error::other(format!("{error}; upgrade shoal")))?;
+        let records: Vec<Record> = decode_state(&payload)?;
         replay.bytes += (header.len() + length) as u64;
         replay.records += records.len();
-        records.into_iter().for_each(|record| replay.ledger.apply(record));
+        for record in records {
+            replay.ledger.apply(Record::from_stored(record)?);
+        }
     }
 }

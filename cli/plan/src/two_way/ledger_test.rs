@@ -87,7 +87,7 @@ fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
     assert_eq!(snapshot[3..records.len()], records[3..]);
     assert_eq!(
         Cid::of(Codec::Raw, &bytes).to_string(),
-        "bafkreig5kqlseujufz767py26y7lubj5gfh5owj6bjm67avd646gt2kbye"
+        "bafkreidv2kcew7uchwzdf4d5budks5pmv4iuvogib5ds36rvrtvj6jyyhe"
     );
 }
 
