@@ -81,6 +81,20 @@ def test_incomplete_database(fixture: Fixture) -> None:
     assert rows(desktop.folder / "a.db") == ["row"]
 
 
+def test_log_from_another_client(fixture: Fixture) -> None:
+    """The other client's log belongs to an earlier state of the database."""
+    laptop, desktop = fixture.pair({"note": b"note"})
+    insert(laptop, "old")
+    converge(laptop, desktop)
+    insert(desktop, "stale", crash=True)
+    insert(laptop, "new")
+    laptop.sync()
+    fixture.put("a.db-wal", desktop.read("a.db-wal"))
+    laptop.answer("merge", laptop.sync(status=4).stderr)
+    laptop.sync()
+    assert rows(laptop.folder / "a.db") == ["old", "new"] and "a.db-wal" not in fixture.objects()
+
+
 def test_open_log(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair({"log": b"1", "note": b"note"})
     with (laptop.folder / "log").open("ab", buffering=0) as log:
@@ -102,6 +116,9 @@ def test_repository(fixture: Fixture) -> None:
         converge(*order)
         assert not laptop.conflicts() and not git(laptop, "--no-optional-locks", "status", "--porcelain")
     git(laptop, "switch", "--quiet", "--orphan", "empty")
+    for computer in (laptop, desktop):
+        computer.answer("confirm", computer.sync(status=4).stderr)
+        computer.sync()
     converge(laptop, desktop)
 
     commit(laptop, "laptop")
@@ -112,6 +129,7 @@ def test_repository(fixture: Fixture) -> None:
         run("git", "--git-dir", repository, "fsck", "--strict")
         subjects += run("git", "--git-dir", repository, "log", "--format=%s").stdout.split()
     assert subjects == ["laptop", "desktop"], subjects
+    assert "conflict" not in git(desktop, "clean", "-nd")
     laptop.rename("project", "renamed")
     for computer in (laptop, desktop):
         summary = computer.sync_json()
@@ -159,6 +177,33 @@ def test_rewrites_beside_other_work(fixture: Fixture) -> None:
         os.utime(laptop.folder / name, (0, time.time() + 3600))
     laptop.answer("merge", laptop.sync(status=4).stderr)
     converge(laptop, desktop, expected)
+
+
+def test_deletion_beside_a_checkout(fixture: Fixture) -> None:
+    laptop, _ = fixture.pair({"note": b"note"})
+    commit(laptop, "first")
+    untracked = {f"project/{name}": content for name, content in numbered(30).items()}
+    laptop.write(untracked)
+    laptop.sync()
+    git(laptop, "switch", "--quiet", "--create", "other")
+    laptop.delete(*untracked)
+    laptop.sync(status=4)
+    assert waiting(laptop) == set(untracked)
+
+
+def test_backdated_rewrites(fixture: Fixture) -> None:
+    """Older times are a restore only if the bucket had that content."""
+    laptop, desktop = fixture.pair(numbered(12))
+    for contents, modified, status in ((dict.fromkeys(numbered(12), b"noise"), 2e8, 4), (numbered(12), 1e8, 0)):
+        laptop.write(contents)
+        for name in contents:
+            os.utime(laptop.folder / name, (0, modified))
+        laptop.sync("--max-delete=12")
+        message = desktop.sync(status=status).stderr
+        desktop.assert_files(numbered(12))
+        if status:
+            desktop.answer("confirm", message)
+            converge(laptop, desktop, contents)
 
 
 def test_receiver_puts_back(fixture: Fixture) -> None:

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
+use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
 use super::base::Base;
@@ -18,8 +19,6 @@ const CHANGES_MAX: usize = 500;
 const MAJORITY_FILES_MIN: usize = 10;
 /// From this many files, emptying the folder is a mass deletion.
 const EMPTIED_FILES_MIN: usize = 3;
-/// A restore brings an older time. A program that keeps a time may round it down by this much.
-const TIME_ROUNDING_NANOS: i64 = 2_000_000_000;
 /// The files that Git writes when it switches, merges or resets a branch.
 const CHECKOUT_MARKS: [&str; 2] = [".git/HEAD", ".git/ORIG_HEAD"];
 
@@ -78,6 +77,17 @@ fn shorter_names(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl View {
+    /// Returns the incoming edits whose modification time is older, as after a restore.
+    pub fn backdated(&self) -> BTreeMap<String, Cid> {
+        let edits = self.files.iter().filter_map(|(path, file)| {
+            let (object, base) = file.remote.zip(file.base)?;
+            let is_backdated = object.modified? < base.remote_modified?
+                && file.wanted(self.bugs) == Some(FileAction::Copy(Target::Local));
+            is_backdated.then(|| (path.clone(), object.cid))
+        });
+        edits.collect()
+    }
+
     /// Holds the mass changes. Returns the paths that may be the start of one, because a file has
     /// been both rewritten and renamed.
     pub fn hold_bursts(&mut self, ledger: &Ledger) -> Vec<String> {
@@ -185,17 +195,13 @@ impl View {
             let origin = origins.get(path).map_or(path, String::as_str).to_owned();
             let known = burst.get(&origin).filter(|it| it.target() == target);
             let mut entry = known.cloned().unwrap_or(BurstFile::new(target, base));
-            let times = file.remote.and_then(|it| it.modified).zip(base.remote_modified);
             let is_restore = match is_gone {
                 true => {
                     (origin != path && is_at_source(&origin))
                         || (target == Target::Local && shorter_names(path).any(is_created))
                 }
                 false => {
-                    incoming(file) == Some(content(&entry.before))
-                        || times.is_some_and(|(new, old)| {
-                            target == Target::Local && new < old.saturating_sub(TIME_ROUNDING_NANOS)
-                        })
+                    incoming(file) == Some(content(&entry.before)) || self.restored.contains(path)
                 }
             };
             let is_side_file = database_of(path).is_some_and(|it| self.groups.contains_key(it));
@@ -265,8 +271,8 @@ impl View {
         }
         let work_trees: Vec<&str> = burst
             .iter()
-            // Only a switch excuses deletions, because a reset leaves its mark even if it does nothing.
-            .filter(|(path, file)| !file.is_damaged() && (!is_deletion || path.ends_with("/HEAD")))
+            // A checkout excuses no deletion, because the files may never have been in Git.
+            .filter(|(_, file)| !file.is_damaged() && !is_deletion)
             .filter_map(|(path, _)| CHECKOUT_MARKS.iter().find_map(|it| path.strip_suffix(it)))
             .collect();
         let is_checkout = |path: &str| {

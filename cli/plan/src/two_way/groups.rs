@@ -4,7 +4,8 @@
 //! The files reach the bucket one by one. A writer therefore first replaces the group's *anchor*, the
 //! database or `HEAD`, conditionally and with a *seal*: the digest of the set that it is about to
 //! store. Until the set matches the seal, other computers neither download nor change it. Other
-//! clients store no seals, so a set counts as complete if its newest object has none.
+//! clients store no seals, so a set counts as complete if its newest object has none, unless
+//! such a client has added a file that could corrupt it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,6 +105,15 @@ fn change(root: &str, path: &str, file: &FileState, side: Target) -> Change {
     }
 }
 
+/// Whether a client without groups has stored a database's log, which may belong to another state
+/// of the database, or has put a conflict copy into a repository.
+fn is_stray(root: &str, path: &str, file: &FileState) -> bool {
+    let name = &path[root.len()..];
+    (matches!(name, "-wal" | "-journal") || name.contains(" (conflict "))
+        && file.remote.is_some_and(|object| object.seal.is_none() && object.size > 0)
+        && file.has_changed(Target::Remote)
+}
+
 impl Group {
     pub fn new(
         root: &str,
@@ -195,6 +205,9 @@ impl View {
         });
         let [is_local, is_remote] =
             [Target::Local, Target::Remote].map(|side| files().any(|(_, it)| it.exists(side)));
+        if group.seal != group.digest && files().any(|(path, it)| is_stray(root, path, it)) {
+            group.is_complete = false;
+        }
         let has_claim = |accepts| claims.iter().flatten().any(|it| *it == group.claim(accepts));
         if !group.is_complete && !has_claim(true) {
             let has_rival =

@@ -51,6 +51,8 @@ pub struct View {
     /// The groups, by their roots.
     pub groups: BTreeMap<String, Group>,
     pub held: BTreeMap<String, Reason>,
+    /// Those of the [`Self::backdated`] objects that equal one of their earlier versions.
+    pub restored: BTreeSet<String>,
     /// The mass changes among the reasons in `held`.
     pub bursts: BTreeSet<Reason>,
     /// The paths that the next round must look at again.

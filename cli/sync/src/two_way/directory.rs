@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -328,6 +328,15 @@ impl LocalSide for Directory<'_> {
             }
         }
         Ok(())
+    }
+
+    fn hide_from_git(&self, directory: &str) -> Result<(), Fault> {
+        let path = format!("{directory}/.gitignore");
+        match File::create_new(resolve(&self.root, &path)?).and_then(|mut it| it.write_all(b"*\n"))
+        {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+            written => written.map_err(|error| self.write_fault(&path, &error)),
+        }
     }
 
     fn remove_folder(&self, path: &str) -> Result<bool, Fault> {

@@ -92,6 +92,11 @@ pub(super) trait LocalSide {
 
     fn create_folder(&self, path: &str) -> Result<(), Fault>;
 
+    /// Keeps `git add` and `git clean` away from a directory in a working tree.
+    fn hide_from_git(&self, _directory: &str) -> Result<(), Fault> {
+        Ok(())
+    }
+
     /// Returns false if the directory is not empty.
     fn remove_folder(&self, path: &str) -> Result<bool, Fault>;
 

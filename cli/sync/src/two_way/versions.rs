@@ -20,14 +20,17 @@ use crate::remote::{Side, replacing};
 /// The most objects whose histories are searched for a file that was renamed and then changed.
 const RENAMED_OBJECTS_MAX: usize = 1000;
 
-/// Returns those of the local files that equal an earlier version of an object.
+/// Returns those of the files that equal an earlier version of an object.
 pub(super) async fn find_outdated(
     bucket: &Bucket<'_>,
     files: &BTreeMap<String, Cid>,
 ) -> Result<BTreeSet<String>, Fault> {
     let Side { endpoints, folder } = bucket.side;
-    let mut keys = deleted_keys(bucket.side).await?;
-    keys.extend(bucket.listing.objects().keys().cloned());
+    let mut keys: Vec<String> = files.keys().cloned().collect();
+    if keys.iter().any(|key| !bucket.listing.objects().contains_key(key)) {
+        keys = deleted_keys(bucket.side).await?;
+        keys.extend(bucket.listing.objects().keys().cloned());
+    }
     let (own, mut others): (BTreeSet<_>, BTreeSet<_>) =
         keys.into_iter().partition(|key| files.contains_key(key));
     let may_be_renamed = own.len() < files.len();
@@ -44,7 +47,11 @@ pub(super) async fn find_outdated(
         let name = folder.listed_name(key);
         let mut versions = versions.iter().filter_map(|version| object_of(&name, version).ok());
         match files.get(key) {
-            Some(cid) => outdated.extend(versions.any(|it| it.cid == *cid).then(|| key.clone())),
+            Some(cid) => {
+                let current = bucket.listing.objects().get(key).map(|it| it.version);
+                let had_it = versions.any(|it| it.cid == *cid && Some(it.version) != current);
+                outdated.extend(had_it.then(|| key.clone()));
+            }
             None => elsewhere.extend(versions.map(|it| (it.cid, it.modified))),
         }
     }

@@ -123,6 +123,24 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.commit(records)
     }
 
+    /// Marks the incoming edits that restore earlier content, which are no part of a burst.
+    pub(super) async fn find_restored(&self, view: &mut View) -> Result<(), Fault> {
+        let backdated = view.backdated();
+        let mut unknown = backdated.clone();
+        unknown.retain(|path, cid| self.restores.borrow().get(path).is_none_or(|it| it.0 != *cid));
+        if !unknown.is_empty() {
+            let found = Box::pin(self.remote.had_content(&unknown)).await?;
+            for (path, cid) in unknown {
+                let is_restored = found.contains(&path);
+                self.restores.borrow_mut().insert(path, (cid, is_restored));
+            }
+        }
+        let restores = self.restores.borrow();
+        let is_restored = |path: &String| restores.get(path).is_some_and(|it| it.1);
+        view.restored = backdated.into_keys().filter(is_restored).collect();
+        Ok(())
+    }
+
     /// Applies `shoal folder confirm`, or else `shoal folder merge`, to the paths that the last round
     /// held for this reason.
     pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<(), Fault> {

@@ -347,7 +347,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let result = rename.await;
         self.complete_changes(intents).await?;
         paths.iter().for_each(|path| self.agenda.borrow_mut().postpone(renamed(path)));
-        result.map(|()| self.report_conflict(name, copy.clone(), Target::Local))
+        result?;
+        self.report_conflict(name, copy.clone(), Target::Local);
+        if name == root { Ok(()) } else { self.local.hide_from_git(&copy) }
     }
 
     fn forget_folders(&self, path: &str) -> Vec<Record> {

@@ -82,6 +82,8 @@ pub(super) struct Engine<L, R> {
     settings: EngineSettings,
     /// The CIDs of files that are not in the base yet, so that a retry does not read them again.
     hashes: RefCell<BTreeMap<String, (LocalFile, Cid)>>,
+    /// Whether the content of each backdated object was an earlier version, so that the engine asks once.
+    restores: RefCell<BTreeMap<String, (Cid, bool)>>,
     /// Where recently discarded content is, in case another name needs it.
     discarded: RefCell<BTreeMap<Cid, String>>,
     /// Where the recent contents of each path are in the trash.
@@ -104,6 +106,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             rules: RefCell::default(),
             settings,
             hashes: RefCell::default(),
+            restores: RefCell::default(),
             discarded: RefCell::default(),
             trashed: RefCell::default(),
             unsaved: RefCell::default(),
@@ -243,6 +246,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.trashed.take();
         if self.agenda.borrow().is_done() {
             self.hashes.take();
+            self.restores.take();
         }
         let agenda = self.agenda.borrow();
         let has_approvals = !self.ledger.borrow().approved.is_empty();

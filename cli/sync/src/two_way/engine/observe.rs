@@ -52,6 +52,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if !is_preliminary && self.has_flag(Flag::Merging) {
             self.find_outdated(&view).await?;
         }
+        self.find_restored(&mut view).await?;
         self.adjust(&mut view, scope, &open);
         let mut plan = plan(&view);
         let records = std::mem::take(&mut view.records);
