@@ -112,7 +112,7 @@ impl Step<'_> {
         Ok(rights.map(|rights| rights.bucket().clone()))
     }
 
-    /// Moves the charge of an upload to whoever pays for the object or pin that `op` commits from it.
+    /// Charges an upload to the user who pays for the object or pin that `op` commits from it.
     fn follow_commit(&mut self, op: Option<&Op>) -> Result<(), Stop> {
         if let Some(Reference { upload, .. }) = op.and_then(Reference::of)
             && self.draft_has(&quota::target_key(upload))?
