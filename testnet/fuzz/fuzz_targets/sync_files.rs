@@ -1,6 +1,7 @@
-//! The ignore file and the stored state of a two-way sync.
+//! The files that a sync reads: ignore rules, its stored state, and a process's memory map.
 #![no_main]
 
+use cli_base::platform::written_mapping;
 use cli_plan::two_way::{ignore, ledger};
 use protocol_base::{Cid, Codec};
 
@@ -14,6 +15,11 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
             for key in text.lines().take(8).map(|line| format!("a/{line:.256}")) {
                 assert!(more.ignores_key(&key) || !rules.ignores_key(&key));
             }
+        }
+    }
+    for line in [bytes, &[b"0-1 rw-s 0 fe:00 ", bytes].concat()] {
+        if let Some((path, _)) = written_mapping(line) {
+            assert!(line.ends_with(path.as_os_str().as_encoded_bytes()));
         }
     }
     drop(ledger::replay(bytes));

@@ -29,6 +29,8 @@ pub use system::mounts::{file_system_id, mounts_below};
 pub use system::process::{Process, exit_signal, host_name};
 pub use system::signals::{Signal, Signals, termination};
 pub use system::terminal::{HiddenInput, stdin_file, stdout_file, terminal_columns};
+#[cfg(unix)]
+pub use system::writers::written_mapping;
 pub use system::writers::{open_for_writing, written_below};
 #[cfg(unix)]
 use unix as system;

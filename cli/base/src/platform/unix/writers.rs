@@ -58,7 +58,7 @@ fn written_files(is_wanted: impl Fn(&Path) -> bool) -> Vec<(PathBuf, u64)> {
 }
 
 /// Reads `ADDRESSES PERMISSIONS OFFSET DEVICE INODE PATH`, if the mapping is writable and shared.
-fn written_mapping(line: &[u8]) -> Option<(PathBuf, u64)> {
+pub fn written_mapping(line: &[u8]) -> Option<(PathBuf, u64)> {
     let mut fields = line.splitn(6, |byte| *byte == b' ');
     let [_, b'w', _, b's'] = fields.nth(1)? else { return None };
     let inode = str::from_utf8(fields.nth(2)?).ok()?.parse().ok()?;
