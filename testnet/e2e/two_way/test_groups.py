@@ -191,6 +191,17 @@ def test_deletion_beside_a_checkout(fixture: Fixture) -> None:
     assert waiting(laptop) == set(untracked)
 
 
+def test_deleted_objects(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"note"})
+    for label in "abcdefghijkl":
+        commit(laptop, label)
+    laptop.sync()
+    shutil.rmtree(laptop.folder / "project/.git/objects")
+    laptop.answer("merge", laptop.sync(status=4).stderr)
+    converge(laptop, desktop)
+    git(desktop, "fsck", "--strict")
+
+
 def test_backdated_rewrites(fixture: Fixture) -> None:
     """Older times are a restore only if the bucket had that content."""
     laptop, desktop = fixture.pair(numbered(12))

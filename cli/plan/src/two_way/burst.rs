@@ -245,16 +245,20 @@ impl View {
     }
 
     /// Whether this is a repository with only such changes as Git makes. Git never removes `HEAD`
-    /// or rewrites an object.
+    /// or all objects, and never rewrites an object.
     fn is_intact(&self, root: &str, target: Target) -> bool {
         let head = self.files.get(&format!("{root}HEAD"));
-        let mut objects = self.files.range(below(&format!("{root}objects")));
+        let objects = || {
+            let files = self.files.range(below(&format!("{root}objects")));
+            let is_index =
+                |path: &str| path.contains("/info/") || path.contains("/multi-pack-index");
+            files.filter(move |(path, _)| !is_index(&path[root.len()..])).map(|(_, file)| file)
+        };
+        let has_objects = |side| objects().any(|file| file.exists(side));
         root.ends_with('/')
             && head.is_some_and(|file| file.exists(target.other()))
-            && !objects.any(|(path, file)| {
-                let is_index = path.contains("/info/") || path.contains("/multi-pack-index");
-                !is_index && file.local_cid.is_some() && file.remote.is_some() && file.differs()
-            })
+            && (has_objects(target.other()) || !has_objects(target))
+            && !objects().any(|it| it.local_cid.is_some() && it.remote.is_some() && it.differs())
     }
 
     fn is_mass_change(&self, ledger: &Ledger, burst: &Burst, reason: Reason) -> bool {
