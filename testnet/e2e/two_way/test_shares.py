@@ -198,6 +198,19 @@ def test_share_name_reused_one_way(fixture: Fixture) -> None:
     assert "client/" in warnings
 
 
+def test_share_recreated_one_way(fixture: Fixture) -> None:
+    """A build keeps its folder's shares, and an unrelated directory does not inherit them."""
+    owner = fixture.computer("desktop")
+    owner.write({"client/offer": b"offer", "site/index": b"old", "site/assets/1": b"old"})
+    owner.shoal("sync", owner.folder, owner.remote)
+    for name in ("client/", "site/assets/", "site/"):
+        open_to_others(fixture, name)
+        shutil.rmtree(owner.folder / name)
+    owner.write({"client/salary": b"private", "site/index": b"new", "site/assets/2": b"new"})
+    assert "client/" in owner.shoal("sync", owner.folder, owner.remote).stderr
+    assert_open(fixture, "site/assets/", "site/")
+
+
 def test_share_file_identity(fixture: Fixture) -> None:
     owner = fixture.computer("desktop")
     owner.write({"form": b"blank", "scan1": b"first", "scan2": b"second", "offer": b"offer", "pay": b"private"})
@@ -214,7 +227,7 @@ def test_share_file_identity(fixture: Fixture) -> None:
     assert fixture.get("scan0") == b"first"
 
 
-def test_share_late_changes(fixture: Fixture) -> None:
+def test_share_late_changes(fixture: Fixture, new_file: str = "tax/form") -> None:
     """An offline computer's changes to a renamed folder do not reach the recipients of its namesake."""
     laptop, desktop = fixture.pair({"tax/return": b"return", "trip/a": b"a", "trip/b": b"b"})
     open_to_others(fixture, "trip/")
@@ -223,10 +236,14 @@ def test_share_late_changes(fixture: Fixture) -> None:
     (desktop.folder / "best").mkdir()
     desktop.rename("trip/a", "best/a")
     desktop.sync()
-    fixture.put("tax/form", b"for the adviser")
+    fixture.put(new_file, b"for the adviser")
     open_to_others(fixture, "tax/")
     assert "tax/" in laptop.sync().stderr
     assert_open(fixture, "trip/")
+
+
+def test_share_late_changes_same_names(fixture: Fixture) -> None:
+    test_share_late_changes(fixture, "tax/return")
 
 
 def test_share_restored(fixture: Fixture) -> None:

@@ -137,15 +137,26 @@ impl View {
     /// Finds the folders that were renamed in the bucket. Their objects move one by one, so this
     /// returns the paths of the renames that may not have ended.
     pub fn find_directory_moves(&mut self, ledger: &Ledger) -> Vec<String> {
-        let leaving = self.files.iter().filter(|(_, it)| it.local.is_some() && it.remote.is_none());
-        let old_names: Renames<'_> = leaving
-            .filter_map(|(path, it)| Some((Likeness::Content(it.base?.remote_cid), path.as_str())))
-            .collect();
+        // A new folder may have reused every old name, so replaced objects are a second choice.
+        let old_names = [false, true].map(|is_replaced| -> Renames<'_> {
+            let leaving = self.files.iter().filter(|(_, it)| {
+                it.local.is_some()
+                    && it.remote.is_some() == is_replaced
+                    && it.has_changed(Target::Remote)
+            });
+            leaving
+                .filter_map(|(path, it)| {
+                    Some((Likeness::Content(it.base?.remote_cid), path.as_str()))
+                })
+                .collect()
+        });
         let mut candidates: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
         for (new, file) in
             self.files.iter().filter(|(_, it)| it.local.is_none() && it.base.is_none())
         {
-            let old = file.remote.and_then(|it| old_names.closest(Likeness::Content(it.cid), new));
+            let old = old_names
+                .iter()
+                .find_map(|it| it.closest(Likeness::Content(file.remote?.cid), new));
             let Some(old) = old else { continue };
             for from in parents(old) {
                 if let Some(to) = new.strip_suffix(&old[from.len()..])

@@ -22,6 +22,12 @@ impl DirectoryId {
         Self { file_system, inode: file_number(path, metadata), created }
     }
 
+    /// Whether this directory was created after `old` on the same file system. A mount or a
+    /// renumbered inode does not count.
+    pub(crate) fn is_successor_of(self, old: Self) -> bool {
+        self.file_system == old.file_system && old.created.is_some() && self.created > old.created
+    }
+
     /// Returns an identity that also survives a renumbering of devices, if possible. A creation
     /// time with nanoseconds is unique without the file system's ID.
     pub(crate) fn persistent(path: &Path) -> Option<Self> {

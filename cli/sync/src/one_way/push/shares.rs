@@ -1,13 +1,16 @@
-//! Ends the shares of renamed directories. An upload copies by name, so a share cannot follow its
-//! directory, and would show the files of the next one with that name.
+//! Ends the shares of renamed and replaced directories. An upload copies by name, so a share cannot
+//! follow its directory, and would show the files of the next one with that name.
 //!
-//! A directory that is deleted and created again, as by a build, counts as the same one.
+//! A build deletes its output directory and creates it again. That counts as the same directory if
+//! it repeats the name of a stored file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
+use cli_base::target::parents;
 use cli_client::moves::end_sharing;
 use cli_transfer::is_transient;
+use cli_transfer::remote::RemoteFiles;
 use cli_transfer::scan::Scan;
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
@@ -16,11 +19,16 @@ use crate::one_way::SyncContext;
 use crate::one_way::baseline::{Baseline, Layout, ROOT};
 
 /// Must run before the uploads, and before the baseline is saved.
-pub(super) async fn end_for_renamed(sync: SyncContext<'_>, scan: &Scan) -> Result<(), Fault> {
+pub(super) async fn end_for_reused_names(
+    sync: SyncContext<'_>,
+    scan: &Scan,
+    remote: &RemoteFiles,
+) -> Result<(), Fault> {
     let old = Baseline::load(sync).layout.directories;
     let old_paths: BTreeMap<_, _> = old.iter().map(|(path, id)| (*id, path)).collect();
     let resolve = |path: &str| fs::canonicalize(sync.directory.join(path)).ok();
     let mut folders = Scope::default();
+    let mut recreated = Scope::default();
     for (path, id) in Layout::of(sync.directory, scan.directories()).await?.directories {
         if let Some(from) = old_paths.get(&id).copied()
             && id.created.is_some()
@@ -29,7 +37,18 @@ pub(super) async fn end_for_renamed(sync: SyncContext<'_>, scan: &Scan) -> Resul
         {
             folders.paths.insert(from.clone());
             folders.paths.extend(old.contains_key(&path).then_some(path));
+        } else if old.get(&path).is_some_and(|old| id.is_successor_of(*old)) {
+            recreated.paths.insert(path);
         }
+    }
+    if !recreated.paths.is_empty() && !recreated.paths.contains(ROOT) {
+        let [with_stored, with_new] = [true, false].map(|is_stored| -> BTreeSet<&str> {
+            let files = scan.files().filter(|(path, _)| remote.contains_key(*path) == is_stored);
+            files.flat_map(|(path, _)| parents(path)).collect()
+        });
+        let replaced =
+            recreated.roots().filter(|it| with_new.contains(it) && !with_stored.contains(it));
+        folders.paths.extend(replaced.map(str::to_owned));
     }
     let report = sync.options.report;
     for folder in folders.roots().filter(|path| *path != ROOT) {
