@@ -105,6 +105,21 @@ def test_open_log(fixture: Fixture) -> None:
         converge(laptop, desktop, {"log": b"12", "note": b"note"})
 
 
+def test_document_being_saved(fixture: Fixture) -> None:
+    """During a save, only its lock file shows that LibreOffice uses a document. A stale one holds nothing."""
+    laptop, desktop = fixture.pair({"a/letter": b"old", "crashed": b"old"})
+    laptop.write({"a/.~lock.letter#": b"ann", ".~lock.crashed#": b"ann"})
+    os.utime(laptop.folder / ".~lock.crashed#", (0, time.time() - 3600))
+    desktop.write({"a/letter": b"desktop", "crashed": b"new"})
+    desktop.sync()
+    laptop.sync(status=4)
+    assert waiting(laptop) == {"a/letter"} and laptop.read("crashed") == b"new"
+    laptop.write({"a/letter": b"laptop"})
+    laptop.delete("a/.~lock.letter#", ".~lock.crashed#")
+    converge(laptop, desktop)
+    assert set(desktop.files().values()) == {b"desktop", b"laptop", b"new"}
+
+
 def test_repository(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair({"note": b"note"})
     commit(laptop, "first", count=30)

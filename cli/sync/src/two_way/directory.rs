@@ -27,6 +27,7 @@ use protocol_base::{Cid, Fault, Kind};
 
 use super::conflict;
 use super::ignore_files::{IgnoreFiles, is_absence};
+use super::in_use::files_in_use;
 use super::journal::{Journal, LOCK_FILE};
 use super::privacy::{Privacy, close_to_others, is_in_private_folder};
 use super::scan::{Abilities, Scanner};
@@ -241,17 +242,9 @@ impl LocalSide for Directory<'_> {
             .map_err(|error| io_fault("cannot read", &self.root.join(path), &error))
     }
 
-    async fn open_for_writing(&self, mut paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
+    async fn open_for_writing(&self, paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
         let root = self.root.clone();
-        if System::CURRENT != System::MacOs {
-            return blocking(move || Ok(platform::open_for_writing(&root, &paths))).await;
-        }
-        // macOS does not show writers, but a database removes or empties its log when it closes.
-        paths.retain(|path| {
-            (path.ends_with("-wal") || path.ends_with("-journal"))
-                && root.join(path).metadata().is_ok_and(|found| found.len() > 0)
-        });
-        Ok(paths.into_iter().collect())
+        blocking(move || Ok(files_in_use(&root, &paths))).await
     }
 
     async fn flush(&self, paths: Vec<String>) -> Result<(), Fault> {

@@ -11,6 +11,7 @@ mod directory;
 mod engine;
 mod home;
 mod ignore_files;
+mod in_use;
 mod journal;
 mod listing;
 #[cfg(test)]
