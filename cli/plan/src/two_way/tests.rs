@@ -196,8 +196,11 @@ fn a_mass_change_counts_recent_files_but_not_confirmed_ones() {
 fn a_branch_switch_is_no_mass_change_unless_git_objects_are_rewritten_too() {
     for (head, object, is_held) in [("b", "-", false), ("a", "a", true), ("b", "b", true)] {
         let mut work = changed(0..12, "y", 14);
-        let git =
-            view(&[("p/.git/HEAD", [head, "a", "a"]), ("p/.git/objects/1", [object, "a", "a"])]);
+        let git = view(&[
+            ("p/.git/HEAD", [head, "a", "a"]),
+            ("p/.git/objects/1", [object, "a", "a"]),
+            ("p/.git/objects/pack/1", ["c", "c", "c"]),
+        ]);
         work.files.extend(git.files);
         work.groups.insert("p/.git/".into(), Group::default());
         assert_eq!(!held(work, &mut Ledger::default()).is_empty(), is_held, "{head} {object}");
