@@ -38,7 +38,11 @@ impl View {
     }
 
     fn separate_folders(&mut self, hidden: &mut BTreeSet<u64>) {
-        let replaced = self.folders.iter().filter(|(_, it)| it.is_replaced());
+        // Vacating a directory inside a repository would store a set that lacks its files.
+        let replaced = self
+            .folders
+            .iter()
+            .filter(|(path, it)| it.is_replaced() && !self.root_of(path).ends_with('/'));
         let replaced: BTreeSet<String> = replaced.map(|(path, _)| path.clone()).collect();
         let is_in_replaced = |path: &str| parents(path).any(|it| replaced.contains(it));
         // A move that has begun has already recorded the directory under its new name.
@@ -64,7 +68,7 @@ impl View {
                 new_name.into_iter().chain([path]).for_each(|it| self.pause_subtree(it));
             } else if can_move {
                 self.vacate_folder(path, hidden);
-            } else if !self.root_of(path).ends_with('/') {
+            } else {
                 self.replaced.push(format!("{path}/"));
             }
         }

@@ -20,10 +20,21 @@ const SHORT_PATH_BYTES: usize = 128;
 
 type Entries = BTreeMap<String, LocalEntry>;
 
-fn files_of(entries: &Entries) -> impl Iterator<Item = (&String, &LocalFile)> {
-    entries.iter().filter_map(|(path, entry)| {
+fn files_of<'a>(
+    entries: impl IntoIterator<Item = (&'a String, &'a LocalEntry)>,
+) -> impl Iterator<Item = (&'a String, &'a LocalFile)> {
+    entries.into_iter().filter_map(|(path, entry)| {
         if let LocalEntry::File(file) = entry { Some((path, file)) } else { None }
     })
+}
+
+/// Returns the path and stamp of each local file of a group.
+fn stamps<'a>(entries: &'a Entries, root: &str) -> Vec<(&'a String, u64)> {
+    let members: Vec<_> = match root.strip_suffix('/') {
+        Some(directory) => entries.range(below(directory)).collect(),
+        None => extent(root).iter().filter_map(|path| entries.get_key_value(path)).collect(),
+    };
+    files_of(members).map(|(path, file)| (path, file.stamp)).collect()
 }
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
@@ -161,6 +172,29 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
         }
         Ok(open)
+    }
+
+    /// Pauses each changed group that a second scan shows differently. A commit can begin and end
+    /// during a scan, which then lists only some of its files.
+    pub(super) async fn pause_changing_groups(
+        &self,
+        view: &mut View,
+        entries: &Entries,
+    ) -> Result<(), Fault> {
+        let is_due = |path: &String| !view.files[path].is_paused && view.files[path].differs();
+        let due = view.groups.iter().filter(|(_, group)| group.members.iter().any(is_due));
+        let roots: Vec<String> = due.map(|(root, _)| root.clone()).collect();
+        if roots.is_empty() {
+            return Ok(());
+        }
+        let later = self.list(roots.iter().flat_map(|root| extent(root)).collect()).await?;
+        for root in roots.iter().filter(|root| stamps(entries, root) != stamps(&later, root)) {
+            view.pause_group(root);
+            let mut agenda = self.agenda.borrow_mut();
+            agenda.unsettled += 1;
+            extent(root).into_iter().for_each(|path| agenda.postpone(path));
+        }
+        Ok(())
     }
 
     pub(super) async fn open_files(&self, paths: Vec<String>) -> Result<BTreeSet<String>, Fault> {
@@ -355,7 +389,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     fn forget_folders(&self, path: &str) -> Vec<Record> {
         let ledger = self.ledger.borrow();
         let folders = ledger.folders.get(path).into_iter().chain(ledger.folders.range(below(path)));
-        folders.map(|path| Record::Folder(path.clone(), false)).collect()
+        // An identity that stayed would make the sync's own rename look like the user's.
+        let ids =
+            subtree(&ledger.folder_ids, path).map(|(path, _)| Record::NoFolderId(path.clone()));
+        folders.map(|path| Record::Folder(path.clone(), false)).chain(ids).collect()
     }
 
     /// Renames a directory, which keeps its mode and whatever does not sync in it.

@@ -43,8 +43,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.commit(ignored)?;
         self.pause(&mut view, is_unsettled);
         let open = self.hold_busy_groups(&mut view, &local.entries).await?;
-        drop(local);
         view.pause_whole_groups();
+        self.pause_changing_groups(&mut view, &local.entries).await?;
+        drop(local);
         for batch in view.unhashed().chunks(HASHED_FILES_MAX) {
             self.hash(&mut view, batch).await?;
         }

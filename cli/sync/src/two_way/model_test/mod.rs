@@ -67,6 +67,12 @@ fn programs_see_only_whole_groups_and_lose_no_commit() {
 }
 
 #[test]
+#[ignore = "long"]
+fn stored_repositories_stay_whole_in_rare_races() {
+    check(DEFAULT_SEEDS, false, programs::databases_and_repositories);
+}
+
+#[test]
 fn a_share_never_shows_another_directory() {
     check(QUICK_SEEDS, true, shares::reused_names);
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use cli_plan::two_way::groups::root_of;
+use cli_plan::two_way::groups::{Group, root_of};
 use protocol_base::Cid;
 
 use super::run::{Run, Violation};
-use super::world::{Computer, World};
+use super::world::{Computer, Disk, World};
 
 /// Each group's root and members, with the anchor first.
 const GROUPS: [(&str, [&str; 3]); 2] =
@@ -59,6 +59,35 @@ impl World {
         if self.random.chance(2, 3) {
             self.trace.push(format!("program {index} ends"));
             self.computers[index].handle = None;
+        }
+    }
+
+    /// Returns what a scan sees. A running Git may commit after the scan has passed the objects.
+    pub(super) fn scan_beside_program(&mut self, index: usize) -> Disk {
+        let list = |computer: &Computer| -> Disk {
+            computer.visible().map(|(path, entry)| (path.clone(), *entry)).collect()
+        };
+        let mut seen = list(&self.computers[index]);
+        if self.computers[index].handle.is_some() && self.misfortune(3) {
+            self.run_program(index);
+            let is_passed = |path: &str| path.starts_with("p/.git/objects");
+            seen.retain(|path, _| is_passed(path));
+            seen.extend(list(&self.computers[index]).into_iter().filter(|it| !is_passed(&it.0)));
+        }
+        seen
+    }
+
+    /// Another computer may download a complete repository at any moment.
+    pub(super) fn check_stored_repository(&mut self) {
+        let (root, names) = GROUPS[1];
+        let stored =
+            |name: &str| Some((name.to_owned(), self.objects.get(&format!("{root}{name}"))?.cid));
+        let set: Set = names.into_iter().filter_map(stored).collect();
+        if !set.is_empty()
+            && Group::new(root, Vec::new(), &self.objects).is_complete
+            && !self.committed.contains(&set)
+        {
+            self.violation = Some(Violation::MixedGroup);
         }
     }
 

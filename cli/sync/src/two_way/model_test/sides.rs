@@ -67,6 +67,7 @@ impl ModelSide {
             return Err(outage());
         }
         self.world.borrow_mut().apply(&format!("sync {}", self.index), request)?;
+        self.world.borrow_mut().check_stored_repository();
         self.connect().await?;
         if self.world.borrow_mut().misfortune(15) { Err(outage()) } else { Ok(()) }
     }
@@ -99,9 +100,12 @@ impl LocalSide for ModelSide {
         rules: &Arc<IgnoreRules>,
     ) -> Result<LocalListing, Fault> {
         pause().await;
-        let computer = self.computer(None)?;
+        drop(self.computer(None)?);
+        let mut world = self.world.borrow_mut();
+        let seen = world.scan_beside_program(self.index);
+        let computer = &world.computers[self.index];
         let mut listing = LocalListing::default();
-        for (path, entry) in computer.visible() {
+        for (path, entry) in &seen {
             if scope.is_some_and(|it| !it.touches(path))
                 || parents(path).any(|it| rules.ignores(it, true))
             {
