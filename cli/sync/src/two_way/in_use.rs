@@ -21,7 +21,7 @@ pub(super) fn files_in_use(root: &Path, paths: &[String]) -> BTreeSet<String> {
 }
 
 /// LibreOffice closes a document while it saves, and then renames the result over whatever has that
-/// name. It creates its lock file anew at the start of each save.
+/// name. It recreates its lock file at the start of each save.
 #[expect(clippy::disallowed_methods, reason = "file times come from the system clock")]
 fn is_being_saved(root: &Path, path: &str) -> bool {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
