@@ -2,10 +2,12 @@
 //! characters, or a reason to skip it.
 #![no_main]
 
-use node_extract::formats::test_zip::{relationships, zip};
+use node_extract::formats::test_zip::{compound_file, relationships, zip};
 use node_extract::formats::{Format, clean_pages, parse, sniff};
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{PAGE_BREAK, SkipReason, Text};
+
+const EPUB_ROOT: &str = "<rootfile full-path='a'/>";
 
 fn check(result: Result<Text, SkipReason>, has_pages: bool) {
     let Ok(Text { body, .. }) = result else { return };
@@ -21,6 +23,15 @@ fn workbook(xml: &str) -> Vec<u8> {
         ("xl/_rels/workbook.xml.rels", &related),
         ("xl/a", xml),
     ])
+}
+
+fn formatted_cell(text: &str) -> Vec<u8> {
+    let (number, code) = text.split_once(' ').unwrap_or(("1234.5", text));
+    workbook(&format!("<numFmt formatCode='{code}'/><c><v>{number}</v></c>"))
+}
+
+fn ole(names: [&str; 2], content: &[u8]) -> Vec<u8> {
+    compound_file(&names.map(|name| (name, content)))
 }
 
 fn pdf(content: &str) -> Vec<u8> {
@@ -42,7 +53,7 @@ fn pdf(content: &str) -> Vec<u8> {
 fn run(input: &[u8]) {
     let Some((selector, bytes)) = input.split_first() else { return };
     let text: &str = &String::from_utf8_lossy(bytes);
-    let (format, file) = match selector % 8 {
+    let (format, file) = match selector % 15 {
         0 => (sniff(bytes).unwrap_or(Format::Plain), bytes.to_vec()),
         1 => (Format::Html, bytes.to_vec()),
         2 => (Format::Mail, bytes.to_vec()),
@@ -50,9 +61,16 @@ fn run(input: &[u8]) {
         4 => (Format::Zip, zip(&[("word/document.xml", text), ("_rels/.rels", text)])),
         5 => (Format::Zip, workbook(text)),
         6 => (Format::Pdf, pdf(&format!("BT /F 9 Tf {text}"))),
+        8 => (Format::Rtf, bytes.to_vec()),
+        9 => (Format::Ole, ole(["WordDocument", "0Table"], bytes)),
+        10 => (Format::Ole, compound_file(&[("Workbook", bytes)])),
+        11 => (Format::Ole, ole(["PowerPoint Document", "Current User"], bytes)),
+        12 => (Format::Ole, ole(["__properties_version1.0", "__substg1.0_10090102"], bytes)),
+        13 => (Format::Zip, zip(&[("META-INF/container.xml", EPUB_ROOT), ("a", text)])),
+        14 => (Format::Zip, formatted_cell(text)),
         _ => return check(clean_pages(text), true),
     };
-    check(parse(format, &file), format == Format::Pdf);
+    check(parse(format, &file).text, format == Format::Pdf);
 }
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

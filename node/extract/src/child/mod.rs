@@ -2,8 +2,9 @@
 //! runs the built-in parsers or replaces itself with a system program.
 //!
 //! Its command line is `shoald --parser-process PARENT_PID CPU_SECONDS`, followed by nothing for a
-//! document, by `--thumbnail EDGE IMAGE_BYTES`, or by `[--media] PROGRAM ARGUMENT...`. The parent runs
-//! its own executable, so neither this nor the output needs a version.
+//! document, by `--thumbnail EDGE IMAGE_BYTES`, by `--grey EDGE`, or by
+//! `[--media] PROGRAM ARGUMENT...`. The parent runs its own executable, so neither this nor the
+//! output needs a version.
 
 pub(crate) mod files;
 mod resources;
@@ -19,7 +20,7 @@ use anyhow::Context;
 use protocol_federation::text::SkipReason;
 use tokio_util::sync::CancellationToken;
 
-use crate::formats;
+use crate::formats::{self, Parsed};
 use crate::images::{self, ColourSpace};
 use system_calls::Profile;
 
@@ -28,6 +29,9 @@ pub(crate) const FLAG: &str = "--parser-process";
 
 /// Selects the built-in image decoders.
 pub(crate) const THUMBNAIL_FLAG: &str = "--thumbnail";
+
+/// Selects the same decoders, to prepare a picture for text recognition.
+pub(crate) const GREY_FLAG: &str = "--grey";
 
 /// Precedes a program that needs the filter for media decoders.
 pub(crate) const MEDIA_FLAG: &str = "--media";
@@ -68,6 +72,12 @@ fn run(mut arguments: ArgsOs) -> anyhow::Result<()> {
         let image_bytes = number(&mut arguments).context("the image's length is missing")?;
         return render_standard_input(edge as usize, image_bytes as usize);
     }
+    if first == GREY_FLAG {
+        system_calls::restrict(Profile::BuiltIn)?;
+        let edge = number(&mut arguments).context("the picture's size is missing")?;
+        // Without output, the parent leaves the picture to tesseract's own decoders.
+        return write_output(&images::grey(&read_input()?, edge as usize).unwrap_or_default());
+    }
     let (profile, program) = if first == MEDIA_FLAG {
         (Profile::Media, arguments.next().context("the program is missing")?)
     } else {
@@ -84,13 +94,22 @@ fn number(arguments: &mut ArgsOs) -> Option<u32> {
     arguments.next()?.to_str()?.parse().ok()
 }
 
-fn parse_standard_input() -> anyhow::Result<()> {
+fn read_input() -> anyhow::Result<Vec<u8>> {
     let mut file = Vec::new();
     io::stdin().read_to_end(&mut file).context("cannot read the file")?;
-    let outcome = formats::sniff(&file[..file.len().min(formats::SNIFF_BYTES)])
-        .ok_or(SkipReason::Unsupported)
-        .and_then(|format| formats::parse(format, &file));
-    write_output(&postcard::to_stdvec(&outcome)?)
+    Ok(file)
+}
+
+/// Prints the text, the length of each attachment, and then the attachments.
+fn parse_standard_input() -> anyhow::Result<()> {
+    let file = read_input()?;
+    let Parsed { text, attachments } = match formats::sniff(&file) {
+        Some(format) => formats::parse(format, &file),
+        None => Parsed { text: Err(SkipReason::Unsupported), attachments: Vec::new() },
+    };
+    let lengths: Vec<u64> = attachments.iter().map(|file| file.len() as u64).collect();
+    write_output(&postcard::to_stdvec(&(text, lengths))?)?;
+    attachments.iter().try_for_each(|file| write_output(file))
 }
 
 /// If the image was converted from a HEIF file, the content of that file's `colr` box follows it.

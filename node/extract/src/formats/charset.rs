@@ -25,6 +25,18 @@ pub(super) fn decode_markup(bytes: &[u8]) -> Cow<'_, str> {
     evident(bytes).or_else(|| declared(bytes)).unwrap_or_else(|| guessed(bytes)).decode(bytes).0
 }
 
+/// Returns the encoding of a Windows code page.
+pub(super) fn code_page(number: usize) -> Option<&'static Encoding> {
+    match number {
+        932 => Some(encoding_rs::SHIFT_JIS),
+        936 => Some(encoding_rs::GBK),
+        949 => Some(encoding_rs::EUC_KR),
+        950 => Some(encoding_rs::BIG5),
+        10_000 => Some(encoding_rs::MACINTOSH),
+        _ => Encoding::for_label(format!("windows-{number}").as_bytes()),
+    }
+}
+
 /// Returns whether a byte is a control character that neither text nor terminal logs use.
 fn is_foreign(byte: u8) -> bool {
     matches!(byte, 0..=7 | 0x0e..=0x1a | 0x1c..=0x1f)

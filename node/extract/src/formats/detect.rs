@@ -2,6 +2,7 @@
 //! loses no words.
 
 use super::{charset, mail, prefix};
+use crate::images::{self, MediaFormat};
 
 /// The length of the head that [`sniff`] examines.
 pub const SNIFF_BYTES: usize = 8 << 10;
@@ -22,10 +23,13 @@ pub enum Format {
     Pdf,
     /// An image that text recognition can read.
     Picture,
-    /// A ZIP archive, which may be an Office Open XML or OpenDocument file.
+    /// A HEIC photo, which a system program must decode first.
+    Heif,
+    /// A ZIP archive, which may be an Office Open XML, OpenDocument or EPUB file.
     Zip,
-    /// An OLE compound file, which may be a password-protected Office file.
+    /// An OLE compound file, such as doc, xls, ppt, msg or a password-protected docx.
     Ole,
+    Rtf,
     /// OpenDocument as a single XML file.
     FlatOpenDocument,
     Html,
@@ -47,7 +51,11 @@ pub fn sniff(head: &[u8]) -> Option<Format> {
     } else if starts(b"\x89PNG") || starts(b"\xff\xd8\xff") || starts(b"II*\0") || starts(b"MM\0*")
     {
         Some(Format::Picture)
-    } else if starts(b"{\\rtf") || starts(b"%!PS") {
+    } else if images::sniff(head) == Ok(MediaFormat::Heif) {
+        Some(Format::Heif)
+    } else if starts(b"{\\rtf") {
+        Some(Format::Rtf)
+    } else if starts(b"%!PS") {
         None
     } else if mail::is_mail(head) {
         Some(Format::Mail)

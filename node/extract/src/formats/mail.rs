@@ -9,10 +9,10 @@ use mail_parser::parsers::MessageStream;
 use mail_parser::{Encoding, Message, MessageParser, MessagePart, MimeHeaders as _, PartType};
 use protocol_federation::text::SkipReason;
 
-use super::{Budget, Output, SNIFF_BYTES, charset, html, sniff};
+use super::{Budget, Format, Output, SNIFF_BYTES, charset, html, sniff};
 
 /// The number of messages inside one another that are read.
-const DEPTH_MAX: usize = 8;
+pub(super) const DEPTH_MAX: usize = 8;
 
 const SHOWN_HEADERS: &[&str] =
     &["From", "Sender", "Reply-To", "To", "Cc", "Bcc", "Date", "Subject", "Keywords", "Comments"];
@@ -112,6 +112,10 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
         match &part.body {
             PartType::Text(text) => match misdecoded_body(message, part, text) {
                 Some(bytes) => read_attachment(&bytes, depth + 1, budget, output),
+                // Mail programs also label RTF and other documents as text.
+                None if part.attachment_name().is_some() && sniff(text.as_bytes()).is_some() => {
+                    read_attachment(text.as_bytes(), depth + 1, budget, output);
+                }
                 None => {
                     plain = text;
                     output.push(text);
@@ -134,7 +138,7 @@ fn read_message(message: &Message<'_>, depth: usize, budget: &Budget, output: &m
 
 /// Returns whether an HTML body has no word that the plain one lacks. It cannot be skipped unread,
 /// because senders often make the plain body a mere placeholder.
-fn repeats(markup: &str, plain: &str) -> bool {
+pub(super) fn repeats(markup: &str, plain: &str) -> bool {
     fn words(text: &str) -> BTreeSet<&str> {
         text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
     }
@@ -172,9 +176,13 @@ fn misdecoded_body(message: &Message<'_>, part: &MessagePart<'_>, text: &str) ->
 }
 
 /// An unreadable attachment does not cost the message its text.
-fn read_attachment(file: &[u8], depth: usize, budget: &Budget, output: &mut Output) {
-    let Some(format) = sniff(file) else { return };
-    if let Err(SkipReason::Damaged | SkipReason::Password | SkipReason::TooLarge) =
+pub(super) fn read_attachment(file: &[u8], depth: usize, budget: &Budget, output: &mut Output) {
+    // Outlook attaches the content of a signed message with this single header.
+    let signed = file.starts_with(b"Content-Type: multipart/signed").then_some(Format::Mail);
+    let Some(format) = signed.or_else(|| sniff(file)) else { return };
+    if matches!(format, Format::Pdf | Format::Picture | Format::Heif) {
+        output.attach(file);
+    } else if let Err(SkipReason::Damaged | SkipReason::Password | SkipReason::TooLarge) =
         super::read(format, file, depth, budget, output)
     {
         output.mark_truncated();

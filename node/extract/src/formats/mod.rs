@@ -9,8 +9,10 @@ mod formats_tests;
 mod html;
 mod mail;
 mod office;
+mod ole;
 mod output;
 mod pdf;
+mod rtf;
 #[cfg(any(test, feature = "test-zip"))]
 pub mod test_zip;
 
@@ -25,14 +27,26 @@ use output::Output;
 /// The compressed parts of one file, including its attachments, may expand to this size in total.
 const EXPANDED_BYTES_MAX: u64 = 256 << 20;
 
+/// The most PDFs and pictures that are read from one e-mail or mailbox.
+pub(crate) const ATTACHMENTS_MAX: usize = 2000;
+
 /// The part of a plain text file that is decoded. It fills the output in any encoding.
 const PLAIN_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
-/// Returns the text of a file. PDFs are read with the built-in parser.
-pub fn parse(format: Format, file: &[u8]) -> Result<Text, SkipReason> {
+/// What the built-in parsers found in a file.
+#[derive(Debug)]
+pub struct Parsed {
+    pub text: Result<Text, SkipReason>,
+    /// The distinct PDFs and pictures in an e-mail, unread because they may need system programs.
+    pub attachments: Vec<Vec<u8>>,
+}
+
+/// Reads a file. A PDF is read with the built-in parser.
+#[must_use]
+pub fn parse(format: Format, file: &[u8]) -> Parsed {
     let mut output = Output::new(format == Format::Pdf);
-    read(format, file, 0, &Budget::default(), &mut output)?;
-    output.finish()
+    let outcome = read(format, file, 0, &Budget::default(), &mut output);
+    Parsed { attachments: output.take_attachments(), text: outcome.and_then(|()| output.finish()) }
 }
 
 /// Normalises the output of `pdftotext` or `tesseract`, and keeps each [`PAGE_BREAK`].
@@ -60,9 +74,10 @@ fn read(
 ) -> Result<(), SkipReason> {
     match format {
         Format::Pdf => pdf::read(file, budget, output)?,
-        Format::Picture => return Err(SkipReason::NeedsOcr),
+        Format::Picture | Format::Heif => return Err(SkipReason::NeedsOcr),
         Format::Zip => office::read_zip(file, budget, output)?,
-        Format::Ole => return Err(office::ole_reason(file)),
+        Format::Ole => ole::read(file, depth, budget, output)?,
+        Format::Rtf => rtf::read(file, output)?,
         Format::FlatOpenDocument => office::read_flat(&charset::decode_markup(file), output)?,
         Format::Html => html::read(&charset::decode_markup(file), output),
         Format::Mail => mail::read(file, depth, budget, output),

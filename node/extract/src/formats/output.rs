@@ -4,17 +4,20 @@ use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{PAGE_BREAK, SkipReason, Text};
 use unicode_normalization::UnicodeNormalization as _;
 
+use super::ATTACHMENTS_MAX;
+
 const SOFT_HYPHEN: char = '\u{ad}';
 
 pub(super) struct Output {
     text: Text,
+    attachments: Vec<Vec<u8>>,
     has_pages: bool,
     is_full: bool,
 }
 
 impl Output {
     pub(super) fn new(has_pages: bool) -> Self {
-        Self { text: Text::default(), has_pages, is_full: false }
+        Self { text: Text::default(), attachments: Vec::new(), has_pages, is_full: false }
     }
 
     /// Returns whether further text is discarded, so that the parser can stop.
@@ -25,6 +28,19 @@ impl Output {
     /// Records that a part of the document was left out.
     pub(super) fn mark_truncated(&mut self) {
         self.text.is_truncated = true;
+    }
+
+    /// Sets an attachment aside for the parent process. Mailboxes repeat logos, so each is kept once.
+    pub(super) fn attach(&mut self, file: &[u8]) {
+        if self.attachments.len() == ATTACHMENTS_MAX {
+            self.mark_truncated();
+        } else if !self.attachments.iter().any(|earlier| earlier == file) {
+            self.attachments.push(file.to_vec());
+        }
+    }
+
+    pub(super) fn take_attachments(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.attachments)
     }
 
     /// Appends text, which continues the current word.

@@ -1,4 +1,4 @@
-//! Builds ZIP packages for the tests and the fuzz target.
+//! Builds ZIP packages and compound files for the tests and the fuzz target.
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a panic fails the test")]
 
 use std::io::Write as _;
@@ -29,4 +29,14 @@ pub fn relationships(targets: &[(&str, &str)]) -> String {
         format!("<Relationship Id='r{index}' Type='types/{kind}' Target='{target}'/>")
     });
     format!("<Relationships>{}</Relationships>", entries.collect::<String>())
+}
+
+/// Returns an OLE compound file that has each stream.
+pub fn compound_file(streams: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut file = cfb::CompoundFile::create(std::io::Cursor::new(Vec::new())).unwrap();
+    for (path, content) in streams {
+        file.create_storage_all(path.rsplit_once('/').unwrap_or_default().0).unwrap();
+        file.create_stream(path).unwrap().write_all(content).unwrap();
+    }
+    file.into_inner().into_inner()
 }

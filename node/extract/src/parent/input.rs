@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::formats::{self, Format, SNIFF_BYTES};
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The size of the chunks that are read from a [`Spool`]: the capacity of a pipe.
-const CHUNK_BYTES: usize = 64 << 10;
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 pub(super) struct Input<'a> {
     /// Bytes that come before `rest`.
@@ -40,6 +41,12 @@ impl<'a> Input<'a> {
 
     pub(super) fn from_bytes(head: Vec<u8>) -> Self {
         Self { head, ..Self::new(stream::empty().boxed()) }
+    }
+
+    pub(super) fn from_slice(bytes: &'a [u8]) -> Self {
+        Self::new(
+            stream::iter(bytes.chunks(CHUNK_BYTES).map(Bytes::copy_from_slice).map(Ok)).boxed(),
+        )
     }
 
     /// Identifies the format without consuming any bytes.
@@ -83,10 +90,17 @@ impl<'a> Input<'a> {
 pub(super) struct Spool(File);
 
 impl Spool {
-    pub(super) async fn fill(input: Input<'_>) -> Result<Self, Failure> {
+    pub(super) fn new() -> io::Result<Self> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
-        let descriptor = memfd_create("document", flags).map_err(io::Error::from)?;
-        let mut spool = Self(File::from(descriptor));
+        Ok(Self(File::from(memfd_create("document", flags)?)))
+    }
+
+    pub(super) fn writer(&mut self) -> &mut File {
+        &mut self.0
+    }
+
+    pub(super) async fn fill(input: Input<'_>) -> Result<Self, Failure> {
+        let mut spool = Self::new()?;
         spool.append(input).await?;
         Ok(spool)
     }
@@ -109,16 +123,27 @@ impl Spool {
         self.0.try_clone()
     }
 
+    /// Reads up to `length` bytes at `offset`.
+    pub(super) fn read(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        let read = self.0.read_at(&mut bytes, offset)?;
+        bytes.truncate(read);
+        Ok(bytes)
+    }
+
     pub(super) fn input(&self) -> Input<'_> {
-        let mut offset = 0;
+        self.range(0..u64::MAX)
+    }
+
+    /// Streams as much of `range` as the file has.
+    pub(super) fn range(&self, mut range: Range<u64>) -> Input<'_> {
         let mut read = move || -> Result<Option<Bytes>, Fault> {
-            let mut chunk = vec![0; CHUNK_BYTES];
-            let length = self.0.read_at(&mut chunk, offset).map_err(|error| {
+            let left = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+            let chunk = self.read(range.start, left.min(CHUNK_BYTES)).map_err(|error| {
                 Fault::new(Kind::Internal, format!("cannot read the file from memory: {error}"))
             })?;
-            chunk.truncate(length);
-            offset += length as u64;
-            Ok((length > 0).then(|| chunk.into()))
+            range.start += chunk.len() as u64;
+            Ok((!chunk.is_empty()).then(|| chunk.into()))
         };
         Input::new(stream::iter(std::iter::from_fn(move || read().transpose())).boxed())
     }

@@ -3,17 +3,21 @@
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{Extraction, PAGE_BREAK, SkipReason, Text, Tools};
 
-use super::Failure;
-use crate::formats;
+use super::{Failure, scans};
+use crate::formats::{self, Format};
 
 /// Decodes the result of the built-in parsers, and enforces what [`Text`] promises.
 pub(super) fn decode(bytes: &[u8], is_pdf: bool) -> Result<Text, SkipReason> {
     let outcome = postcard::from_bytes::<Result<Text, SkipReason>>(bytes);
     let mut text = outcome.map_err(|_| SkipReason::Crashed)??;
     text.body.retain(|c| !c.is_control() || c == '\n' || c == '\t' || (is_pdf && c == PAGE_BREAK));
+    Ok(bounded(text))
+}
+
+pub(super) fn bounded(mut text: Text) -> Text {
     text.is_truncated |= text.body.len() > TEXT_BYTES_MAX;
     text.body.truncate(text.body.floor_char_boundary(TEXT_BYTES_MAX));
-    Ok(text)
+    text
 }
 
 /// Normalises the output of a system program.
@@ -35,25 +39,24 @@ pub(super) async fn off_thread(
     }
 }
 
-/// Returns whether a page of a PDF may be a scan.
-pub(super) fn is_blank(page: &str) -> bool {
-    !page.contains(char::is_alphanumeric)
-}
-
 /// Adds the tools that could improve an outcome. They never include one of the peer's own `tools`,
 /// or the cluster would extract the file again and again.
 pub(super) fn extraction(
     mut outcome: Result<Text, SkipReason>,
-    is_pdf: bool,
+    format: Option<Format>,
     tools: Tools,
 ) -> Extraction {
+    let is_pdf = format == Some(Format::Pdf);
     let may_be_scanned = match &outcome {
-        Ok(text) => is_pdf && text.body.split_terminator(PAGE_BREAK).any(is_blank),
+        Ok(text) => is_pdf && text.body.split_terminator(PAGE_BREAK).any(scans::is_sparse),
         Err(reason) => *reason == SkipReason::NeedsOcr || (is_pdf && *reason == SkipReason::NoText),
     };
     let mut lacked = Tools::NONE;
     if is_pdf && !tools.contains(Tools::PDFTOTEXT) {
         lacked = Tools::PDFTOTEXT;
+    }
+    if format == Some(Format::Heif) && !tools.contains(Tools::HEIF) {
+        lacked = Tools::HEIF;
     }
     if may_be_scanned && !tools.contains(Tools::OCR) {
         lacked = lacked.union(Tools::OCR);
@@ -84,18 +87,25 @@ mod tests {
     #[test]
     fn a_result_lacks_only_missing_tools_that_could_improve_it() {
         let both = Tools::PDFTOTEXT.union(Tools::OCR);
-        for (outcome, is_pdf, tools, lacked) in [
-            (text("a"), false, Tools::NONE, Tools::NONE),
-            (text("a\x0c"), true, Tools::NONE, Tools::PDFTOTEXT),
-            (text("a\x0c"), true, Tools::PDFTOTEXT, Tools::NONE),
-            (text("a\x0c\x0c"), true, Tools::PDFTOTEXT, Tools::OCR),
-            (text("a\x0c\x0c"), true, both, Tools::NONE),
-            (Err(SkipReason::NoText), true, Tools::NONE, both),
-            (Err(SkipReason::NoText), false, Tools::NONE, Tools::NONE),
-            (Err(SkipReason::Crashed), true, Tools::NONE, Tools::PDFTOTEXT),
-            (Err(SkipReason::NeedsOcr), false, Tools::NONE, Tools::OCR),
+        let typeset = format!("{}\x0c", "a".repeat(1000));
+        for (outcome, format, tools, lacked) in [
+            (text("a"), Format::Plain, Tools::NONE, Tools::NONE),
+            (text(&typeset), Format::Pdf, Tools::NONE, Tools::PDFTOTEXT),
+            (text(&typeset), Format::Pdf, Tools::PDFTOTEXT, Tools::NONE),
+            (text(&format!("{typeset}\x0c")), Format::Pdf, Tools::PDFTOTEXT, Tools::OCR),
+            (text("1\x0c"), Format::Pdf, Tools::PDFTOTEXT, Tools::OCR),
+            (text("a\x0c\x0c"), Format::Pdf, both, Tools::NONE),
+            (Err(SkipReason::NoText), Format::Pdf, Tools::NONE, both),
+            (Err(SkipReason::NoText), Format::Plain, Tools::NONE, Tools::NONE),
+            (Err(SkipReason::Crashed), Format::Pdf, Tools::NONE, Tools::PDFTOTEXT),
+            (Err(SkipReason::NeedsOcr), Format::Picture, Tools::NONE, Tools::OCR),
+            (Err(SkipReason::NeedsOcr), Format::Heif, both, Tools::HEIF),
         ] {
-            assert_eq!(extraction(outcome.clone(), is_pdf, tools).lacked, lacked, "{outcome:?}");
+            assert_eq!(
+                extraction(outcome.clone(), Some(format), tools).lacked,
+                lacked,
+                "{outcome:?}"
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -11,13 +11,14 @@ use futures::future::try_join3;
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::{SkipReason, Text};
 use rustix::process::{Pid, getpriority_process, setpriority_process};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
-use super::input::Input;
+use super::input::{CHUNK_BYTES, Input};
+use super::programs::{Program, Programs};
 use super::watchdog::Watchdog;
 use super::{Failure, exit};
-use crate::child::{FLAG, MEDIA_FLAG, THUMBNAIL_FLAG};
+use crate::child::{FLAG, GREY_FLAG, MEDIA_FLAG, THUMBNAIL_FLAG};
 
 /// The text that is read from a parser. The margin is for white space that is removed later.
 pub(super) const RAW_TEXT_BYTES_MAX: usize = TEXT_BYTES_MAX + (1 << 20);
@@ -53,6 +54,26 @@ impl Printed {
     }
 }
 
+impl Programs {
+    /// Runs a system program. A failure is blamed on the file only if the program still works.
+    pub(super) async fn run(
+        &self,
+        program: Program,
+        arguments: &[&str],
+        input: Input<'_>,
+        output_bytes_max: usize,
+        time_left: &mut Duration,
+    ) -> Result<Printed, Failure> {
+        if time_left.is_zero() {
+            return Err(Failure::Skip(SkipReason::Timeout));
+        }
+        let path = self.path(program).map_err(Failure::retry)?;
+        let parser = Parser { output_bytes_max, ..Parser::program(&path, arguments) };
+        let outcome = Box::pin(parser.run(input, time_left)).await;
+        self.verify(program, outcome).await
+    }
+}
+
 impl Parser {
     pub(super) fn built_in() -> Self {
         Self {
@@ -81,13 +102,29 @@ impl Parser {
         Self { command: command.map(OsString::from).into(), ..Self::built_in() }
     }
 
+    pub(super) fn grey(edge: usize) -> Self {
+        Self { command: vec![GREY_FLAG.into(), edge.to_string().into()], ..Self::built_in() }
+    }
+
     /// Runs the parser and subtracts the time that it used from `time_left`. Dropping the future
     /// kills the process.
     pub(super) async fn run(
-        mut self,
+        self,
         input: Input<'_>,
         time_left: &mut Duration,
     ) -> Result<Printed, Failure> {
+        let mut bytes = Vec::new();
+        let is_truncated = self.run_into(input, time_left, &mut bytes).await?;
+        Ok(Printed { bytes, is_truncated })
+    }
+
+    /// Like [`Self::run`], but writes the output to `sink`. Returns whether it was cut off.
+    pub(super) async fn run_into(
+        mut self,
+        input: Input<'_>,
+        time_left: &mut Duration,
+        sink: &mut (dyn Write + Send),
+    ) -> Result<bool, Failure> {
         if time_left.is_zero() {
             return Err(Failure::Skip(SkipReason::Timeout));
         }
@@ -104,15 +141,15 @@ impl Parser {
         let stderr = child.stderr.take().expect("standard error is piped");
         let finished = try_join3(
             feed_and_wait(&mut child, input, &mut watchdog),
-            read_output(stdout, self.output_bytes_max),
+            read_output(stdout, self.output_bytes_max, sink),
             read_messages(stderr),
         )
         .await;
         *time_left = time_left.saturating_sub(watchdog.time_used());
-        let (status, printed, messages) = finished?;
+        let (status, is_truncated, messages) = finished?;
         // A parser whose output was cut off dies of the closed pipe.
-        if status.success() || printed.is_truncated {
-            return Ok(printed);
+        if status.success() || is_truncated {
+            return Ok(is_truncated);
         }
         Err(exit::classify(status, &messages, watchdog.peak_memory_bytes()))
     }
@@ -156,10 +193,18 @@ async fn feed_and_wait(
     Ok(watchdog.guard(child.wait()).await??)
 }
 
-async fn read_output(stdout: ChildStdout, bytes_max: usize) -> Result<Printed, Failure> {
-    let mut bytes = Vec::new();
-    stdout.take(bytes_max as u64).read_to_end(&mut bytes).await?;
-    Ok(Printed { is_truncated: bytes.len() == bytes_max, bytes })
+async fn read_output(
+    stdout: ChildStdout,
+    bytes_max: usize,
+    sink: &mut (dyn Write + Send),
+) -> Result<bool, Failure> {
+    let mut output = BufReader::with_capacity(CHUNK_BYTES, stdout).take(bytes_max as u64);
+    while let chunk @ [_, ..] = output.fill_buf().await? {
+        sink.write_all(chunk)?;
+        let length = chunk.len();
+        output.consume(length);
+    }
+    Ok(output.limit() == 0)
 }
 
 async fn read_messages(mut stderr: ChildStderr) -> Result<String, Failure> {

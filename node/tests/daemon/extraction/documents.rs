@@ -1,6 +1,7 @@
 //! Builds the documents that the extraction tests parse.
 
 use std::io::Write;
+use std::process::Command;
 
 use flate2::write::DeflateEncoder;
 use flate2::{Compression, Crc};
@@ -27,6 +28,24 @@ pub(super) fn scanned_page(image: &[u8]) -> String {
 
 pub(super) fn pdf(pages: &[String]) -> Vec<u8> {
     protocol_samples::documents::pdf_of_streams(pages, WIDTH, HEIGHT)
+}
+
+/// Returns a picture of a PDF's page at 144 dpi. `format` is an option of `pdftoppm`.
+pub(super) fn render(pdf: &[u8], format: &str) -> Vec<u8> {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(pdf).unwrap();
+    let output = Command::new("pdftoppm").args(["-r", "144", format]).arg(file.path()).output();
+    output.expect("poppler-utils is installed").stdout
+}
+
+pub(super) fn mail(attachments: &[&[u8]]) -> Vec<u8> {
+    let mut mail = "MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=b\n".to_owned();
+    for file in attachments {
+        mail += "\n--b\nContent-Type: application/octet-stream\n";
+        mail += "Content-Transfer-Encoding: quoted-printable\n\n";
+        mail.extend(file.iter().map(|byte| format!("={byte:02X}")));
+    }
+    (mail + "\n--b--\n").into()
 }
 
 /// Returns a Word file that expands to 2 GiB of white space. It repeats one compressed block,

@@ -1,6 +1,8 @@
 //! Tests that documents are parsed in confinement, and that a hostile one costs one skipped file.
 
 mod documents;
+mod programs;
+mod recognition;
 mod thumbnails;
 
 use std::fs::{self, File};
@@ -15,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::process::{Daemon, shoald};
-use documents::{decompression_bomb, pdf, scanned_page, text_page};
+use documents::{decompression_bomb, pdf, render, scanned_page, text_page};
 
 /// Shell commands that choose which system programs `shoald` finds.
 const REAL_PROGRAMS: &str = "true";
@@ -95,15 +97,9 @@ fn pdfs_are_read_without_pdftotext() {
 #[test]
 #[ignore = "needs tesseract, pdftoppm and pdftotext"]
 fn pictures_and_scanned_pages_are_recognised_if_ocr_is_on() {
-    let original = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&original, pdf(&[text_page("The harbour opens at seven")])).unwrap();
-    let render = |format: &str| {
-        let output =
-            Command::new("pdftoppm").args(["-r", "144", format]).arg(original.path()).output();
-        output.expect("poppler-utils is installed").stdout
-    };
-    let picture = render("-png");
-    let mixed = [text_page("cover"), scanned_page(&render("-gray"))];
+    let original = pdf(&[text_page("The harbour opens at seven")]);
+    let picture = render(&original, "-png");
+    let mixed = [text_page("cover"), scanned_page(&render(&original, "-gray"))];
     assert_fails(extract(REAL_PROGRAMS, &[], &picture), "needs_ocr: ");
     assert_fails(extract(REAL_PROGRAMS, &[], &pdf(&mixed[1..])), "needs_ocr: ");
 

@@ -6,25 +6,26 @@ use super::SkipReason;
 
 /// Extensions that are read whatever the content type says.
 const DOCUMENTS: &[&str] = &[
-    "csv", "docx", "eml", "htm", "html", "mbox", "md", "odg", "odp", "ods", "odt", "pdf", "pptx",
-    "txt", "xlsx",
+    "csv", "doc", "docx", "eml", "epub", "htm", "html", "mbox", "md", "msg", "odg", "odp", "ods",
+    "odt", "pdf", "ppt", "pptx", "rtf", "txt", "xls", "xlsx",
 ];
 
 /// The extensions and `image/` subtypes that text recognition reads.
-const PICTURES: &[&str] = &["bmp", "gif", "jpeg", "jpg", "png", "tif", "tiff", "webp"];
+const PICTURES: &[&str] =
+    &["bmp", "gif", "heic", "heif", "jpeg", "jpg", "png", "tif", "tiff", "webp"];
 
 const MEDIA: &[&str] = &[
-    "3gp", "aac", "aiff", "arw", "avi", "avif", "cr2", "cr3", "dng", "flac", "flv", "heic", "heif",
-    "ico", "jxl", "m2ts", "m4a", "m4b", "m4v", "mkv", "mov", "mp3", "mp4", "mpeg", "mpg", "nef",
-    "ogg", "ogv", "opus", "orf", "psd", "raf", "rw2", "vob", "wav", "webm", "wma", "wmv", "xcf",
+    "3gp", "aac", "aiff", "arw", "avi", "avif", "cr2", "cr3", "dng", "flac", "flv", "ico", "jxl",
+    "m2ts", "m4a", "m4b", "m4v", "mkv", "mov", "mp3", "mp4", "mpeg", "mpg", "nef", "ogg", "ogv",
+    "opus", "orf", "psd", "raf", "rw2", "vob", "wav", "webm", "wma", "wmv", "xcf",
 ];
 
 /// The extensions and `application/` subtypes of archives, disk images, programs and databases.
 const BINARIES: &[&str] = &[
-    "7z", "apk", "bz2", "bzip2", "cab", "class", "deb", "dll", "dmg", "dylib", "epub", "exe",
-    "gpg", "gz", "gzip", "img", "iso", "jar", "lz4", "msi", "o", "otf", "parquet", "pyc", "qcow2",
-    "rar", "rlib", "rpm", "so", "sqlite", "tar", "tgz", "ttf", "vdi", "vhd", "vhdx", "vmdk",
-    "wasm", "whl", "woff", "woff2", "xz", "zip", "zst", "zstd",
+    "7z", "apk", "bz2", "bzip2", "cab", "class", "deb", "dll", "dmg", "dylib", "exe", "gpg", "gz",
+    "gzip", "img", "iso", "jar", "lz4", "msi", "o", "otf", "parquet", "pyc", "qcow2", "rar",
+    "rlib", "rpm", "so", "sqlite", "tar", "tgz", "ttf", "vdi", "vhd", "vhdx", "vmdk", "wasm",
+    "whl", "woff", "woff2", "xz", "zip", "zst", "zstd",
 ];
 
 /// A larger `.ts` file is taken for an MPEG transport stream.
@@ -92,6 +93,8 @@ mod tests {
             ("notes.unknown", "", Candidate::Document),
             ("report.DOCX", "application/zip", Candidate::Document),
             ("main.ts", "video/mp2t", Candidate::Document),
+            ("book.epub", "application/zip", Candidate::Document),
+            ("letter.HEIC", "", Candidate::Picture),
             ("scan.JPG", "", Candidate::Picture),
             ("scan", "Image/PNG; a=b", Candidate::Picture),
             ("film.mkv", "text/plain", Candidate::UNSUPPORTED),

@@ -1,6 +1,7 @@
 //! Tests the parsers on generated documents.
 
 mod office;
+mod ole;
 mod pdf;
 mod text;
 
@@ -9,7 +10,7 @@ use protocol_federation::text::{SkipReason, Text};
 use super::{parse, sniff};
 
 fn extract(file: impl AsRef<[u8]>) -> Result<Text, SkipReason> {
-    parse(sniff(file.as_ref()).ok_or(SkipReason::Unsupported)?, file.as_ref())
+    parse(sniff(file.as_ref()).ok_or(SkipReason::Unsupported)?, file.as_ref()).text
 }
 
 /// Returns the text of a file that must be read completely.

@@ -3,7 +3,9 @@
 use protocol_federation::text::SkipReason;
 
 use super::{body, extract};
-use crate::formats::test_zip::{relationships, zip};
+use crate::formats::Output;
+use crate::formats::office::CellStyles;
+use crate::formats::test_zip::{compound_file, relationships, zip};
 
 fn paragraph(text: &str) -> String {
     format!("<w:p><w:r><w:t>{text}</w:t></w:r></w:p>")
@@ -57,7 +59,7 @@ fn xlsx_shows_sheet_names_strings_numbers_and_dates() {
         ("xl/b.xml", strings),
         ("xl/c.xml", styles),
     ]);
-    let expected = "P&L\nRent max_x\tdue\n19.99\t2024-01-01\t7%\t2024-01-01 18:00:00\tTRUE\n";
+    let expected = "P&L\nRent max_x\tdue\n20 days\t19.99\t2024-01-01\t7%\t1/1/24 18:00\t2024-01-01 18:00:00\tTRUE\n";
     assert_eq!(body(file), expected);
 }
 
@@ -93,11 +95,8 @@ fn open_document_is_read_packaged_and_flat() {
 
 #[test]
 fn unreadable_files_report_why() {
-    let mut ole = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1".to_vec();
-    ole.resize(1152, 0);
-    assert_eq!(extract(&ole), Err(SkipReason::Unsupported));
-    ole.extend("EncryptedPackage".encode_utf16().flat_map(u16::to_le_bytes));
-    assert_eq!(extract(ole), Err(SkipReason::Password));
+    assert_eq!(extract(compound_file(&[("Other", b"")])), Err(SkipReason::Unsupported));
+    assert_eq!(extract(compound_file(&[("EncryptedPackage", b"")])), Err(SkipReason::Password));
     let encrypted = zip(&[("META-INF/manifest.xml", "<manifest:encryption-data/>")]);
     assert_eq!(extract(encrypted), Err(SkipReason::Password));
     assert_eq!(extract(zip(&[("notes.txt", "words")])), Err(SkipReason::Unsupported));
@@ -125,4 +124,46 @@ fn a_formatted_cell_also_gives_its_value() {
         <table:table-cell office:value="7"><text:p>7</text:p></table:table-cell>
         </table:table-row></office:spreadsheet></office:document>"#;
     assert_eq!(body(sheet), "110,912\t110912\t7\n");
+}
+
+#[test]
+fn a_cell_reads_as_shown_and_then_as_its_value() {
+    for (code, stored, expected) in [
+        ("0.00", "49.9", "49.90\t49.9"),
+        ("0.00", "66.666", "66.67\t66.666"),
+        ("0.00", "1.005", "1.01\t1.005"),
+        ("0.0#", "0.5", "0.5"),
+        ("00000", "1067", "01067\t1067"),
+        ("#,##0.00\\ [$€-407];[Red]-0", "-1234.5", "-1,234.50 €\t-1234.5"),
+        ("0.0,,\"M\"", "2500000", "2.5M\t2500000"),
+        ("[<=9999999]###-####;(###) ###-####", "2025550123", "(202) 555-0123\t2025550123"),
+        ("0.0%", "0.1234", "12.3%\t12.34%"),
+        ("DD.MM.YYYY", "47924", "17.03.2031\t2031-03-17"),
+        ("ddd d mmmm;@", "47924", "Mon 17 March\t2031-03-17"),
+        ("h:mm AM/PM", "0.75", "6:00 PM\t18:00:00"),
+        ("[h]:mm", "1.5", "36:00\t1.5"),
+        ("General", "7.5", "7.5"),
+        ("yyyy", "1e300", "1e300"),
+    ] {
+        let mut styles = CellStyles::default();
+        styles.define(0, code);
+        let mut output = Output::new(false);
+        styles.push(0, stored, &mut output);
+        assert_eq!(output.finish().unwrap().body, expected, "{code}");
+    }
+}
+
+#[test]
+fn epub_follows_the_reading_order_unless_it_is_encrypted() {
+    let package = "<p><dc:title>Tides</dc:title><item id='a' href='a.html'/>
+        <item id='b' href='b%20c.html'/><itemref idref='b'/><itemref idref='a'/></p>";
+    let parts = [
+        ("META-INF/container.xml", "<rootfile full-path='OPS/book.opf'/>"),
+        ("OPS/book.opf", package),
+        ("OPS/a.html", "<p>last"),
+        ("OPS/b c.html", "<title/><p>caf&eacute;</p>"),
+        ("META-INF/encryption.xml", "<CipherReference URI='OPS/a.html'/>"),
+    ];
+    assert_eq!(body(zip(&parts[..4])), "Tides\ncafé\nlast\n");
+    assert_eq!(extract(zip(&parts)), Err(SkipReason::Password));
 }

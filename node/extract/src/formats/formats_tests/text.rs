@@ -6,6 +6,7 @@ use protocol_federation::text::SkipReason;
 
 use super::pdf::pdf;
 use super::{body, extract};
+use crate::formats::{Format, parse};
 
 #[test]
 fn text_is_read_in_the_encodings_that_people_save() {
@@ -52,7 +53,7 @@ fn text_that_resembles_another_format_loses_nothing() {
 fn other_data_is_not_text() {
     assert_eq!(extract((0..=255).collect::<Vec<u8>>()), Err(SkipReason::Unsupported));
     assert_eq!(extract([0_u8; 100]), Err(SkipReason::Unsupported));
-    assert_eq!(extract("{\\rtf1 words}"), Err(SkipReason::Unsupported));
+    assert_eq!(extract("%!PS words"), Err(SkipReason::Unsupported));
     assert_eq!(extract(b"\x89PNG\r\n\x1a\n"), Err(SkipReason::NeedsOcr));
     assert_eq!(extract(" \r\n"), Err(SkipReason::NoText));
 }
@@ -91,9 +92,12 @@ fn mail_with(content_type: &str, attachment: &[u8]) -> String {
 #[test]
 fn mail_yields_headers_bodies_and_attachments() {
     let start = "Subject: café\nHi\nmenu\n";
-    assert_eq!(body(mail_with("application/pdf", &pdf(&["(soup) Tj"]))), format!("{start}soup\n"));
+    let attached = pdf(&["(soup) Tj"]);
+    let parsed = parse(Format::Mail, mail_with("application/pdf", &attached).as_bytes());
+    assert_eq!(parsed.attachments, [attached]);
+    assert_eq!(body(mail_with("text/rtf", br"{\rtf1 soup}")), format!("{start}soup\n"));
     assert_eq!(body(mail_with("text/plain", b"\xff\xfet\0e\0a\0")), format!("{start}tea\n"));
-    let damaged = extract(mail_with("application/pdf", b"%PDF-1.7\n")).unwrap();
+    let damaged = extract(mail_with("application/zip", b"PK\x03\x04")).unwrap();
     assert_eq!(damaged.body, start);
     assert!(damaged.is_truncated);
 }
@@ -128,4 +132,17 @@ fn an_html_alternative_is_kept_only_if_it_adds_a_word() {
         );
         assert_eq!(body(message), expected);
     }
+}
+
+#[test]
+fn rtf_yields_its_visible_text_in_each_encoding() {
+    let fonts = r"{\fonttbl{\f1\fcharset204 Arial;}{\f2\fcharset128 Mincho;}}";
+    for (source, expected) in [
+        (r"{\b\*\cs7 Ca}f\-\'e9\par {\f1\'e4\'e0} {\f2\'8d`} \'e4", "Café\nда 港 ä"),
+        (r"\u8364\'80 \uc0\u-10179\u-9185 \{", "€ 🐟{"),
+        (r"a{\*\unknown no}{\deleted no}{\pict\bin2 }}no}b{\footnote note}c", "ab\nnote\nc"),
+    ] {
+        assert_eq!(body(format!(r"{{\rtf1{fonts}{source}}}")), expected);
+    }
+    assert_eq!(extract(r"{\rtf1".repeat(1000)), Err(SkipReason::TooLarge));
 }

@@ -1,11 +1,9 @@
 //! Reads the cells of an xlsx workbook, as one line per row.
 
-use std::collections::BTreeMap;
-
 use protocol_base::limits::TEXT_BYTES_MAX;
 use protocol_federation::text::SkipReason;
 
-use super::numbers::NumberStyle;
+use super::numbers::CellStyles;
 use super::package::Package;
 use super::xml::{Flow, Item, attribute};
 use crate::formats::Output;
@@ -17,8 +15,7 @@ const STRINGS_BYTES_MAX: usize = 16 * TEXT_BYTES_MAX;
 /// The tables that cells refer to by index.
 pub(super) struct Workbook {
     strings: Vec<String>,
-    styles: Vec<NumberStyle>,
-    counts_from_1904: bool,
+    styles: CellStyles,
 }
 
 /// Collects the text of a cell or shared string, without formulas and pronunciation guides.
@@ -43,7 +40,9 @@ impl CellValue {
 
 impl Workbook {
     pub(super) fn new(counts_from_1904: bool) -> Self {
-        Self { strings: Vec::new(), styles: Vec::new(), counts_from_1904 }
+        let mut styles = CellStyles::default();
+        styles.counts_from_1904 = counts_from_1904;
+        Self { strings: Vec::new(), styles }
     }
 
     pub(super) fn load_strings(
@@ -68,19 +67,17 @@ impl Workbook {
         package: &Package<'_>,
         path: &str,
     ) -> Result<(), SkipReason> {
-        let mut custom: BTreeMap<u16, NumberStyle> = BTreeMap::new();
         let mut is_cell_style = false;
-        self.styles = package.list(path, |item| {
+        self.styles.format_ids = package.list(path, |item| {
             let Item::Open(name, tag) = item else { return None };
             let id = || attribute(tag, "numFmtId").parse::<u16>().unwrap_or_default();
             match name {
-                b"numFmt" => {
-                    custom.insert(id(), NumberStyle::custom(&attribute(tag, "formatCode")));
+                // Later formats belong to conditional styles, and may reuse an id.
+                b"numFmt" if !is_cell_style => {
+                    self.styles.define(id(), &attribute(tag, "formatCode"))
                 }
                 b"cellXfs" => is_cell_style = true,
-                b"xf" if is_cell_style => {
-                    return custom.get(&id()).copied().or(Some(NumberStyle::built_in(id())));
-                }
+                b"xf" if is_cell_style => return Some(id()),
                 _ => {}
             }
             None
@@ -89,7 +86,7 @@ impl Workbook {
     }
 
     pub(super) fn read_sheet(
-        &self,
+        &mut self,
         package: &Package<'_>,
         path: &str,
         output: &mut Output,
@@ -115,17 +112,14 @@ impl Workbook {
         })
     }
 
-    fn push_cell(&self, kind: &str, style: usize, value: &str, output: &mut Output) {
+    fn push_cell(&mut self, kind: &str, style: usize, value: &str, output: &mut Output) {
         match kind {
             "s" => match value.trim().parse::<usize>().ok().and_then(|at| self.strings.get(at)) {
                 Some(text) => push_unescaped(text, output),
                 None => output.mark_truncated(),
             },
             "b" => output.push(if matches!(value, "1" | "true") { "TRUE" } else { "FALSE" }),
-            "" | "n" => {
-                let style = self.styles.get(style).copied().unwrap_or(NumberStyle::General);
-                output.push(style.format(value, self.counts_from_1904).as_deref().unwrap_or(value));
-            }
+            "" | "n" => self.styles.push(style, value, output),
             _ => push_unescaped(value, output),
         }
     }

@@ -78,7 +78,7 @@ fn relationships(
     Ok(found.into_iter().collect())
 }
 
-fn resolve(folder: &str, target: &str) -> String {
+pub(super) fn resolve(folder: &str, target: &str) -> String {
     let base = if target.starts_with('/') { "" } else { folder };
     let mut segments = Vec::new();
     for segment in base.split('/').chain(target.split(['/', '\\'])) {

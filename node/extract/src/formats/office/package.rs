@@ -60,6 +60,22 @@ impl<'a> Package<'a> {
         path: &str,
         mut visit: impl FnMut(Item<'_>) -> Flow,
     ) -> Result<(), SkipReason> {
+        self.expand(path, |source| walk_decoded(source, &mut visit))
+    }
+
+    pub(super) fn bytes(&self, path: &str) -> Result<Vec<u8>, SkipReason> {
+        let mut bytes = Vec::new();
+        self.expand(path, |source| {
+            source.read_to_end(&mut bytes).map(drop).map_err(|_| SkipReason::Damaged)
+        })?;
+        Ok(bytes)
+    }
+
+    fn expand(
+        &self,
+        path: &str,
+        read: impl FnOnce(&mut dyn BufRead) -> Result<(), SkipReason>,
+    ) -> Result<(), SkipReason> {
         let Some(part) = self.parts.get(path) else { return Ok(()) };
         if part.is_encrypted {
             return Err(SkipReason::Password);
@@ -74,7 +90,7 @@ impl<'a> Package<'a> {
         };
         // The extra byte exposes a part that understates its size.
         let mut source = BufReader::new(expanded.take(size + 1));
-        let result = walk_decoded(&mut source, &mut visit);
+        let result = read(&mut source);
         if source.get_ref().limit() == 0 { Err(SkipReason::TooLarge) } else { result }
     }
 
