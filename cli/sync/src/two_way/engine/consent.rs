@@ -144,6 +144,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     /// Applies `shoal folder confirm`, or else `shoal folder merge`, to the paths that the last round
     /// held for this reason.
     pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<(), Fault> {
+        if reason.is_burst() && !is_confirmed {
+            Box::pin(self.find_whole_burst()).await?;
+        }
         let held = self.agenda.borrow().held.clone().into_iter().filter(|(_, it)| it.0 == reason);
         let mut held: HeldFiles = held.map(|(path, (_, file))| (path, *file)).collect();
         let mut records = Vec::new();
@@ -201,6 +204,17 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         agenda.held.retain(|_, (other, _)| *other != reason);
         agenda.scope = None;
         Ok(())
+    }
+
+    /// Adds to a held burst the files that the last round left out, because they were unreported,
+    /// unsettled or in transfer. After an undo they would be too few to hold, and would sync.
+    async fn find_whole_burst(&self) -> Result<(), Fault> {
+        self.stop_transfers().await?;
+        self.agenda.borrow_mut().retry_failures();
+        if !self.refresh().await? {
+            return Err(Fault::new(Kind::Conflict, "the remote folder has been replaced"));
+        }
+        Box::pin(self.examine(None, &|_| false)).await.map(drop)
     }
 
     /// Returns the bucket to its state before a burst. Returns the records that make the directory follow.

@@ -211,14 +211,20 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Ok(true)
     }
 
-    /// Makes the next round merge both sides.
-    pub(super) async fn forget_base(&self) -> Result<(), Fault> {
+    /// Drops the queued transfers, waits for the running ones, and puts every path on the agenda.
+    async fn stop_transfers(&self) -> Result<(), Fault> {
         self.agenda.borrow_mut().drop_backlog();
-        // A running transfer would record a base from the old history.
         let _idle = self.backlog_lock.lock().await;
         self.agenda.borrow_mut().begin_round();
         self.complete_interrupted_changes().await?;
         self.agenda.borrow_mut().scope = None;
+        Ok(())
+    }
+
+    /// Makes the next round merge both sides.
+    pub(super) async fn forget_base(&self) -> Result<(), Fault> {
+        // A running transfer would record a base from the old history.
+        self.stop_transfers().await?;
         let mut records = vec![Record::Restart { location: self.remote.location() }];
         // No earlier release has skipped anything in a folder that was never synced.
         let is_new = self.ledger.borrow().location.is_empty();

@@ -58,8 +58,10 @@ pub(super) fn undone_burst(run: &mut Run) -> Result<(), Violation> {
     let originals = world.wanted.clone();
     let kind = world.random.below(4);
     world.unanswered = vec![Reason::Deletions(Target::Remote), Reason::Rewrites(Target::Remote)];
+    // The user may answer before the sync has heard of the last files.
+    let noticed = FILES - world.random.index(3).unwrap();
     drop(world);
-    for path in paths() {
+    for (count, path) in (1..).zip(paths()) {
         let mut world = run.world.borrow_mut();
         let locked = format!("{path}.locked");
         if kind > 0 {
@@ -70,20 +72,28 @@ pub(super) fn undone_burst(run: &mut Run) -> Result<(), Violation> {
             2 => world.computers[0].rename(&path, &locked).unwrap(),
             _ => {}
         }
+        // Power cuts must leave enough damage for a mass change.
+        if count > FILES / 3 {
+            world.computers[0].durable = world.computers[0].disk.clone();
+        }
         let pause = world.random.below(6);
         drop(world);
         match pause {
+            _ if count == noticed => run.settle()?,
+            _ if count > noticed => {}
             0 => run.kill(0),
             1 | 2 => run.settle()?,
             _ => {}
         }
     }
-    run.settle()?;
     let mut world = run.world.borrow_mut();
     world.wanted = originals;
     world.unanswered.clear();
     world.undoes_bursts = true;
+    let late = std::mem::take(&mut world.computers[0].events);
     drop(world);
+    run.settle()?;
+    run.world.borrow_mut().computers[0].events.extend(late);
     run.converge()?;
     let count = run.world.borrow().computers[2].visible().filter(|(_, it)| it.is_some()).count();
     if count == FILES { Ok(()) } else { Err(Violation::Diverged) }
