@@ -69,15 +69,19 @@ impl Id {
         self.0.split_once(SEPARATOR).unwrap_or((&self.0, ""))
     }
 
-    /// Returns a hash (FNV-1a) that is the same on every peer and in every build.
     pub(super) fn stable_hash(&self) -> u64 {
-        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        self.0.bytes().fold(0xcbf2_9ce4_8422_2325, mix)
+        stable_hash(&self.0)
     }
 
     pub(super) fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+/// Returns a hash (FNV-1a) that is the same on every peer and in every build.
+pub(super) fn stable_hash(text: &str) -> u64 {
+    let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    text.bytes().fold(0xcbf2_9ce4_8422_2325, mix)
 }
 
 /// The stored form of a local object or a catalog entry.

@@ -16,6 +16,7 @@ use tantivy::{
 };
 use tracing::warn;
 
+use super::best::Vocabularies;
 use super::document::{Document, Fields, Id, VERSION};
 use super::integrity::Health;
 use super::removal::Removal;
@@ -44,6 +45,7 @@ pub(super) struct Inner {
     pub(super) health: Arc<Health>,
     pub(super) fields: Fields,
     pub(super) kind: IndexKind,
+    pub(super) vocabularies: Vocabularies,
     /// `None` before the first change and after a failed one.
     writer: Mutex<Option<IndexWriter>>,
     /// The writer's memory budget between commits.
@@ -99,7 +101,10 @@ impl Index {
         let writer = Mutex::new(None);
         let health = Arc::default();
         let writer_bytes = memory.search_writer_bytes;
-        let inner = Inner { folder, storage, health, fields, kind, writer, writer_bytes };
+        let share = if kind.is_contents() { 16 } else { 64 };
+        let vocabularies = Vocabularies::new(memory.total_bytes / share);
+        let inner =
+            Inner { folder, storage, health, fields, kind, vocabularies, writer, writer_bytes };
         Ok(Self(Opaque::new(Arc::new(inner))))
     }
 
@@ -268,6 +273,7 @@ impl Index {
         last: Option<&Id>,
         limit: usize,
     ) -> Result<Vec<(Id, u64, bool)>, TantivyError> {
+        let is_outdated = super::dates::outdated_in(segment)?;
         let versions = segment.fast_fields().u64(VERSION)?;
         let mut found = live_ids(segment, self.0.fields.id, after, last, limit)?;
         // Postings can only be read forwards.
@@ -279,7 +285,9 @@ impl Index {
             let is_public = public.as_mut().is_some_and(|public| {
                 public.doc() == doc || (public.doc() < doc && public.seek(doc) == doc)
             });
-            (id, versions.first(doc).unwrap_or(0), is_public)
+            // No object has version 0, so a comparison writes an outdated document again.
+            let version = versions.first(doc).filter(|_| !is_outdated(doc)).unwrap_or(0);
+            (id, version, is_public)
         });
         Ok(described.collect())
     }

@@ -46,59 +46,32 @@ impl Pattern {
     }
 }
 
-/// The compiled patterns of one query.
-struct Highlighter<'a> {
-    words: Words,
-    /// One sequence of adjacent words per text clause.
-    phrases: Vec<Vec<Pattern>>,
-    /// The query's text clauses, split into word parts.
-    part_phrases: Vec<Vec<Pattern>>,
-    query: &'a Query,
-}
-
-impl<'a> Highlighter<'a> {
-    fn of(query: &'a Query) -> Self {
-        let mut words = Words::default();
-        let phrases = patterns(query, |text| words.of(text), errors_forgiven);
-        let part_phrases = patterns(query, |text| words.parts(text), part_errors_forgiven);
-        Self { words, phrases, part_phrases, query }
+/// Returns a document's highlights, in order. `find` returns the bytes that words match in a text.
+pub(super) fn marks_with(
+    query: &Query,
+    document: &Document,
+    mut find: impl FnMut(Marked, &str) -> Vec<(usize, usize)>,
+) -> Vec<Mark> {
+    let mut texts =
+        vec![(Marked::Bucket, None, &document.bucket[..]), (Marked::Key, None, &document.key[..])];
+    for (name, value) in &document.tags {
+        texts.push((Marked::TagName, Some(name), name));
+        texts.push((Marked::TagValue, Some(name), value));
     }
-
-    /// Returns a document's highlights, in order.
-    fn marks(&mut self, document: &Document) -> Vec<Mark> {
-        let mut marks = Vec::new();
-        self.mark(&document.bucket, Marked::Bucket, None, &mut marks);
-        self.mark(&document.key, Marked::Key, None, &mut marks);
-        for (name, value) in &document.tags {
-            self.mark(name, Marked::TagName, Some(name), &mut marks);
-            self.mark(value, Marked::TagValue, Some(name), &mut marks);
+    // Content type parameters are not indexed.
+    let content_type = document.content_type.split(';').next().unwrap_or_default();
+    texts.push((Marked::ContentType, None, content_type));
+    let mut marks = Vec::new();
+    for (part, tag, text) in texts {
+        if marks.len() == SEARCH_HIGHLIGHTS_MAX {
+            break;
         }
-        // Content type parameters are not indexed.
-        let content_type = document.content_type.split(';').next().unwrap_or_default();
-        self.mark(content_type, Marked::ContentType, None, &mut marks);
-        marks.truncate(SEARCH_HIGHLIGHTS_MAX);
-        marks
-    }
-
-    fn mark(&mut self, text: &str, part: Marked, tag: Option<&String>, marks: &mut Vec<Mark>) {
-        if marks.len() >= SEARCH_HIGHLIGHTS_MAX {
-            return;
-        }
-        let mut found = Vec::new();
-        if self.matches_filter(part, tag, text) {
+        let mut found = find(part, text);
+        if matches_filter(query, part, tag, text) {
             found.push((0, text.len()));
         }
-        let words = self.words.tokens(text);
-        let parts = self.words.part_tokens(text);
-        for (phrases, tokens) in [(&self.phrases, words), (&self.part_phrases, parts)] {
-            let positions: Vec<&[Token]> =
-                tokens.chunk_by(|a, b| a.position == b.position).collect();
-            for begin in 0..positions.len() {
-                found.extend(phrases.iter().filter_map(|phrase| span(phrase, &positions[begin..])));
-            }
-        }
         let chars = |bytes: usize| text.get(..bytes).map_or(0, |before| before.chars().count());
-        let marked = merge_ranges(found).into_iter().take(SEARCH_HIGHLIGHTS_MAX);
+        let marked = merge_ranges(found).into_iter().take(SEARCH_HIGHLIGHTS_MAX - marks.len());
         marks.extend(marked.map(|(start, end)| Mark {
             part,
             tag: tag.cloned(),
@@ -106,20 +79,21 @@ impl<'a> Highlighter<'a> {
             end: chars(end),
         }));
     }
+    marks
+}
 
-    /// Returns whether a filter such as `bucket:` or `tag:` matches this whole text.
-    fn matches_filter(&self, part: Marked, tag: Option<&String>, text: &str) -> bool {
-        let mut wanted = self.query.clauses.iter().filter(|clause| !clause.excludes);
-        wanted.any(|Clause { wanted, .. }| match (part, wanted) {
-            (Marked::Bucket, Condition::Bucket(bucket)) => bucket == text,
-            (Marked::TagName, Condition::Tag { name, .. }) => name == text,
-            (Marked::TagValue, Condition::Tag { name, value }) => {
-                Some(name) == tag && value.as_deref() == Some(text)
-            }
-            (Marked::ContentType, Condition::Type(_)) => true,
-            _ => false,
-        })
-    }
+/// Returns whether a filter such as `bucket:` or `tag:` matches this whole text.
+fn matches_filter(query: &Query, part: Marked, tag: Option<&String>, text: &str) -> bool {
+    let mut wanted = query.clauses.iter().filter(|clause| !clause.excludes);
+    wanted.any(|Clause { wanted, .. }| match (part, wanted) {
+        (Marked::Bucket, Condition::Bucket(bucket)) => bucket == text,
+        (Marked::TagName, Condition::Tag { name, .. }) => name == text,
+        (Marked::TagValue, Condition::Tag { name, value }) => {
+            Some(name) == tag && value.as_deref() == Some(text)
+        }
+        (Marked::ContentType, Condition::Type(_)) => true,
+        _ => false,
+    })
 }
 
 /// Returns up to [`SEARCH_HIGHLIGHTS_MAX`] highlights for each document. The documents must be hits
@@ -129,8 +103,22 @@ pub fn marks<'a>(
     query: &Query,
     documents: impl IntoIterator<Item = &'a Document>,
 ) -> Vec<Vec<Mark>> {
-    let mut highlighter = Highlighter::of(query);
-    documents.into_iter().map(|document| highlighter.marks(document)).collect()
+    let mut words = Words::default();
+    let phrases = patterns(query, |text| words.of(text), errors_forgiven);
+    let part_phrases = patterns(query, |text| words.parts(text), part_errors_forgiven);
+    let mut find = |_, text: &str| {
+        let mut found = Vec::new();
+        let tokens = [words.tokens(text), words.part_tokens(text)];
+        for (phrases, tokens) in [&phrases, &part_phrases].into_iter().zip(tokens) {
+            let positions: Vec<&[Token]> =
+                tokens.chunk_by(|a, b| a.position == b.position).collect();
+            for begin in 0..positions.len() {
+                found.extend(phrases.iter().filter_map(|phrase| span(phrase, &positions[begin..])));
+            }
+        }
+        found
+    };
+    documents.into_iter().map(|document| marks_with(query, document, &mut find)).collect()
 }
 
 /// Returns a sequence of patterns for each text clause that a hit must match.

@@ -4,6 +4,7 @@
 //! inside documents. All are derived data: they are verified and rebuilt automatically, and never
 //! delay an object write.
 
+mod best;
 mod contents;
 mod dates;
 mod directory;
@@ -29,11 +30,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use protocol_base::{Fault, Kind};
 
+pub use best::{BestHit, BestResults, BestSearch, Matcher, score_range};
 pub use contents::{
     ContentChange, ContentCounts, ContentDocument, ContentIndex, Progress, Stamp, body_terms,
     snippet,
 };
-pub use dates::{EmbeddedDate, MediaDate};
+pub use dates::{DateOrigin, EmbeddedDate, MediaDate};
 pub use document::{Document, Id};
 pub use handle::{Index, IndexChange};
 pub use marks::marks;

@@ -28,7 +28,7 @@ pub(super) type BoxedQuery = Box<dyn TantivyQuery>;
 
 /// Limit on the fuzzy or prefix matches of one word in other clusters' names, at about 200 ns each.
 /// It is an estimate, chosen to exceed what real catalogs need.
-const EXPANSIONS_MAX: u32 = 50_000;
+pub(super) const EXPANSIONS_MAX: u32 = 50_000;
 
 /// Returns a query that matches only public local objects.
 pub(super) fn of_public(query: &Query, fields: &Fields) -> BoxedQuery {
@@ -62,6 +62,7 @@ pub(super) fn of_condition(
     clause: &Clause,
     fields: &Fields,
     searched: &SearchFields,
+    is_catalog: bool,
 ) -> BoxedQuery {
     let words = Words::default();
     let mut compiler = Compiler {
@@ -69,7 +70,7 @@ pub(super) fn of_condition(
         taken: fields.dates.taken,
         fields: searched,
         words,
-        expansions_max: None,
+        expansions_max: is_catalog.then_some(EXPANSIONS_MAX),
     };
     compiler.wanted(&clause.wanted, clause.excludes)
 }
@@ -264,6 +265,6 @@ pub(super) fn taken_within(field: Field, range: TakenRange) -> BoxedQuery {
     Box::new(ConstScoreQuery::new(Box::new(range), 0.0))
 }
 
-fn any(compiled: impl IntoIterator<Item = BoxedQuery>) -> BoxedQuery {
+pub(super) fn any(compiled: impl IntoIterator<Item = BoxedQuery>) -> BoxedQuery {
     Box::new(BooleanQuery::union(compiled.into_iter().collect()))
 }

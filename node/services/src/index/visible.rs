@@ -27,9 +27,15 @@ impl Visible {
         if user.may_find_all(state)? {
             return Ok(None);
         }
-        let buckets = user.searchable_buckets(state)?;
+        Ok(Some(Self::of(user.searchable_buckets(state)?)))
+    }
+
+    /// Returns the objects that these rights let their user find.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(buckets: Vec<Rights>) -> Self {
         let (whole, by_key): (Vec<_>, _) = buckets.into_iter().partition(Rights::may_find_all);
-        Ok(Some(Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }))
+        Self { whole: whole.iter().map(|it| it.bucket().name.clone()).collect(), by_key }
     }
 
     #[cfg(test)]

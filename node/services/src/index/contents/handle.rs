@@ -12,7 +12,7 @@ use node_runtime::env::{Env, MemoryBudget};
 use protocol_base::sealing::Cipher;
 use protocol_base::{Fault, Kind};
 use tantivy::index::SegmentComponent;
-use tantivy::schema::Schema;
+use tantivy::schema::{Field, Schema};
 use tantivy::{HasLen, IndexWriter, Searcher, SegmentReader, Term};
 use tracing::debug;
 
@@ -41,7 +41,7 @@ pub enum ContentChange {
 /// The index of the text inside documents. Clones share it.
 #[derive(Clone, Debug)]
 pub struct ContentIndex {
-    pub(super) index: Index,
+    pub(in crate::index) index: Index,
     pub(super) fields: ContentFields,
     pub(super) queue_bytes_max: usize,
     /// The term dictionaries that may stay in memory between searches.
@@ -99,6 +99,12 @@ impl ContentIndex {
 
     pub(super) fn names(&self) -> &Fields {
         &self.index.0.fields
+    }
+
+    /// Returns the fields that hold public bodies, or all bodies.
+    pub(in crate::index) fn bodies(&self, only_public: bool) -> Vec<Field> {
+        let private = (!only_public).then_some(self.fields.private_body);
+        private.into_iter().chain([self.fields.published_body]).collect()
     }
 
     /// Applies changes, which become searchable at the next commit. Waits for the writer whenever
@@ -242,7 +248,7 @@ impl ContentIndex {
 
     /// Visits each segment with its ordinal. A reader keeps every term dictionary that it has used,
     /// so the segments that exceed the budget for dictionaries get a temporary reader.
-    pub(super) fn for_each_segment(
+    pub(in crate::index) fn for_each_segment(
         &self,
         searcher: &Searcher,
         mut visit: impl FnMut(u32, &SegmentReader) -> tantivy::Result<()>,

@@ -15,13 +15,16 @@ mod tokenizer;
 pub use handle::{ContentChange, ContentIndex};
 pub use listing::ContentCounts;
 pub(super) use merges::SizeMergePolicy;
+pub(super) use occurrences::{count_occurrences, reaches};
+pub(super) use schema::TIE_BREAK;
 pub use schema::{ContentDocument, Progress, Stamp};
 pub use snippets::snippet;
+pub(super) use snippets::{BestWindow, excerpt};
 pub use tokenizer::body_terms;
-pub(super) use tokenizer::register_tokenizer;
+pub(super) use tokenizer::{BodyPattern, Normalizer, WordRanges, register_tokenizer};
 
 #[cfg(test)]
-mod search_test;
+pub(super) mod search_test;
 #[cfg(test)]
 mod snippets_test;
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! positions of all its terms at once, which for a Thai sentence is most of the segment. A prefix
 //! expands without a limit, because the terms of hidden documents could use a limit up.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
@@ -18,7 +19,7 @@ const BATCH_STARTS: usize = if cfg!(test) { 16 } else { 1 << 20 };
 
 /// Adds the occurrences in each of the ascending `docs` to `counts`, which is indexed by document.
 /// It may count other documents too. A phrase that ends in a prefix counts once per document.
-pub(super) fn count_occurrences(
+pub(in crate::index) fn count_occurrences(
     index: &InvertedIndexReader,
     pattern: &BodyPattern,
     docs: impl Iterator<Item = DocId>,
@@ -63,21 +64,26 @@ fn count_phrase(
     counts: &mut [u32],
 ) -> io::Result<()> {
     let read = |term: &TermInfo| index.read_postings_from_terminfo(term, WithFreqsAndPositions);
-    let mut terms: Vec<(u32, TermInfo)> = Vec::new();
+    let mut offsets: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
     let exact = pattern.leading.iter().chain((!pattern.is_prefix).then_some(&pattern.last));
     for (offset, text) in (0..).zip(exact) {
-        let Some(term) = index.terms().get(text)? else { return Ok(()) };
-        terms.push((offset, term));
+        offsets.entry(text).or_default().push(offset);
     }
-    let prefix_offset = u32::try_from(terms.len()).map_err(io::Error::other)?;
+    let mut terms = Vec::new();
+    for (text, offsets) in offsets {
+        let Some(term) = index.terms().get(text)? else { return Ok(()) };
+        terms.push((offsets, term));
+    }
+    let prefix_offset = u32::try_from(pattern.leading.len()).map_err(io::Error::other)?;
     terms.sort_by_key(|(_, term)| term.positions_range.len());
-    let Some(((rarest_offset, rarest), others)) = terms.split_first() else { return Ok(()) };
+    let Some((offsets, rarest)) = terms.first_mut() else { return Ok(()) };
+    let rarest_offset = offsets.remove(0);
     let mut rarest = read(rarest)?;
     let mut batch = PhraseBatch::default();
-    while batch.refill(&mut rarest, *rarest_offset, &mut docs) {
-        for (offset, term) in others {
-            if !batch.docs.is_empty() {
-                batch.require(&mut read(term)?, *offset);
+    while batch.refill(&mut rarest, rarest_offset, &mut docs) {
+        for (offsets, term) in &terms {
+            if !batch.docs.is_empty() && !offsets.is_empty() {
+                batch.require(&mut read(term)?, offsets);
             }
         }
         if !pattern.is_prefix {
@@ -95,7 +101,7 @@ fn count_phrase(
 }
 
 /// Moves forward to `doc`, and returns whether it has the term.
-fn reaches(term: &mut SegmentPostings, doc: DocId) -> bool {
+pub(in crate::index) fn reaches(term: &mut SegmentPostings, doc: DocId) -> bool {
     term.doc() == doc || (term.doc() < doc && term.seek(doc) == doc)
 }
 
@@ -108,9 +114,8 @@ struct PhraseBatch {
     starts: Vec<u32>,
     /// A buffer for the positions of one term in one document.
     positions: Vec<u32>,
-    /// A lookup table for one document's starts, which is all false between uses. Merging two
-    /// sorted lists would instead take an unpredictable branch for each position.
-    is_start: Vec<bool>,
+    /// A bit set for `positions`, which is empty between uses.
+    bits: Vec<u64>,
 }
 
 impl PhraseBatch {
@@ -137,20 +142,15 @@ impl PhraseBatch {
         !self.docs.is_empty()
     }
 
-    /// Keeps the starts that have a term at `offset`.
-    fn require(&mut self, term: &mut SegmentPostings, offset: u32) {
-        let Self { docs, starts, positions, is_start } = self;
+    /// Keeps the starts that have a term at all `offsets`.
+    fn require(&mut self, term: &mut SegmentPostings, offsets: &[u32]) {
+        let Self { docs, starts, positions, bits } = self;
         docs.retain_mut(|(doc, range)| {
-            let starts = &mut starts[range.clone()];
-            let Some(&last) = starts.last() else { return false };
             if !reaches(term, *doc) {
                 return false;
             }
-            if is_start.len() <= last as usize {
-                is_start.resize(last as usize + 1, false);
-            }
             term.positions(positions);
-            let kept = intersect(starts, positions, offset, is_start);
+            let kept = intersect(&mut starts[range.clone()], positions, offsets, bits);
             range.end = range.start + kept;
             kept > 0
         });
@@ -173,22 +173,30 @@ impl PhraseBatch {
     }
 }
 
-/// Moves the starts that are `offset` before one of `positions` to the front, and returns their
-/// number. Overwrites `positions`.
-fn intersect(
-    starts: &mut [u32],
-    positions: &mut [u32],
-    offset: u32,
-    is_start: &mut [bool],
-) -> usize {
-    starts.iter().for_each(|start| is_start[*start as usize] = true);
+/// Moves the starts that have one of `positions` at all `offsets` to the front, and returns their
+/// number. It tests 64 adjacent starts at once, which keeps a repetitive phrase and text cheap.
+fn intersect(starts: &mut [u32], positions: &[u32], offsets: &[u32], bits: &mut Vec<u64>) -> usize {
+    let slot = |position: u32| (position / 64) as usize;
+    bits.resize(bits.len().max(positions.last().map_or(0, |last| slot(*last) + 2)), 0);
+    positions.iter().for_each(|at| bits[slot(*at)] |= 1 << (at % 64));
+    let bits_from = |at: u32| match bits.get(slot(at)..slot(at) + 2) {
+        Some([low, high]) => (low >> (at % 64)) | high.unbounded_shl(64 - at % 64),
+        _ => 0,
+    };
     let mut kept = 0;
-    for at in 0..positions.len() {
-        let start = positions[at].wrapping_sub(offset);
-        positions[kept] = start;
-        kept += usize::from(is_start.get(start as usize) == Some(&true));
+    let mut tested = 0..0;
+    let mut matches = 0;
+    for at in 0..starts.len() {
+        let start = starts[at];
+        if !tested.contains(&start) {
+            tested = start..start + 64;
+            let narrow =
+                |all: u64, by: &u32| Some(all & bits_from(start + by)).filter(|it| *it != 0);
+            matches = offsets.iter().try_fold(u64::MAX, narrow).unwrap_or(0);
+        }
+        starts[kept] = start;
+        kept += usize::from(matches & (1 << (start - tested.start)) != 0);
     }
-    starts.iter().for_each(|start| is_start[*start as usize] = false);
-    starts[..kept].copy_from_slice(&positions[..kept]);
+    positions.iter().for_each(|at| bits[slot(*at)] = 0);
     kept
 }

@@ -15,7 +15,7 @@ use crate::index::document::{Document, Fields};
 /// progress, whether the object is public, and the lacked tools.
 const STATE: &str = "state";
 /// Name of the field that orders hits of equal score and age.
-pub(super) const TIE_BREAK: &str = "tie_break";
+pub(in crate::index) const TIE_BREAK: &str = "tie_break";
 
 /// How far the indexing of an object's text has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -85,7 +85,7 @@ impl ContentIndex {
         page: Page,
         now: WallTime,
     ) -> Result<SearchResults, Fault> {
-        let bodies = [self.fields.private_body, self.fields.published_body];
+        let bodies = self.bodies(false);
         let documents = visible.map(|visible| visible.query(self.names()));
         let view = SearchView { documents, names: &self.names().all, bodies: &bodies };
         self.search_in(&view, query, page, now)
@@ -98,7 +98,7 @@ impl ContentIndex {
         page: Page,
         now: WallTime,
     ) -> Result<SearchResults, Fault> {
-        let bodies = [self.fields.published_body];
+        let bodies = self.bodies(true);
         let documents = Some(self.published());
         let view = SearchView { documents, names: &self.names().published, bodies: &bodies };
         self.search_in(&view, query, page, now)
@@ -194,7 +194,8 @@ impl ContentIndex {
             if !matches!(clause.wanted, Condition::Cluster(_)) {
                 steps.push(SearchStep {
                     excludes: clause.excludes,
-                    names: of_condition(clause, self.names(), view.names).weight(unscored)?,
+                    names: of_condition(clause, self.names(), view.names, false)
+                        .weight(unscored)?,
                     pattern: BodyPattern::of(&clause.wanted),
                 });
             }

@@ -21,7 +21,7 @@ fn now() -> WallTime {
     WallTime::from_unix_millis(1_700_000_100_000)
 }
 
-pub(super) fn content(key: &str, body: &str) -> ContentDocument {
+pub(in crate::index) fn content(key: &str, body: &str) -> ContentDocument {
     let document = document(key, &[("year", "2024")]);
     ContentDocument {
         document,
@@ -35,7 +35,10 @@ pub(super) fn put(content: ContentDocument) -> ContentChange {
     ContentChange::Put(Box::new(content))
 }
 
-pub(super) fn add(index: &ContentIndex, contents: impl IntoIterator<Item = ContentDocument>) {
+pub(in crate::index) fn add(
+    index: &ContentIndex,
+    contents: impl IntoIterator<Item = ContentDocument>,
+) {
     index.change(contents.into_iter().map(put).collect()).unwrap();
     index.commit(1).unwrap();
 }
@@ -46,7 +49,7 @@ pub(super) fn keys(index: &ContentIndex, query: &str) -> Vec<String> {
     found.hits.into_iter().map(|hit| hit.document.key).collect()
 }
 
-fn pick<T: Copy>(prng: &mut Prng, items: &[T]) -> T {
+pub(in crate::index) fn pick<T: Copy>(prng: &mut Prng, items: &[T]) -> T {
     items[prng.index(items.len()).unwrap()]
 }
 

@@ -22,20 +22,37 @@ pub fn snippet(query: &Query, body: &str) -> Option<Snippet> {
     let required = query.clauses.iter().filter(|clause| !clause.excludes);
     let patterns: BTreeSet<BodyPattern> =
         required.filter_map(|clause| BodyPattern::of(&clause.wanted)).collect();
-    let window = best_window(&patterns, body)?;
+    let mut window = BestWindow::new(patterns.len());
+    for_each_match(&patterns, body, |pattern, bytes| {
+        window.add(body, pattern, 1, bytes);
+        let has_all = window.weight == patterns.len();
+        if has_all { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    Some(excerpt(body, window.bytes?, |text| {
+        let mut marks = Vec::new();
+        for_each_match(&patterns, text, |_, bytes| {
+            marks.push((bytes.start, bytes.end));
+            ControlFlow::Continue(())
+        });
+        marks
+    }))
+}
+
+/// Returns the excerpt around `window`. `marks_in` returns the bytes to highlight in a text.
+pub(in crate::index) fn excerpt(
+    body: &str,
+    window: Range<usize>,
+    marks_in: impl FnOnce(&str) -> Vec<(usize, usize)>,
+) -> Snippet {
     let start = lead_start(&body[..window.start]);
     let rest = &body[start..];
     let window_end = window.end - start;
     let end = excerpt_end(rest, window_end);
-    let mut marks = Vec::new();
     // A long phrase may continue past the end of the excerpt.
-    for_each_match(&patterns, &rest[..end.max(window_end)], |_, bytes| {
-        marks.push((bytes.start, bytes.end));
-        ControlFlow::Continue(())
-    });
+    let marks = marks_in(&rest[..end.max(window_end)]);
     let page = body.contains(PAGE_BREAK).then(|| body[..start].matches(PAGE_BREAK).count() + 1);
     let page = page.and_then(|page| u32::try_from(page).ok());
-    Some(Snippet { page, ..render(&rest[..end], &merge_ranges(marks)) })
+    Snippet { page, ..render(&rest[..end], &merge_ranges(marks)) }
 }
 
 /// An offset into a text, in both units.
@@ -45,28 +62,42 @@ struct TextOffset {
     chars: usize,
 }
 
-/// Returns the bytes of the first run of nearby matches that covers the most patterns.
-fn best_window(patterns: &BTreeSet<BodyPattern>, body: &str) -> Option<Range<usize>> {
-    let mut latest_starts: Vec<Option<TextOffset>> = vec![None; patterns.len()];
-    let mut end = TextOffset::default();
-    let mut best = None;
-    let mut best_count = 0;
-    for_each_match(patterns, body, |pattern, bytes| {
-        end.chars += body[end.bytes..bytes.end].chars().count();
-        end.bytes = bytes.end;
-        let chars = end.chars - body[bytes.clone()].chars().count();
-        latest_starts[pattern] = Some(TextOffset { bytes: bytes.start, chars });
-        let near =
-            latest_starts.iter().flatten().filter(|start| end.chars - start.chars <= WINDOW_CHARS);
+/// The first run of nearby matches whose distinct patterns weigh the most.
+pub(in crate::index) struct BestWindow {
+    pub(in crate::index) bytes: Option<Range<usize>>,
+    pub(in crate::index) weight: usize,
+    /// The start and weight of each pattern's latest match.
+    latest: Vec<Option<(TextOffset, usize)>>,
+    end: TextOffset,
+}
+
+impl BestWindow {
+    pub(in crate::index) fn new(patterns: usize) -> Self {
+        Self { bytes: None, weight: 0, latest: vec![None; patterns], end: TextOffset::default() }
+    }
+
+    /// Takes the match that ends next, and returns whether it gives a better window.
+    pub(in crate::index) fn add(
+        &mut self,
+        body: &str,
+        pattern: usize,
+        weight: usize,
+        bytes: Range<usize>,
+    ) -> bool {
+        let end = self.end.chars + body[self.end.bytes..bytes.end].chars().count();
+        self.end = TextOffset { bytes: bytes.end, chars: end };
+        let chars = end - body[bytes.clone()].chars().count();
+        self.latest[pattern] = Some((TextOffset { bytes: bytes.start, chars }, weight));
+        let near = self.latest.iter().flatten().filter(|(at, _)| end - at.chars <= WINDOW_CHARS);
         // A phrase that is longer than the window still counts.
-        let count = near.clone().count().max(1);
-        if count > best_count {
-            best_count = count;
-            best = Some(near.map(|start| start.bytes).min().unwrap_or(bytes.start)..bytes.end);
+        let weight = weight.max(near.clone().map(|(_, weight)| weight).sum());
+        let is_better = weight > self.weight;
+        if is_better {
+            self.weight = weight;
+            self.bytes = Some(near.map(|(at, _)| at.bytes).min().unwrap_or(bytes.start)..bytes.end);
         }
-        if count == patterns.len() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    best
+        is_better
+    }
 }
 
 /// Returns where the context at the end of `before` starts: on the same page, and not in a word.

@@ -42,7 +42,7 @@ pub fn body_terms(text: &str) -> Vec<String> {
 
 /// The consecutive terms that a word, prefix or phrase of a query must find in a body.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct BodyPattern {
+pub(in crate::index) struct BodyPattern {
     pub(super) leading: Vec<String>,
     pub(super) last: String,
     /// Whether `last` matches every term that starts with it.
@@ -50,8 +50,13 @@ pub(super) struct BodyPattern {
 }
 
 impl BodyPattern {
+    pub(in crate::index) fn phrase(terms: &[String]) -> Option<Self> {
+        let (last, leading) = terms.split_last()?;
+        Some(Self { leading: leading.to_vec(), last: last.clone(), is_prefix: false })
+    }
+
     /// Returns `None` for a filter.
-    pub(super) fn of(condition: &Condition) -> Option<Self> {
+    pub(in crate::index) fn of(condition: &Condition) -> Option<Self> {
         let (Condition::Word(text) | Condition::Phrase(text) | Condition::Prefix(text)) = condition
         else {
             return None;
@@ -63,13 +68,13 @@ impl BodyPattern {
 }
 
 /// Iterates over the byte ranges of a text's terms.
-pub(super) struct WordRanges<'a> {
+pub(in crate::index) struct WordRanges<'a> {
     text: &'a str,
     at: usize,
 }
 
 impl<'a> WordRanges<'a> {
-    pub(super) fn of(text: &'a str) -> Self {
+    pub(in crate::index) fn of(text: &'a str) -> Self {
         Self { text, at: 0 }
     }
 
@@ -141,14 +146,14 @@ fn is_accent(c: char) -> bool {
 
 /// Turns words into terms.
 #[derive(Clone)]
-pub(super) struct Normalizer {
+pub(in crate::index) struct Normalizer {
     /// Replaces letters such as `ß` and `ø`, and ligatures.
     folding: <AsciiFoldingFilter as TokenFilter>::Tokenizer<RawTokenizer>,
     composed: String,
 }
 
 impl Normalizer {
-    pub(super) fn new() -> Self {
+    pub(in crate::index) fn new() -> Self {
         Self {
             folding: AsciiFoldingFilter.transform(RawTokenizer::default()),
             composed: String::new(),
@@ -157,7 +162,7 @@ impl Normalizer {
 
     /// Replaces `term` with the term of `word`, reusing its buffer.
     #[inline]
-    pub(super) fn normalize(&mut self, word: &str, term: &mut String) {
+    pub(in crate::index) fn normalize(&mut self, word: &str, term: &mut String) {
         term.clear();
         if word.is_ascii() {
             term.push_str(&word[..word.len().min(TERM_CHARS_MAX)]);
