@@ -17,6 +17,7 @@ use super::matcher::{Compiled, WIDE_WORDS_MAX};
 use super::ranking::{Best, Candidate, Ranking};
 use super::scoring::{Band, Frequency, Scorer, Statistics};
 use super::segment::{Buffers, Pass, Segment, View};
+use super::vocabulary::Infixes;
 use super::word::Quality;
 use super::{BestHit, BestResults, BestSearch, Matcher};
 use crate::index::document::Fields;
@@ -191,12 +192,19 @@ impl Source<'_> {
         let Self { query, is_cancelled, ref view, ref searcher, ref misspelt, .. } = *self;
         let scope = self.scope.weight(EnableScoring::disabled_from_searcher(searcher));
         let scope = scope.map_err(|error| failed(&error))?;
+        let wanted = query.words.iter().flat_map(|word| &word.infixes).map(String::as_str);
+        let mut infixes = Infixes { wanted: wanted.collect(), found: BTreeMap::new() };
         let mut each = |ordinal, reader: &SegmentReader| {
+            if is_cancelled() {
+                return Ok(());
+            }
             let segment = match self.segments.entry(ordinal) {
                 Entry::Occupied(open) => open.into_mut(),
-                Entry::Vacant(new) => new.insert(Segment::open(query, view, reader, &*scope)?),
+                Entry::Vacant(new) => {
+                    new.insert(Segment::open(query, view, reader, &*scope, &mut infixes)?)
+                }
             };
-            if segment.visible.len() == 0 || is_cancelled() {
+            if segment.visible.len() == 0 {
                 return Ok(());
             }
             let buffers = Buffers::default();

@@ -1,7 +1,7 @@
 //! Finds the words of a query in the visible documents of one segment.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use tantivy::fieldnorm::FieldNormReader;
@@ -15,6 +15,7 @@ use super::filters::matching;
 use super::matcher::Compiled;
 use super::pattern::Cursor;
 use super::postings::{Counts, count_pattern, count_term, for_each_candidate};
+use super::vocabulary::Infixes;
 use super::word::Quality;
 use crate::index::document::SearchFields;
 use crate::index::query::EXPANSIONS_MAX;
@@ -64,7 +65,7 @@ pub(super) struct Segment {
     pub(super) kept: BTreeMap<usize, Rc<[Posting]>>,
     /// The body terms that match each word closely.
     pub(super) close_terms: Vec<Vec<(Field, TermInfo)>>,
-    compounds: BTreeMap<Field, String>,
+    compounds: BTreeMap<Field, Rc<str>>,
     body_lengths: Vec<FieldNormReader>,
 }
 
@@ -74,14 +75,13 @@ impl Segment {
         view: &View<'_>,
         reader: &SegmentReader,
         scope: &dyn Weight,
+        infixes: &mut Infixes<'_>,
     ) -> tantivy::Result<Self> {
         let visible = matching(reader, scope)?;
-        let infixes = query.words.iter().flat_map(|word| &word.infixes);
-        let infixes: BTreeSet<&str> = infixes.map(String::as_str).collect();
         let mut compounds = BTreeMap::new();
         for field in view.text_fields().filter(|_| visible.len() > 0) {
             if reader.inverted_index(field)?.terms().num_terms() > 0 {
-                let terms = view.index.0.vocabularies.containing(reader, field, &infixes)?;
+                let terms = view.index.0.vocabularies.containing(reader, field, infixes)?;
                 compounds.insert(field, terms);
             }
         }
@@ -132,14 +132,12 @@ impl Pass<'_> {
         }
         self.buffers.slots.resize(self.reader.max_doc() as usize, 0);
         self.segment.close_terms[number].clear();
-        let compounds = std::mem::take(&mut self.segment.compounds);
-        for (field, compounds) in &compounds {
+        for (field, compounds) in &self.segment.compounds.clone() {
             if !(self.is_cancelled)() {
                 self.add_terms(number, *field, compounds)?;
                 self.add_spellings(number, *field)?;
             }
         }
-        self.segment.compounds = compounds;
         Ok(self.buffers.postings.drain(..).collect())
     }
 
