@@ -39,7 +39,9 @@ pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> R
     }
     output::line(text.strip_suffix('\n').unwrap_or(&text))?;
     if is_truncated {
-        output::warning(&format!("{name} is too long, so this is only the start of its text"));
+        output::warning(&format!(
+            "{name} is too long or partly unreadable, so some of its text is missing"
+        ));
     }
     Ok(())
 }
@@ -78,7 +80,8 @@ pub(super) fn describe_text(info: &TextInfo) -> String {
         ("off", _) => "off: the bucket does not have --index-contents".to_owned(),
         ("pending", _) => "pending: waiting to be indexed".to_owned(),
         ("indexed", _) if info.truncated => {
-            "indexed: only the start, because it is too long".to_owned()
+            "indexed: only in part, because it is too long or a page or attachment is unreadable"
+                .to_owned()
         }
         (state, Some(message)) => format!("{state}: {message}"),
         (state, None) => state.to_owned(),

@@ -52,6 +52,7 @@ mod sync;
 mod sync_sides;
 mod top;
 mod trash;
+mod unreadable;
 mod upload;
 mod webhook;
 
@@ -136,6 +137,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cluster(subcommand) => Box::pin(cluster::run(endpoints, subcommand, json)).await,
         Command::Top(args) => top::run(endpoints, args, json).await,
         Command::Doctor { strict } => doctor::run(endpoints, *strict, json).await,
+        Command::Unreadable(args) => unreadable::run(endpoints, args, json).await,
         Command::Fsck { bucket, delete_lost } => {
             fsck::run(endpoints, bucket.as_deref(), *delete_lost, json).await
         }

@@ -19,7 +19,7 @@ use node_peer::{
     CatalogQuota, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted,
     StartMode, StartOptions, WorkSettings, has_cluster,
 };
-use node_runtime::env::Disk;
+use node_runtime::env::{Disk, Env as _};
 use node_services::index::{ContentIndex, Index};
 use node_services::peers::Placements;
 use node_services::store::StoreSettings;
@@ -143,6 +143,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let runtime = tokio::runtime::Handle::current();
     let env = RealEnv::new(runtime, net.clone(), disk.clone(), failed.clone());
     if let Some(sandbox) = sandbox {
+        env.spawn("extract.programs", sandbox.monitor());
         env.set_extractor(Arc::new(sandbox));
     }
     let entry = match &settings.join {

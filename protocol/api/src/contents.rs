@@ -72,3 +72,38 @@ pub struct Indexing {
     /// Whether the peer is still looking for objects to index, so that the counts may be too low.
     pub building: bool,
 }
+
+/// A file whose text could not be read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UnreadableFile {
+    /// The file's bucket.
+    pub bucket: String,
+    /// The file's key.
+    pub key: String,
+    /// Machine-readable reason, such as `password`.
+    pub reason: String,
+    /// Human-readable reason.
+    pub message: String,
+    /// Whether another attempt could succeed.
+    pub can_retry: bool,
+}
+
+/// Response to `GET text-failures`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UnreadablePage {
+    /// Sorted by bucket and key. It can be empty although more pages follow.
+    pub files: Vec<UnreadableFile>,
+    /// The value of `after` for the next page; null on the last one.
+    pub next: Option<String>,
+    /// Whether the peer is still looking for objects to index, so that files may be missing.
+    pub building: bool,
+}
+
+/// Response to `POST text-failures/retry`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RetriedPage {
+    /// The number of files that will be read again.
+    pub retried: u64,
+    /// The value of `after` for the next page; null on the last one.
+    pub next: Option<String>,
+}

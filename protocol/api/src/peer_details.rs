@@ -39,6 +39,8 @@ pub struct PeerDetails {
     pub tls_problems: Vec<String>,
     /// Which kinds of file get no thumbnails on it for lack of a program, and what to do.
     pub thumbnail_problems: Vec<String>,
+    /// The remedy for each system program that fails on a sample file there, by the program's name.
+    pub broken_programs: BTreeMap<String, String>,
     /// Why it cannot update the copy of small files and names on a blocks disk, by the path of that disk.
     pub rescue_problems: BTreeMap<String, String>,
 }

@@ -1,4 +1,5 @@
-//! A document parser for simulated peers. Its result depends only on a file's bytes and its tools.
+//! A document parser for simulated peers. Its result depends only on a file's bytes and its tools,
+//! unless it is overloaded.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,6 +28,7 @@ struct ParserState {
     prng: Prng,
     delay: Duration,
     failure_percent: u64,
+    is_overloaded: bool,
     started: usize,
     finished: usize,
 }
@@ -36,12 +38,22 @@ impl FakeExtractor {
     pub const SCAN: &str = "%scan ";
     /// Starts a file of which a peer without [`Tools::PDFTOTEXT`] reads only the first line.
     pub const PDF: &str = "%pdf ";
+    /// Marks a file of which a peer without [`Tools::CURRENT_PARSERS`] reads only the first line.
+    pub const MAIL: &str = "%mail ";
+    /// Starts a file on which an overloaded parser runs out of time.
+    pub const SLOW: &str = "%slow ";
 
     #[must_use]
     pub fn new(world: &World, tools: Tools) -> Self {
         let delay = Duration::from_millis(20);
-        let state =
-            ParserState { prng: world.prng(), delay, failure_percent: 0, started: 0, finished: 0 };
+        let state = ParserState {
+            prng: world.prng(),
+            delay,
+            failure_percent: 0,
+            is_overloaded: false,
+            started: 0,
+            finished: 0,
+        };
         Self { clock: world.clock(), tools, state: Arc::new(Mutex::new(state)) }
     }
 
@@ -58,6 +70,9 @@ impl FakeExtractor {
             Ok(body) if body.starts_with(Self::PDF) && !tools.contains(Tools::PDFTOTEXT) => {
                 (text(body.lines().next().unwrap_or(body)), Tools::PDFTOTEXT)
             }
+            Ok(body) if body.contains(Self::MAIL) && !tools.contains(Tools::CURRENT_PARSERS) => {
+                (text(body.lines().next().unwrap_or(body)), Tools::CURRENT_PARSERS)
+            }
             Ok(body) => (text(body), Tools::NONE),
         };
         Extraction { outcome, lacked }
@@ -71,6 +86,11 @@ impl FakeExtractor {
     /// Sets how often the parser cannot run.
     pub fn set_failure_percent(&self, percent: u64) {
         lock(&self.state).failure_percent = percent;
+    }
+
+    /// Sets whether [`Self::SLOW`] files time out.
+    pub fn set_overloaded(&self, is_overloaded: bool) {
+        lock(&self.state).is_overloaded = is_overloaded;
     }
 
     /// Returns how many extractions have started.
@@ -114,6 +134,9 @@ impl Extractor for FakeExtractor {
             }
             self.clock.sleep(delay).await;
             lock(&self.state).finished += 1;
+            if lock(&self.state).is_overloaded && file.starts_with(Self::SLOW.as_bytes()) {
+                return Ok(Extraction { outcome: Err(SkipReason::Timeout), lacked: Tools::NONE });
+            }
             Ok(Self::expected(&file, self.tools))
         })
     }

@@ -365,6 +365,20 @@ fn extraction_starts_only_after_the_last_peer_is_upgraded() {
 }
 
 #[test]
+fn new_tools_and_retries_wait_for_feature_level_5() {
+    let prepare = |host: &Host| host.set_level(FeatureLevel::FILES);
+    on_prepared(1, prepare, async |cluster: &Cluster| {
+        let host = &cluster.hosts()[0];
+        let tools = Tools::OCR.union(Tools::CURRENT_PARSERS);
+        host.machine.set_extractor(FakeExtractor::new(&cluster.world, tools));
+        index(cluster).await;
+        restart(cluster, host).await;
+        assert_eq!(node(cluster, 0).texts().cluster_tools(), Tools::OCR);
+        assert!(node(cluster, 0).texts().retry(&[]).await.is_err());
+    });
+}
+
+#[test]
 fn a_witness_takes_no_part() {
     let prepare = |host: &Host| {
         if host.number == 3 {

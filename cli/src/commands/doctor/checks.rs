@@ -42,6 +42,7 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         disks::rescue_copies,
         https::certificates,
         https::local_name,
+        programs,
         thumbnails,
         versions,
     ];
@@ -54,6 +55,19 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         }
     }
     findings
+}
+
+fn programs(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("programs");
+    for (peer, details) in https::reports(snapshot) {
+        for (program, remedy) in &details.broken_programs {
+            let message = format!(
+                "{program} does not work on {peer}, so some files may get no text or thumbnail"
+            );
+            check.report(Warning, message, &format!("On {peer}, {remedy}. No restart is needed."));
+        }
+    }
+    check.findings
 }
 
 /// Reports missing thumbnail programs. They are optional, so `--strict` passes without them.

@@ -254,6 +254,16 @@ fn a_missing_thumbnail_program_is_reported_once_and_is_no_fault() {
     assert_eq!(findings[0].severity, Severity::Ok);
 }
 
+#[test]
+fn a_broken_program_is_a_warning_with_a_remedy() {
+    let mut details = PeerDetails::default();
+    details.broken_programs.insert("ffmpeg".into(), "reinstall it".into());
+    let findings = checks::all(&two_peers_with(&details));
+    let finding = findings.iter().find(|finding| finding.check == "programs").unwrap();
+    assert_eq!(finding.severity, Warning);
+    assert_eq!(finding.remedy.as_deref(), Some("On a, reinstall it. No restart is needed."));
+}
+
 fn two_peers_with(details: &PeerDetails) -> Snapshot {
     let mut snapshot = Snapshot::default();
     for id in ["a", "b"] {

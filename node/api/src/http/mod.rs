@@ -62,6 +62,7 @@ mod shares;
 mod stale;
 mod status;
 mod text;
+mod text_failures;
 mod thumbnails;
 mod trash;
 mod trust;
@@ -215,6 +216,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(unreadable::list_unreadable))
         .routes(routes!(search::find))
         .merge(text::routes())
+        .merge(text_failures::routes())
         .merge(photos::routes())
         .routes(routes!(catalog::clusters))
         .routes(routes!(remote::buckets))

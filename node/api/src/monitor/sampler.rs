@@ -86,6 +86,7 @@ fn details(node: &Node<RealEnv>) -> PeerDetails {
     details.supported_level = Some(FeatureLevel::LATEST.0);
     if let Some(extractor) = node.env().extractor() {
         details.thumbnail_problems = extractor.thumbnail_problems();
+        details.broken_programs = extractor.broken_programs();
     }
     details
 }

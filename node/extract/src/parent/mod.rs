@@ -2,15 +2,18 @@
 //! checks its output.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
+mod document;
 mod exit;
 mod input;
 mod ocr;
 mod output;
 mod process;
 mod programs;
+mod scans;
 mod thumbnails;
 mod watchdog;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,13 +24,11 @@ use futures::stream::BoxStream;
 use node_runtime::env::{Extractor, StoredFile, ThumbnailFuture};
 use protocol_base::limits::{EXTRACT_CPU_MAX, OCR_CPU_MAX};
 use protocol_base::{Fault, Kind};
-use protocol_federation::text::{Extraction, SkipReason, Text, Tools};
-use tracing::warn;
+use protocol_federation::text::{Extraction, SkipReason, Tools};
 
-use crate::formats::Format;
-use input::{Input, Spool};
+use input::Input;
 use ocr::Ocr;
-use process::Parser;
+use programs::Programs;
 use thumbnails::Thumbnailer;
 
 /// Elapsed time after which an extraction is abandoned, to be retried. Only a parser that a busy
@@ -51,7 +52,7 @@ pub struct SandboxOptions {
 /// Parses each file in confined child processes. It has no process or thread between files.
 #[derive(Debug)]
 pub struct Sandbox {
-    pdftotext: Option<PathBuf>,
+    programs: Programs,
     ocr: Option<Ocr>,
     thumbnailer: Thumbnailer,
     time_limit: Duration,
@@ -85,64 +86,30 @@ impl Sandbox {
     /// Text recognition is on, but a program, a language or Landlock is missing.
     pub async fn new(options: SandboxOptions) -> anyhow::Result<Self> {
         let SandboxOptions { ocr, time_limit, private_paths } = options;
-        let thumbnailer = Thumbnailer::new(time_limit, &private_paths);
-        let Some(languages) = ocr else {
-            let pdftotext = programs::find("pdftotext", &private_paths).unwrap_or_else(|err| {
-                warn!(%err, "using the built-in PDF parser, which finds less text than pdftotext");
-                None
-            });
-            return Ok(Self { pdftotext, ocr: None, thumbnailer, time_limit });
-        };
+        let programs = Programs::new(ocr.clone(), private_paths).await?;
+        let thumbnailer = Thumbnailer::new(time_limit, programs.clone());
         let ocr_limit = time_limit.mul_f64(OCR_CPU_MAX.div_duration_f64(EXTRACT_CPU_MAX));
-        let ocr = Ocr::new(languages, ocr_limit, &private_paths).await?;
-        let pdftotext = programs::require("pdftotext", "poppler-utils", &private_paths)?;
-        Ok(Self { pdftotext: Some(pdftotext), ocr: Some(ocr), thumbnailer, time_limit })
+        let ocr = ocr.map(|languages| Ocr::new(languages, ocr_limit, programs.clone()));
+        Ok(Self { programs, ocr, thumbnailer, time_limit })
     }
 
-    async fn extract_from(&self, mut input: Input<'_>) -> Result<Extraction, Fault> {
-        let format = input.sniff().await?;
-        let outcome = match self.parse(format, input).await {
-            Ok(text) => Ok(text),
-            Err(Failure::Skip(reason)) => Err(reason),
-            Err(Failure::Retry(fault)) => return Err(fault),
-        };
-        Ok(output::extraction(outcome, format == Some(Format::Pdf), self.tools()))
-    }
-
-    async fn parse(&self, format: Option<Format>, input: Input<'_>) -> Result<Text, Failure> {
-        let format = format.ok_or(Failure::Skip(SkipReason::Unsupported))?;
-        if format == Format::Picture {
-            let ocr = self.ocr.as_ref().ok_or(Failure::Skip(SkipReason::NeedsOcr))?;
-            return ocr.read_picture(input).await;
-        }
-        let mut time_left = self.time_limit;
-        let is_pdf = format == Format::Pdf;
-        let Some(pdftotext) = self.pdftotext.as_ref().filter(|_| is_pdf) else {
-            let printed = Parser::built_in().run(input, &mut time_left).await?;
-            return output::off_thread(move || output::decode(&printed.bytes, is_pdf)).await;
-        };
-        let parser = Parser::program(pdftotext, &["-enc", "UTF-8", "-", "-"]);
-        let Some(ocr) = &self.ocr else {
-            let printed = parser.run(input, &mut time_left).await?;
-            return output::clean(printed.into_text()).await;
-        };
-        let pdf = Spool::fill(input).await?;
-        let printed = parser.run(pdf.input(), &mut time_left).await?;
-        ocr.fill_blank_pages(&pdf, printed.into_text()).await
+    /// Returns the endless task that tries the system's programs on samples, and notices repairs.
+    #[must_use]
+    pub fn monitor(&self) -> BoxFuture<'static, ()> {
+        Box::pin(self.programs.clone().monitor())
     }
 }
 
 impl Extractor for Sandbox {
     fn tools(&self) -> Tools {
-        let pdftotext = if self.pdftotext.is_some() { Tools::PDFTOTEXT } else { Tools::NONE };
-        if self.ocr.is_some() { pdftotext.union(Tools::OCR) } else { pdftotext }
+        self.programs.tools()
     }
 
     fn extract<'a>(
         &'a self,
         content: BoxStream<'a, Result<Bytes, Fault>>,
     ) -> BoxFuture<'a, Result<Extraction, Fault>> {
-        let extraction: BoxFuture<'a, _> = Box::pin(self.extract_from(Input::new(content)));
+        let extraction: BoxFuture<'a, _> = Box::pin(document::extract(self, Input::new(content)));
         Box::pin(async move {
             tokio::time::timeout(ELAPSED_MAX, extraction).await.map_err(|_| {
                 Fault::new(Kind::Unavailable, "the machine is too busy to finish parsing the file")
@@ -160,6 +127,10 @@ impl Extractor for Sandbox {
     }
 
     fn thumbnail_problems(&self) -> Vec<String> {
-        self.thumbnailer.problems()
+        self.programs.thumbnail_problems()
+    }
+
+    fn broken_programs(&self) -> BTreeMap<String, String> {
+        self.programs.broken()
     }
 }

@@ -14,7 +14,7 @@ use node_services::store::StoreSettings;
 use prometheus_client::metrics::gauge::Gauge;
 use protocol_base::limits::TEXT_STORED_BYTES_MAX;
 use protocol_base::{Cid, Fault, Instant, Kind};
-use protocol_federation::text::{EXTRACTOR_VERSION, StoredText, TextHeader, TextRequest};
+use protocol_federation::text::{EXTRACTOR_VERSION, StoredText, TextHeader, TextRequest, Tools};
 use tracing::warn;
 
 use super::{format_fault, lock, roots_of};
@@ -37,6 +37,8 @@ pub(super) struct TextCache<E: Env> {
     writing: tokio::sync::Mutex<()>,
     full_until: Mutex<Instant>,
     was_full: AtomicBool,
+    /// Whether a result that had counted as final has changed since the indexer last asked.
+    pub(super) is_revised: AtomicBool,
 }
 
 impl<E: Env> TextCache<E> {
@@ -48,6 +50,7 @@ impl<E: Env> TextCache<E> {
             writing: tokio::sync::Mutex::new(()),
             full_until: Mutex::default(),
             was_full: AtomicBool::new(false),
+            is_revised: AtomicBool::new(false),
         }
     }
 
@@ -98,6 +101,8 @@ impl<E: Env> TextCache<E> {
     }
 
     /// Stores those of `texts` that satisfy a request which the cache does not. Returns their number.
+    ///
+    /// A text also replaces a failure that can be retried, and a failure never replaces a text.
     pub(super) async fn write(
         &self,
         wanted: &[TextRequest],
@@ -113,21 +118,56 @@ impl<E: Env> TextCache<E> {
         let mut batch = Batch::default();
         let mut growth = 0;
         let mut written = 0;
+        let mut is_revised = false;
         for (text, old) in texts.iter().zip(headers) {
-            let root = text.root();
-            let new = Some(text.header());
-            if wanted.iter().any(|it| it.root == root && satisfies(new, it) && !satisfies(old, it))
-            {
-                let header = text.header().encode().map_err(format_fault)?;
-                batch.put(SideTable::MAP, key_of(SideTable::TextHeaders, root), header);
-                batch.put(SideTable::MAP, key_of(SideTable::Texts, root), text.bytes().clone());
-                growth += stored_bytes(new) - stored_bytes(old);
-                written += 1;
+            let new = text.header();
+            let has_text = new.state.skipped.is_none();
+            let is_cure = has_text && old.is_some_and(|old| old.state.can_retry());
+            let answers = |it: &TextRequest| it.root == text.root() && satisfies(Some(new), it);
+            if !wanted.iter().any(|it| answers(it) && !satisfies(old, it)) {
+                if !is_cure || !wanted.iter().any(answers) {
+                    continue;
+                }
+                is_revised = true;
             }
+            let mut kept = None;
+            if let Some(old) = old.filter(|old| !has_text && old.state.skipped.is_none()) {
+                let lacked = old.state.lacked.intersection(new.state.lacked);
+                kept = self.with_lacked(text.root(), lacked).await?;
+            }
+            let text = kept.as_ref().unwrap_or(text);
+            put(&mut batch, text)?;
+            growth += stored_bytes(Some(text.header())) - stored_bytes(old);
+            written += 1;
         }
         self.apply(batch).await?;
         self.bytes.inc_by(growth);
+        self.is_revised.fetch_or(is_revised, Ordering::Relaxed);
         Ok(written)
+    }
+
+    /// Makes the failures among these results count as an older build's, so that they are extracted again.
+    pub(super) async fn expire_failures(&self, roots: &[Cid]) -> Result<(), Fault> {
+        let _writing = self.writing.lock().await;
+        let mut batch = Batch::default();
+        for (root, header) in roots.iter().zip(self.headers(roots).await?) {
+            let Some(header) = header.filter(|it| it.state.can_retry()) else { continue };
+            let lacked = header.state.lacked.union(Tools::CURRENT_PARSERS);
+            if let Some(expired) = self.with_lacked(*root, lacked).await? {
+                put(&mut batch, &expired)?;
+            }
+        }
+        let is_revised = !batch.changes.is_empty();
+        self.apply(batch).await?;
+        self.is_revised.fetch_or(is_revised, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns a cached result with other lacked tools, or `None` if it is missing or corrupt.
+    async fn with_lacked(&self, root: Cid, lacked: Tools) -> Result<Option<StoredText>, Fault> {
+        let row = self.rows(SideTable::Texts, &[root]).await?.pop().flatten();
+        let text = row.and_then(|row| StoredText::decode(row).ok()).filter(|it| it.root() == root);
+        text.map(|text| text.with_lacked(lacked)).transpose().map_err(format_fault)
     }
 
     pub(super) async fn drop_corrupt(&self, root: Cid) -> Result<(), Fault> {
@@ -233,6 +273,13 @@ impl<E: Env> TextCache<E> {
 /// Returns whether a text exists and none of the request's tools could improve it.
 pub(super) fn satisfies(header: Option<TextHeader>, request: &TextRequest) -> bool {
     header.is_some_and(|header| !header.state.can_improve(request.needs))
+}
+
+fn put(batch: &mut Batch, text: &StoredText) -> Result<(), Fault> {
+    let header = text.header().encode().map_err(format_fault)?;
+    batch.put(SideTable::MAP, key_of(SideTable::TextHeaders, text.root()), header);
+    batch.put(SideTable::MAP, key_of(SideTable::Texts, text.root()), text.bytes().clone());
+    Ok(())
 }
 
 fn stored_bytes(header: Option<TextHeader>) -> i64 {

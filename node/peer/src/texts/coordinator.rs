@@ -95,7 +95,7 @@ impl<E: Env> Texts<E> {
     }
 
     /// Returns the peers to ask for texts. The fullest come first, because they are not new.
-    fn sources(&self) -> Vec<PeerId> {
+    pub(super) fn sources(&self) -> Vec<PeerId> {
         let view = self.context().peers.view();
         let members = lock(&self.shared.members);
         let online = view.remaining_peers(&[view.own()]).into_iter().map(|online| online.peer);

@@ -158,6 +158,7 @@ impl<E: Env> Texts<E> {
         root: Cid,
     ) -> Result<StoredText, Fault> {
         let failure = Arc::new(OnceLock::new());
+        let tools_before = extractor.tools();
         let extracted = extractor.extract(self.content(root, Arc::clone(&failure))).await;
         let mut extraction = match (extracted, failure.get()) {
             (Ok(extraction), _) => extraction,
@@ -170,10 +171,11 @@ impl<E: Env> Texts<E> {
                 return Err(fault);
             }
         };
-        // A result that asked for one of this peer's own tools would be extracted forever.
-        extraction.lacked = Tools::from_bits(extraction.lacked.bits() & !extractor.tools().bits());
+        // A result that asked for one of this peer's own tools would be extracted forever. A tool that
+        // broke or was repaired meanwhile may not have seen the file.
+        extraction.lacked = extraction.lacked.without(tools_before.intersection(extractor.tools()));
         self.shared.metrics.extractions.inc();
-        if let Err(reason) = &extraction.outcome {
+        if let Some(reason) = extraction.state().reason() {
             self.shared.metrics.skipped.get_or_create(&[("reason", reason.name())]).inc();
         }
         self.env().compute(move || StoredText::pack(root, &extraction)).await.map_err(format_fault)

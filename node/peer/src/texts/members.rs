@@ -1,6 +1,7 @@
 //! Learns which members extract and with which tools, and chooses the coordinator of a file.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -9,7 +10,7 @@ use node_services::meta::Freshness;
 use protocol_base::placement::Partition;
 use protocol_base::{Instant, Kind, PeerId};
 use protocol_federation::text::{TextCall, TextRequest, Tools};
-use protocol_metadata::metadata::query;
+use protocol_metadata::metadata::{FeatureLevel, query};
 use tracing::debug;
 
 use super::{Texts, lock};
@@ -17,9 +18,9 @@ use super::{Texts, lock};
 /// How often the local peer table is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often a member is asked for its tools. They change only when it restarts, which is noticed at
-/// once, but the effect of a corrupt response must not last.
-const ASK_INTERVAL: Duration = Duration::from_secs(60);
+/// How often a member is asked for its tools. They change when a program breaks or is repaired, and
+/// with the feature level. A restart is noticed at once.
+const ASK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Members that are asked for their tools at once.
 const QUESTIONS_MAX: usize = 64;
@@ -71,7 +72,7 @@ impl<E: Env> Texts<E> {
     pub fn cluster_tools(&self) -> Tools {
         let members = lock(&self.shared.members);
         let tools = members.known.values().filter_map(|member| member.tools);
-        tools.chain(self.own_tools()).max_by_key(|tools| tools.bits()).unwrap_or_default()
+        tools.chain(self.own_tools()).max_by_key(|tools| tools.rank()).unwrap_or_default()
     }
 
     /// Returns whether [`Self::follow_members`] is running, as it does while a bucket is indexed.
@@ -101,6 +102,7 @@ impl<E: Env> Texts<E> {
     pub(super) async fn follow_members(&self) {
         let mut reported = BTreeMap::new();
         loop {
+            self.follow_level().await;
             join_all(self.refresh_members().into_iter().map(|(peer, at)| self.ask_tools(peer, at)))
                 .await;
             let online = self.online_extractors();
@@ -122,6 +124,16 @@ impl<E: Env> Texts<E> {
         }
     }
 
+    /// Notices when the cluster has reached the level at which this peer may offer all its tools.
+    pub(super) async fn follow_level(&self) {
+        let is_upgraded = &self.shared.is_upgraded;
+        if !is_upgraded.load(Ordering::Relaxed)
+            && let Ok(level) = self.context().meta.read(Freshness::Local, query::level).await
+        {
+            is_upgraded.fetch_or(level >= FeatureLevel::RESILIENCE, Ordering::Relaxed);
+        }
+    }
+
     /// Forgets the members that are gone. Returns those to ask for their tools, with their
     /// incarnations.
     fn refresh_members(&self) -> Vec<(PeerId, u64)> {
@@ -130,6 +142,9 @@ impl<E: Env> Texts<E> {
         let mut members = lock(&self.shared.members);
         members.avoided_until.retain(|_, until| now < *until);
         members.known.retain(|peer, member| {
+            if *peer == view.own() {
+                member.tools = self.own_tools();
+            }
             if view.is_online(*peer) {
                 member.online_at = now;
             }
@@ -160,7 +175,7 @@ impl<E: Env> Texts<E> {
     }
 
     /// Returns the incarnation of each other online member that extracts.
-    fn online_extractors(&self) -> BTreeMap<PeerId, u64> {
+    pub(super) fn online_extractors(&self) -> BTreeMap<PeerId, u64> {
         let view = self.context().peers.view();
         let members = lock(&self.shared.members);
         let online = members.known.iter().filter(|(peer, member)| {

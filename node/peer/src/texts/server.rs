@@ -21,6 +21,7 @@ impl<E: Env> Texts<E> {
 
     /// Serves an encoded [`TextCall`].
     pub(crate) async fn serve(&self, body: &[u8]) -> Result<Reply, Fault> {
+        self.follow_level().await;
         let mut is_obtaining = false;
         let wanted = match TextCall::decode(body).map_err(format_fault)? {
             TextCall::Tools => Vec::new(),
@@ -28,6 +29,10 @@ impl<E: Env> Texts<E> {
             TextCall::Obtain { wanted, is_recent } => {
                 is_obtaining = self.obtain(&wanted, is_recent).await?;
                 wanted
+            }
+            TextCall::Retry { wanted } => {
+                self.shared.cache.expire_failures(&roots_of(&wanted)).await?;
+                Vec::new()
             }
             TextCall::Deliver { request, text } => {
                 let Some(queue) = self.queue() else {

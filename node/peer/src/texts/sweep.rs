@@ -84,7 +84,7 @@ impl<E: Env> Texts<E> {
                 debug!(texts = unused.len(), "removed unused texts");
             }
         }
-        Ok(())
+        self.adopt_retried().await
     }
 
     async fn unused_among(&self, unused: BTreeSet<Cid>) -> Result<Vec<Cid>, Fault> {

@@ -1,5 +1,6 @@
 //! The interface through which a peer extracts the text of documents and makes thumbnails.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::Range;
 
@@ -23,7 +24,7 @@ pub type ThumbnailFuture<'a> = BoxFuture<'a, Result<Result<Vec<u8>, String>, Fau
 
 /// Parses files where they cannot harm the peer.
 pub trait Extractor: Debug + Send + Sync {
-    /// Returns the optional programs that this peer can use.
+    /// Returns the optional programs that this peer can use. They change as programs break or are repaired.
     fn tools(&self) -> Tools;
 
     /// Parses one file in bounded time, and may stop reading `content` early. Dropping the future
@@ -44,5 +45,10 @@ pub trait Extractor: Debug + Send + Sync {
     /// Returns which kinds of file get no thumbnails for lack of a program, and what to do.
     fn thumbnail_problems(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Returns the remedy for each program that does not work, by its name.
+    fn broken_programs(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
     }
 }

@@ -260,6 +260,13 @@ fn native(row: &Row) -> Template {
         }
         "room" => Some(request.query("size=1")),
         "indexing" => Some(request.query("bucket={searchable}").shows("\"indexed\":1")),
+        "text-failures" if row.variant == "one file" => {
+            Some(request.query("bucket={unreadable}&key={unreadable.key}").shows("damaged"))
+        }
+        "text-failures" => {
+            let shows = if method == "GET" { "seed.docx" } else { "\"retried\":1" };
+            Some(request.query("bucket={unreadable}").shows(shows))
+        }
         "photos" if route.ends_with("months") => {
             Some(request.query("bucket={album}").shows("\"count\""))
         }

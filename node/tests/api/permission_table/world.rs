@@ -193,6 +193,13 @@ impl World {
                 self.bucket(fixture, &name).await;
                 single(name)
             }
+            "unreadable" => {
+                self.bucket("searchable", &name).await;
+                let key = format!("{}seed.docx", self.folder);
+                self.s3("owner").put(&format!("{name}/{key}"), &format!("PK\x03\x04{name}")).await;
+                wait_for_hits(&self.daemon, &format!("docx+bucket:{name}"), &[key.as_str()]).await;
+                [("key", key), ("", name)].into()
+            }
             "own" => {
                 succeed(self.api(user, &format!("PUT buckets/{name}"))).await;
                 single(name)

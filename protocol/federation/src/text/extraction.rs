@@ -1,6 +1,6 @@
 //! The result of parsing one file.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Part of the key of a cached text. Raising it makes a cluster extract every file again.
 pub const EXTRACTOR_VERSION: u8 = 1;
@@ -8,7 +8,7 @@ pub const EXTRACTOR_VERSION: u8 = 1;
 /// Ends each page of a PDF, including the last. The texts of other formats do not contain it.
 pub const PAGE_BREAK: char = '\x0c';
 
-/// A set of the optional system programs that extraction uses.
+/// A set of the optional system programs and parsers that extraction uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tools(u8);
 
@@ -18,6 +18,24 @@ impl Tools {
     pub const PDFTOTEXT: Self = Self(1);
     /// `tesseract`, if the operator has enabled it.
     pub const OCR: Self = Self(2);
+    /// A HEIC decoder, together with [`Self::OCR`].
+    pub const HEIF: Self = Self(4);
+    /// The parsers of feature level 5. A result lacks them if an older build made it, or if a user
+    /// has asked for another attempt.
+    pub const CURRENT_PARSERS: Self = Self(128);
+    /// The tools that members know below feature level 5.
+    pub const LEVEL_4: Self = Self::PDFTOTEXT.union(Self::OCR);
+
+    /// Orders members by how well they are equipped.
+    #[must_use]
+    pub const fn rank(self) -> (u8, u8) {
+        (self.intersection(Self::LEVEL_4).0, self.0)
+    }
+
+    #[must_use]
+    pub const fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
 
     #[must_use]
     pub const fn from_bits(bits: u8) -> Self {
@@ -58,7 +76,7 @@ pub enum SkipReason {
     TooLarge,
     #[error("the file contains no text")]
     NoText,
-    #[error("the file is a scan or a picture, and text recognition (OCR) is off")]
+    #[error("the file is a scan or a picture, and text recognition (OCR) is off or does not work")]
     NeedsOcr,
     #[error("reading the file took too long")]
     Timeout,
@@ -68,6 +86,9 @@ pub enum SkipReason {
     Crashed,
     #[error("the file is encrypted with a customer key (SSE-C)")]
     CustomerKey,
+    /// Never stored, because older builds cannot decode it. See [`TextState::reason`].
+    #[error("a program that reads this type of file is missing or broken on the server")]
+    NeedsProgram,
 }
 
 impl SkipReason {
@@ -85,7 +106,14 @@ impl SkipReason {
             Self::OutOfMemory => "out_of_memory",
             Self::Crashed => "crashed",
             Self::CustomerKey => "customer_key",
+            Self::NeedsProgram => "needs_program",
         }
+    }
+
+    /// Returns whether another attempt with the same tools could succeed.
+    #[must_use]
+    pub const fn can_retry(self) -> bool {
+        matches!(self, Self::Damaged | Self::Timeout | Self::OutOfMemory | Self::Crashed)
     }
 }
 
@@ -123,10 +151,39 @@ impl Extraction {
 pub struct TextState {
     pub skipped: Option<SkipReason>,
     pub is_truncated: bool,
+    #[serde(serialize_with = "encode_lacked", deserialize_with = "decode_lacked")]
     pub lacked: Tools,
 }
 
+/// Inverts the bit of [`Tools::CURRENT_PARSERS`], which older builds leave clear and ignore.
+fn encode_lacked<S: Serializer>(lacked: &Tools, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u8(lacked.0 ^ Tools::CURRENT_PARSERS.0)
+}
+
+fn decode_lacked<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Tools, D::Error> {
+    u8::deserialize(deserializer).map(|bits| Tools(bits ^ Tools::CURRENT_PARSERS.0))
+}
+
 impl TextState {
+    /// Returns the reason to show for a skipped file. The file is not blamed until the proper
+    /// program has tried it.
+    #[must_use]
+    pub fn reason(self) -> Option<SkipReason> {
+        let reason = self.skipped?;
+        let needs_program = if reason == SkipReason::NeedsOcr {
+            self.lacked.contains(Tools::HEIF) && !self.lacked.contains(Tools::OCR)
+        } else {
+            reason.can_retry() && self.lacked.contains(Tools::PDFTOTEXT)
+        };
+        Some(if needs_program { SkipReason::NeedsProgram } else { reason })
+    }
+
+    /// Returns whether this is a failure that another attempt could turn into a text.
+    #[must_use]
+    pub fn can_retry(self) -> bool {
+        self.reason().is_some_and(SkipReason::can_retry)
+    }
+
     /// Returns whether a cluster that has `tools` should extract the file again.
     #[must_use]
     pub fn can_improve(self, tools: Tools) -> bool {

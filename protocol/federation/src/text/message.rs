@@ -40,6 +40,8 @@ pub enum TextCall {
     Obtain { wanted: Vec<TextRequest>, is_recent: bool },
     /// Gives a coordinator the result of a stolen job, as a [`StoredText`](super::StoredText).
     Deliver { request: TextRequest, text: Blob },
+    /// Marks the cached failures of these files for another attempt. It needs feature level 5.
+    Retry { wanted: Vec<TextRequest> },
 }
 
 impl TextCall {
@@ -54,7 +56,7 @@ impl TextCall {
         let malformed = |detail: &str| FormatError::Malformed { what, detail: detail.to_owned() };
         let body = bytes.strip_prefix(TEXT_MESSAGE_PREFIX);
         let call: Self = decode(what, body.ok_or_else(|| malformed("unknown kind"))?, BYTES_MAX)?;
-        if let Self::Fetch { wanted } | Self::Obtain { wanted, .. } = &call
+        if let Self::Fetch { wanted } | Self::Obtain { wanted, .. } | Self::Retry { wanted } = &call
             && wanted.len() > REQUEST_ROOTS_MAX
         {
             return Err(malformed("it names too many files"));
@@ -105,6 +107,7 @@ mod tests {
             (TextCall::Fetch { wanted: vec![REQUEST] }, around(&[1, 1], &[])),
             (TextCall::Obtain { wanted: vec![REQUEST], is_recent: true }, around(&[2, 1], &[1])),
             (TextCall::Deliver { request: REQUEST, text: text.clone() }, around(&[3], b"\x01x")),
+            (TextCall::Retry { wanted: vec![REQUEST] }, around(&[4, 1], &[])),
         ];
         for (call, body) in calls {
             let golden = [vec![1, 131, 1, 1], body].concat();

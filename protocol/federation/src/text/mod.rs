@@ -6,6 +6,7 @@
 mod candidate;
 mod extraction;
 mod message;
+mod revision;
 mod snippet;
 mod stored;
 mod window;
@@ -16,6 +17,7 @@ pub use extraction::{
     EXTRACTOR_VERSION, Extraction, PAGE_BREAK, SkipReason, Text, TextState, Tools,
 };
 pub use message::{REQUEST_ROOTS_MAX, TEXT_MESSAGE_PREFIX, TextCall, TextReply, TextRequest};
+pub use revision::tools_to_reread;
 pub use snippet::Snippet;
 pub use stored::{StoredText, TextHeader};
 pub use window::{TextLane, TextWindow};

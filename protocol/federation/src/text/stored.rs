@@ -11,7 +11,7 @@ use protocol_base::limits::{TEXT_BYTES_MAX, TEXT_STORED_BYTES_MAX};
 use protocol_base::record::checksum;
 use serde::{Deserialize, Serialize};
 
-use super::{Extraction, Text, TextState};
+use super::{Extraction, Text, TextState, Tools};
 
 const WHAT: &str = "stored text";
 
@@ -65,6 +65,19 @@ impl StoredText {
         }
         let mut state = extraction.state();
         state.is_truncated |= !rest.is_empty() || body.len() > TEXT_BYTES_MAX;
+        Self::seal(root, state, pieces)
+    }
+
+    /// Returns the same result with another set of tools that could improve it.
+    pub fn with_lacked(&self, lacked: Tools) -> Result<Self, FormatError> {
+        Self::seal(
+            self.root,
+            TextState { lacked, ..self.state },
+            decode_record(&self.bytes)?.pieces,
+        )
+    }
+
+    fn seal(root: Cid, state: TextState, pieces: Vec<TextPiece>) -> Result<Self, FormatError> {
         let record = encode(WHAT, &TextRecord { root, state, pieces }, TEXT_STORED_BYTES_MAX)?;
         let bytes = [&record[..], &checksum(&record).to_le_bytes()[..]].concat().into();
         Ok(Self { root, state, bytes })
@@ -151,7 +164,7 @@ mod tests {
     use protocol_base::{Codec, Prng};
 
     use super::*;
-    use crate::text::{SkipReason, Tools};
+    use crate::text::SkipReason;
 
     const ROOT: Cid = Cid::from_digest(Codec::Raw, [7; 32]);
 
@@ -193,6 +206,9 @@ mod tests {
     #[test]
     fn records_keep_their_stored_form() {
         let stored = StoredText::pack(ROOT, &text("hi")).unwrap();
+        assert_eq!(stored.header().encode().unwrap(), b"\x01\0\0\x82\x32"[..]);
+        // Builds without feature level 5 write this form.
+        let stored = stored.with_lacked(Tools::OCR.union(Tools::CURRENT_PARSERS)).unwrap();
         let record = [&[1][..], &[7; 32], &[0, 0, 0, 2, 1, 2, 2], b"hi"].concat();
         assert_eq!(*stored.bytes(), with_checksum(&record));
         assert_eq!(stored.header().encode().unwrap(), b"\x01\0\0\x02\x32"[..]);

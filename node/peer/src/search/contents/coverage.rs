@@ -47,6 +47,12 @@ impl BucketSelection {
         selection
     }
 
+    /// Selects one bucket, or all of them.
+    pub(super) fn of_bucket(visible: Option<Visible>, bucket: Option<&BucketName>) -> Self {
+        let required = bucket.into_iter().map(BucketName::to_string).collect();
+        Self { visible, required, excluded: Vec::new() }
+    }
+
     fn is_visible(&self, bucket: &str) -> bool {
         self.visible.as_ref().is_none_or(|visible| visible.has_bucket(bucket))
     }
@@ -114,6 +120,10 @@ impl IndexView {
             .is_some_and(|created| self.status.buckets.get(bucket) == Some(created))
     }
 
+    pub(super) fn searchable_buckets(&self) -> impl Iterator<Item = &BucketName> {
+        self.selected.keys().filter(|bucket| self.is_searchable(bucket))
+    }
+
     pub(super) fn has_searchable_bucket(&self) -> bool {
         self.selected.keys().any(|bucket| self.is_searchable(bucket))
     }
@@ -138,7 +148,7 @@ impl IndexView {
         if self.covers_index() {
             counts = index.counts(visible, None)?;
         } else {
-            for bucket in self.selected.keys().filter(|bucket| self.is_searchable(bucket)) {
+            for bucket in self.searchable_buckets() {
                 let of_bucket = index.counts(visible, Some(bucket.as_str()))?;
                 counts.indexed += of_bucket.indexed;
                 counts.pending += of_bucket.pending;
@@ -187,9 +197,7 @@ impl Search {
         visible: Option<Visible>,
         bucket: Option<BucketName>,
     ) -> Result<IndexingStatus, Fault> {
-        let required = bucket.iter().map(BucketName::to_string).collect();
-        let selection =
-            BucketSelection { visible: visible.clone(), required, excluded: Vec::new() };
+        let selection = BucketSelection::of_bucket(visible.clone(), bucket.as_ref());
         let buckets =
             context.meta.read(Freshness::Local, move |state| selection.read(state)).await?;
         if buckets.indexed.is_empty() {

@@ -264,7 +264,9 @@ impl<E: Env> ContentIndexer<'_, E> {
         let has_room = self.context.texts.has_room().await;
         let regained_room = !mem::replace(&mut self.has_room, has_room) && has_room;
         let tools = self.context.texts.cluster_tools();
-        if mem::replace(&mut self.writer.tools, tools) != tools || regained_room {
+        // Retries wait for a running comparison, so that repeating them cannot keep it from ending.
+        let is_revised = self.comparison.cursors.is_empty() && self.context.texts.take_revised();
+        if mem::replace(&mut self.writer.tools, tools) != tools || regained_room || is_revised {
             self.restart_comparison();
             self.commit().await?;
         }

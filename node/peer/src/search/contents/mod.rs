@@ -16,6 +16,7 @@ mod pacing;
 mod paging;
 mod state;
 mod text;
+mod unreadable;
 mod writer;
 
 use node_runtime::env::Env;
@@ -28,6 +29,7 @@ pub(crate) use indexer::run_content_indexer;
 pub use object::TextStatus;
 pub(super) use pacing::pause_after;
 pub(super) use state::ContentState;
+pub use unreadable::{UnreadableFile, UnreadablePage, UnreadableQuery};
 
 /// Runs a blocking operation on the index.
 async fn on_index<E: Env, T: Send + 'static>(

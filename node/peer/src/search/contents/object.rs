@@ -6,7 +6,7 @@ use node_runtime::env::Env;
 use node_services::index::{Progress, Stamp};
 use node_services::meta::Freshness;
 use protocol_base::{Cid, Fault};
-use protocol_federation::text::{Candidate, SkipReason, Text, TextState, Tools};
+use protocol_federation::text::{Candidate, SkipReason, Text, TextState, Tools, tools_to_reread};
 use protocol_metadata::metadata::{ObjectName, ObjectVersion, Source, SourceError, query, s3};
 
 use crate::search::SearchContext;
@@ -33,6 +33,8 @@ pub(super) struct CurrentObject {
     pub(super) source: Result<TextRequest, SkipReason>,
     /// What the local cache held when it was last checked.
     cached: Option<TextState>,
+    /// The tools with which the text that an older build found is worth extracting again.
+    reread_with: Option<Tools>,
 }
 
 impl CurrentObject {
@@ -45,20 +47,23 @@ impl CurrentObject {
         let has_customer_key = attributes.sealed_key().is_some();
         version.public =
             !has_customer_key && query::is_object_public(state, &name.bucket, &version)?;
+        let mut reread_with = None;
         let source = match &version.content {
             None => Err(SkipReason::NoText),
             Some(_) if has_customer_key => Err(SkipReason::CustomerKey),
             Some(content) => {
                 let request = |needs| TextRequest { root: content.root, size: content.size, needs };
-                match Candidate::of(name.key.as_str(), content.content_type.as_str(), content.size)
-                {
+                let (key, content_type) = (name.key.as_str(), content.content_type.as_str());
+                let candidate = Candidate::of(key, content_type, content.size);
+                reread_with = tools_to_reread(key, content_type, candidate);
+                match candidate {
                     Candidate::Document => Ok(request(Tools::NONE)),
                     Candidate::Picture => Ok(request(Tools::OCR)),
                     Candidate::Skip(reason) => Err(reason),
                 }
             }
         };
-        Ok(Self { name, version, source, cached: None })
+        Ok(Self { name, version, source, cached: None, reread_with })
     }
 
     /// Returns `None` if the object does not exist.
@@ -79,7 +84,7 @@ impl CurrentObject {
         }
     }
 
-    fn root(&self) -> Option<Cid> {
+    pub(super) fn root(&self) -> Option<Cid> {
         self.source.as_ref().ok().map(|request| request.root)
     }
 
@@ -99,7 +104,10 @@ impl CurrentObject {
     }
 
     /// Returns the status of the object's text in a cluster that has `tools`.
-    pub(super) fn status(&self, tools: Tools) -> TextStatus {
+    pub(super) fn status(&self, mut tools: Tools) -> TextStatus {
+        if self.has_cached_text() && self.reread_with.is_none_or(|it| !tools.contains(it)) {
+            tools = tools.without(Tools::CURRENT_PARSERS);
+        }
         match &self.source {
             Ok(request) => status_of(request.needs, self.cached, tools),
             Err(reason) => TextStatus::Skipped(*reason),
@@ -114,6 +122,11 @@ impl CurrentObject {
             TextStatus::Off | TextStatus::Skipped(_) => Progress::Skipped,
         };
         let lacked = self.cached.map_or(Tools::NONE, |cached| cached.lacked);
+        // In a stamp this bit marks a new text instead, so that the stamps of older builds stay valid.
+        let marker = Tools::CURRENT_PARSERS;
+        let is_new =
+            self.has_cached_text() && self.reread_with.is_some() && !lacked.contains(marker);
+        let lacked = if is_new { lacked.union(marker) } else { lacked.without(marker) };
         Stamp { version: self.version.version, public: self.version.public, progress, lacked }
     }
 }
@@ -123,8 +136,10 @@ fn status_of(needs: Tools, cached: Option<TextState>, tools: Tools) -> TextStatu
         None if tools.contains(needs) => TextStatus::Pending,
         None => TextStatus::Skipped(SkipReason::NeedsOcr),
         Some(cached) if cached.can_improve(tools) => TextStatus::Pending,
-        Some(TextState { skipped: Some(reason), .. }) => TextStatus::Skipped(reason),
-        Some(TextState { is_truncated, .. }) => TextStatus::Indexed { is_truncated },
+        Some(cached) => match cached.reason() {
+            Some(reason) => TextStatus::Skipped(reason),
+            None => TextStatus::Indexed { is_truncated: cached.is_truncated },
+        },
     }
 }
 

@@ -8,7 +8,7 @@ use node_peer::Node;
 use node_runtime::env::Extractor as _;
 use node_services::meta::Freshness;
 use protocol_base::{Cid, Codec, Fault};
-use protocol_federation::text::{Extraction, Tools};
+use protocol_federation::text::{Extraction, SkipReason, Tools};
 
 use super::documents::{self, TIMEOUT};
 use crate::properties::Property;
@@ -24,11 +24,13 @@ const SECRET: &str = "confidential";
 /// Returns one of the contents. Each fits in one block.
 pub(super) fn content(number: u64) -> Bytes {
     let text = format!("{SECRET} {number}\nlast line\n");
-    match number % 8 {
+    match number % 11 {
         0 => [&[0xFF][..], text.as_bytes()].concat().into(),
         1 | 2 => format!("{}{text}", FakeExtractor::SCAN).into(),
         3 | 4 => format!("{}{text}", FakeExtractor::PDF).into(),
         5 => text.repeat(300).into(),
+        6 => format!("{}{text}", FakeExtractor::MAIL).into(),
+        7 | 8 => format!("{}{text}", FakeExtractor::SLOW).into(),
         _ => text.into(),
     }
 }
@@ -47,6 +49,14 @@ async fn cached(node: Node<SimEnv>) -> Result<Vec<(u64, Extraction)>, Fault> {
     Ok(texts)
 }
 
+/// Retries the contents that this peer holds as timed out.
+pub(super) async fn retry_timeouts(node: Node<SimEnv>) -> Result<(), Fault> {
+    let mut texts = cached(node.clone()).await?;
+    texts.retain(|(_, text)| text.outcome == Err(SkipReason::Timeout));
+    let roots: Vec<Cid> = texts.iter().map(|(number, _)| root(*number)).collect();
+    node.texts().retry(&roots).await
+}
+
 async fn used_roots(node: Node<SimEnv>) -> Result<BTreeSet<Cid>, Fault> {
     Ok(documents::wanted(&node, Freshness::Latest).await?.iter().map(|it| it.root).collect())
 }
@@ -62,7 +72,9 @@ pub(super) async fn check_safety(cluster: &Cluster, host: &Host) -> Option<Vec<(
     for (number, text) in &texts {
         let gives_it =
             |bits| FakeExtractor::expected(&content(*number), Tools::from_bits(bits)) == *text;
-        if !(0..4).any(gives_it) {
+        let has_timed_out = text.outcome == Err(SkipReason::Timeout)
+            && content(*number).starts_with(FakeExtractor::SLOW.as_bytes());
+        if !has_timed_out && !(0..4).chain([Tools::CURRENT_PARSERS.bits()]).any(gives_it) {
             let detail = format!("n{} has a wrong text for content {number}", host.number);
             cluster.oracle.record_violation(Property::Genuine, detail);
         }
@@ -74,7 +86,7 @@ pub(super) async fn check_safety(cluster: &Cluster, host: &Host) -> Option<Vec<(
 pub(super) async fn check_settled(cluster: &Cluster) -> Result<(), (Property, String)> {
     let hosts: Vec<Arc<Host>> = cluster.hosts();
     let tools = hosts.iter().filter_map(|host| host.machine.extractor()).map(|it| it.tools());
-    let best = tools.max_by_key(|tools| tools.bits()).unwrap_or_default();
+    let best = tools.max_by_key(|tools| tools.rank()).unwrap_or_default();
     for host in hosts {
         let peer = host.number;
         let silent = || (Property::Heals, format!("n{peer} does not respond"));
@@ -84,7 +96,9 @@ pub(super) async fn check_settled(cluster: &Cluster) -> Result<(), (Property, St
             if !used.remove(&root(number)) {
                 return Err((Property::Collected, format!("n{peer} keeps unused text {number}")));
             }
-            if text.state().can_improve(best) {
+            let needs_retry =
+                text.outcome == Err(SkipReason::Timeout) && best.contains(Tools::CURRENT_PARSERS);
+            if needs_retry || text.state().can_improve(best) {
                 return Err((Property::Heals, format!("n{peer} has not improved text {number}")));
             }
         }

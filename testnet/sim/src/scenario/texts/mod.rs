@@ -1,7 +1,7 @@
 //! The `texts` scenario: extraction jobs, the exchange of texts and the sweep, under faults.
 //!
-//! Clients write, rename and delete documents, and turn indexing on and off. The peers have differing
-//! tools and parsers that sometimes fail. They have no search index.
+//! Clients write, rename and delete documents, retry failed ones, and turn indexing on and off. The
+//! peers have differing tools and parsers that sometimes fail. They have no search index.
 
 mod checks;
 pub mod documents;
@@ -89,7 +89,9 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
 /// Gives a host a parser with random tools, speed and reliability.
 fn equip(world: &World, host: &Host, prng: &mut Prng) {
     let tools = Tools::from_bits([0, 0, 1, 1, 2, 3][prng.index(6).unwrap_or(0)]);
-    let extractor = FakeExtractor::new(world, tools);
+    let parsers = if prng.chance(3, 4) { Tools::CURRENT_PARSERS } else { Tools::NONE };
+    let extractor = FakeExtractor::new(world, tools.union(parsers));
+    extractor.set_overloaded(prng.chance(1, 2));
     extractor.set_delay(Duration::from_millis(2 << prng.below(10)));
     extractor.set_failure_percent([0, 0, 10, 100][prng.index(4).unwrap_or(0)]);
     host.machine.set_extractor(extractor);
@@ -137,6 +139,10 @@ async fn run_client(cluster: &Cluster, mut prng: Prng, until: u64) {
             4..=6 => set_indexed(TOGGLED, prng.chance(2, 3)),
             7..=12 => documents::delete(name),
             13..=20 => documents::rename(name, draw_name(&mut prng)),
+            21..=23 => {
+                host.call(TIMEOUT, checks::retry_timeouts).await;
+                continue;
+            }
             _ => {
                 let content = checks::content(prng.below(checks::CONTENTS));
                 host.call(TIMEOUT, |node| documents::put(node, name, content)).await;
@@ -156,6 +162,7 @@ fn end_faults(cluster: &Cluster) {
         host.reset_disk();
         if let Some(extractor) = host.machine.extractor() {
             extractor.set_failure_percent(0);
+            extractor.set_overloaded(false);
         }
         host.boot();
     }
@@ -170,6 +177,8 @@ async fn settle(cluster: &Cluster) -> Result<(), (Property, String)> {
         if checks::check_settled(cluster).await.is_ok() {
             return Ok(());
         }
+        // One peer's retries must cure all peers, including those that missed an earlier retry.
+        hosts[0].call(TIMEOUT, checks::retry_timeouts).await;
         // A change of the indexed buckets starts a sweep sooner than its timer would.
         let op = set_indexed(EMPTY, (round / SWEEP_ROUNDS).is_multiple_of(2));
         hosts[0].call(TIMEOUT, |node| propose(node, op)).await;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use rustix::fs::{Access, access};
 
 use crate::child::files;
@@ -30,16 +30,6 @@ pub(super) fn find(name: &str, private_paths: &[PathBuf]) -> anyhow::Result<Opti
         }
     }
     Ok(Some(program))
-}
-
-/// Like [`find`], for a program without which the daemon must not start.
-pub(super) fn require(
-    name: &str,
-    package: &str,
-    private_paths: &[PathBuf],
-) -> anyhow::Result<PathBuf> {
-    find(name, private_paths)?
-        .with_context(|| format!("{name} is not on PATH; install the package {package}"))
 }
 
 /// Returns the real paths of those of `paths` that exist.
