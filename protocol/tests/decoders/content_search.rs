@@ -3,7 +3,7 @@
 use protocol_base::ClusterId;
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use protocol_federation::search::{
-    ContentHit, ContentRequest, ContentResponse, ContentSummaryBuilder,
+    ContentHit, ContentRequest, ContentResponse, ContentSummaryBuilder, RankedHit, Strength, Tier,
 };
 use protocol_federation::text::Snippet;
 
@@ -11,18 +11,21 @@ use super::samples::catalog_entries;
 
 pub(super) fn requests() -> Vec<Vec<u8>> {
     let search = ContentRequest::Search { query: "herring quota".to_owned() };
+    let rank = ContentRequest::Rank { query: "cod & chips".to_owned() };
     let encode = |request: ContentRequest| {
         let carrier = request.to_overlay(ClusterId::from_bytes([7; 16])).expect("it is short");
         carrier.encode().expect("it is short").to_vec()
     };
-    [ContentRequest::Probe, ContentRequest::Summary, search].map(encode).into()
+    [ContentRequest::Probe, ContentRequest::Summary, search, rank].map(encode).into()
 }
 
 pub(super) fn responses() -> Vec<Vec<u8>> {
     let summary = ContentSummaryBuilder::default().finish();
     let snippet = Snippet { text: "cod quota".to_owned(), marks: vec![0..3, 4..9], page: Some(2) };
     let hit = ContentHit { entry: catalog_entries().remove(0), snippet: Some(snippet) };
+    let ranked = RankedHit::new(hit.clone(), Tier::Partial, Strength(9), &["chips".to_owned()]);
     let responses = [
+        ContentResponse::Ranked(vec![ranked]),
         ContentResponse::Ready(Some(summary.digest())),
         ContentResponse::Summary(summary),
         ContentResponse::Found(vec![hit]),

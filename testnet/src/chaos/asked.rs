@@ -11,6 +11,7 @@ use protocol_api::{SearchPage, SearchState};
 use reqwest::Method;
 
 use super::catalogs::{counts, known_cluster, put, search};
+use super::contents::api;
 use super::context::Ctx;
 use super::outcome::call;
 use super::wait::{Stopwatch, eventually};
@@ -70,6 +71,13 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     .await?;
     let secret = search(ctx, &b0, "buoy secret").await?;
     ensure!(secret.total == 0 && state(&secret, "a")? == SearchState::PassedOver, "{secret:?}");
+    eventually(async || {
+        let found =
+            api::search(&ctx.http, &b0, "Kullen & lighthouses", &[("mode", "best")]).await?;
+        ensure!(found.total == 1 && found.hits[0].cid == root.to_string(), "{found:?}");
+        Ok(())
+    })
+    .await?;
 
     // With the remote cluster paused, a search in progress still pages consistently. A new search
     // times out after a second and returns the local hits.

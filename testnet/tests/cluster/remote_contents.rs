@@ -2,6 +2,7 @@
 //! them.
 
 mod blocks;
+mod ranked;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,9 @@ use node_runtime::env::{Env as _, GuestProtocol, Net as _};
 use node_services::index::{ContentIndex, Index, Page};
 use protocol_base::dag::ByteRange;
 use protocol_federation::catalog::{ClusterStatus, OverlayRequest, OverlayResponse, Reachability};
-use protocol_federation::search::{ContentRequest, ContentResponse, ContentSummaryBuilder, Query};
+use protocol_federation::search::{
+    BestQuery, ContentRequest, ContentResponse, ContentSummaryBuilder, Query,
+};
 use protocol_federation::text::Tools;
 use protocol_metadata::metadata::{
     BucketName, BucketSetting, ObjectKey, ObjectName, Op, SettingOp,
@@ -109,6 +112,15 @@ impl Overlay {
         found.await.unwrap().unwrap()
     }
 
+    async fn search_best(&self, query: &str, contents: ContentScope) -> ContentResults {
+        let query = BestQuery::parse(query).unwrap();
+        let page = Page { after: 0, limit: 20 };
+        let search = ContentSearch { query, scope: Scope::All, contents, page, fold: false };
+        let found =
+            self.reader.call(TIMEOUT, async move |node| node.search_best(None, search).await);
+        found.await.unwrap().unwrap()
+    }
+
     /// Returns the keys that a search of all clusters' contents finds.
     async fn keys(&self, query: &str) -> Vec<String> {
         let found = self.search(query, ContentScope::Everywhere).await;
@@ -133,7 +145,7 @@ impl Overlay {
     /// Replaces the first publisher with a mock, and returns the content requests that reach it.
     fn mock_publisher(
         &self,
-        respond: fn(&ContentRequest) -> OverlayResponse,
+        respond: impl Fn(&ContentRequest) -> OverlayResponse + Send + 'static,
     ) -> mpsc::Receiver<ContentRequest> {
         self.publishers[0].crash(CrashKind::Process);
         let env = self.publishers[0].machine.boot();
@@ -280,12 +292,16 @@ fn a_query_is_sent_only_on_request_and_only_where_it_may_match() {
                 ContentRequest::Probe => ContentResponse::Ready(Some(builder.finish().digest())),
                 ContentRequest::Summary => ContentResponse::Summary(builder.finish()),
                 ContentRequest::Search { .. } => ContentResponse::Found(Vec::new()),
+                ContentRequest::Rank { .. } => ContentResponse::Ranked(Vec::new()),
             };
             response.to_overlay().unwrap()
         });
         overlay.search("herring", ContentScope::Off).await;
         overlay.search("herring", ContentScope::Local).await;
         overlay.keys("herring owner:admin").await;
+        overlay.search_best("herring", ContentScope::Off).await;
+        overlay.search_best("herring", ContentScope::Local).await;
+        overlay.search_best("herring & owner:admin", ContentScope::Everywhere).await;
         overlay.settle().await;
         assert_eq!(drain(&mut requests), []);
 
@@ -294,6 +310,11 @@ fn a_query_is_sent_only_on_request_and_only_where_it_may_match() {
         overlay.keys("herring -owner:admin").await;
         let search = ContentRequest::Search { query: "herring".to_owned() };
         assert_eq!(drain(&mut requests), [ContentRequest::Probe, search]);
+
+        overlay.search_best("herrings", ContentScope::Everywhere).await;
+        overlay.search_best("herring -owner:admin", ContentScope::Everywhere).await;
+        let rank = ContentRequest::Rank { query: "herring".to_owned() };
+        assert_eq!(drain(&mut requests), [ContentRequest::Probe, ContentRequest::Probe, rank]);
     });
 }
 

@@ -9,8 +9,8 @@ use protocol_base::ClusterId;
 use protocol_base::limits::REMOTE_SEARCH_TIMEOUT;
 use protocol_federation::catalog::{ClusterStatus, OverlayResponse};
 use protocol_federation::search::{
-    ContentHit, ContentRequest, ContentResponse, ContentSummary, ContentTerms, Prospect,
-    SummaryDigest,
+    BestQuery, ContentHit, ContentRequest, ContentResponse, ContentSummary, ContentTerms, Prospect,
+    Query, RankedHit, Strength, SummaryDigest, Tier,
 };
 use tokio::sync::oneshot;
 use tracing::debug;
@@ -28,7 +28,7 @@ const QUERY_ALLOWANCE: Duration = Duration::from_secs(1);
 
 /// A peer's definite response.
 enum ContactReply {
-    /// The cluster has no published text, or runs a build without content search.
+    /// The cluster has no published text, or runs a build that lacks the request.
     NoText,
     Response(ContentResponse),
 }
@@ -103,8 +103,42 @@ pub(crate) async fn query_contents<E: Env>(
     known: &ClusterStatus,
     query: String,
 ) -> Option<Vec<ContentHit>> {
+    match send_query(env, catalogs, known, ContentRequest::Search { query }).await? {
+        ContactReply::NoText => Some(Vec::new()),
+        ContactReply::Response(ContentResponse::Found(hits)) => Some(hits),
+        ContactReply::Response(_) => None,
+    }
+}
+
+/// Like [`query_contents`], for the ranked list. An older peer gets `strict`, which may lack the last
+/// words of `query`.
+pub(crate) async fn query_ranked<E: Env>(
+    env: &E,
+    catalogs: &Catalogs,
+    known: &ClusterStatus,
+    query: &BestQuery,
+    strict: &Query,
+) -> Option<Vec<RankedHit>> {
+    let request = ContentRequest::Rank { query: query.text.clone() };
+    match send_query(env, catalogs, known, request).await? {
+        ContactReply::Response(ContentResponse::Ranked(hits)) => return Some(hits),
+        ContactReply::Response(_) => return None,
+        ContactReply::NoText => {}
+    }
+    let hits = query_contents(env, catalogs, known, strict.text.clone()).await?;
+    let tier = if strict.clauses.len() < query.clauses.len() { Tier::Partial } else { Tier::Text };
+    // These hits have only an order, so their scores fall from that of a typical good match.
+    let rate = |(hit, at): (_, u16)| RankedHit::new(hit, tier, Strength(u16::MAX / at), &[]);
+    Some(hits.into_iter().zip(8..).map(rate).collect())
+}
+
+async fn send_query<E: Env>(
+    env: &E,
+    catalogs: &Catalogs,
+    known: &ClusterStatus,
+    request: ContentRequest,
+) -> Option<ContactReply> {
     let began = env.now();
-    let request = ContentRequest::Search { query };
     let reply = first_reply(env, known, &request, QUERY_ALLOWANCE);
     let reply = env.within(QUERY_ALLOWANCE + REMOTE_SEARCH_TIMEOUT, reply).await.flatten();
     let now = env.now();
@@ -113,12 +147,7 @@ pub(crate) async fn query_contents<E: Env>(
         now.since(began).saturating_sub(QUERY_ALLOWANCE),
         now,
     );
-    let (_, reply) = reply?;
-    match reply {
-        ContactReply::NoText => Some(Vec::new()),
-        ContactReply::Response(ContentResponse::Found(hits)) => Some(hits),
-        ContactReply::Response(_) => None,
-    }
+    reply.map(|(_, reply)| reply)
 }
 
 /// Returns the first definite reply and the index of its contact. The next contact is tried when

@@ -7,15 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use node_services::index::{ContentIndex, Page, guarded, snippet};
+use node_services::index::{
+    BestSearch, ContentIndex, Matcher, Page, guarded, score_range, snippet,
+};
 use node_services::meta::Freshness;
 use protocol_base::limits::{OVERLAY_ENTRIES_BYTES_MAX, SEARCH_HITS_MAX};
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::{Entry, OverlayResponse};
-use protocol_federation::search::{ContentHit, ContentRequest, ContentResponse, Query};
+use protocol_federation::search::{
+    BestQuery, ContentHit, ContentRequest, ContentResponse, RankedHit, Strength,
+};
 use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::{Source, SourceError, query};
 use tokio::sync::Mutex as AsyncMutex;
+use tokio_util::sync::CancellationToken;
 
 use super::FederationContext;
 use super::content_summary::LocalContentSummary;
@@ -24,6 +29,9 @@ use super::server::{BUSY_MS, PublicSearch, public_query};
 
 /// How long a search waits for its turn. Meanwhile it holds a request slot that catalog pulls need.
 const QUEUE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// When ranking is cancelled, because the requester has stopped waiting.
+const RANK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time spent on the snippets of one response. The remaining hits get none.
 const SNIPPETS_TIME_MAX: Duration = Duration::from_millis(300);
@@ -67,6 +75,11 @@ impl ContentServer {
                 let Some(_turn) = turn else { return Ok(busy) };
                 ContentResponse::Found(find(context, search, index, &query).await?)
             }
+            ContentRequest::Rank { query } => {
+                let turn = context.env.within(QUEUE_TIMEOUT, self.search_lock.lock()).await;
+                let Some(_turn) = turn else { return Ok(busy) };
+                ContentResponse::Ranked(rank(context, search, index, &query).await?)
+            }
         };
         response.to_overlay().map_err(|error| Fault::new(Kind::Internal, error.to_string()))
     }
@@ -79,29 +92,79 @@ async fn find<E: Env>(
     query: &str,
 ) -> Result<Vec<ContentHit>, Fault> {
     let Some(query) = public_query(query)? else { return Ok(Vec::new()) };
-    let Some(key) = key_of(context).await? else { return Ok(Vec::new()) };
     let page = Page { after: 0, limit: SEARCH_HITS_MAX };
     let wall = context.env.wall();
     let searched = query.clone();
     let run = move || guarded(|| index.search_public(&searched, page, wall));
     let found = context.env.compute(run).await?;
     let versions: Vec<u64> = found.hits.into_iter().map(|hit| hit.document.version).collect();
+    let hits = signed_hits(context, search, versions, Arc::new(move |body| snippet(&query, body)));
+    Ok(hits.await?.into_iter().map(|(_, hit)| hit).collect())
+}
+
+async fn rank<E: Env>(
+    context: &FederationContext<E>,
+    search: &impl PublicSearch,
+    index: ContentIndex,
+    query: &str,
+) -> Result<Vec<RankedHit>, Fault> {
+    let query =
+        BestQuery::parse(query).map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    // Owners and dates are private. An honest requester has removed the filters for them.
+    if query.for_others().as_ref() != Some(&query.text) {
+        return Ok(Vec::new());
+    }
+    let abandoned = CancellationToken::new();
+    let _cancel_on_drop = abandoned.clone().drop_guard();
+    let run = move || {
+        let matcher = Matcher::new(&query);
+        let public = BestSearch {
+            contents: Some(&index),
+            is_public: true,
+            limit: SEARCH_HITS_MAX,
+            ..BestSearch::default()
+        };
+        Ok((public.run(&matcher, &|| abandoned.is_cancelled())?.hits, matcher))
+    };
+    let ranking = context.env.compute(move || guarded(run));
+    let (found, matcher) = context.env.in_time(RANK_TIMEOUT, ranking).await?;
+    let versions = found.iter().map(|hit| hit.document.version).collect();
+    let hits = signed_hits(context, search, versions, Arc::new(move |body| matcher.snippet(body)));
+    let rated = hits.await?.into_iter().map(|(at, hit)| {
+        let found = &found[at];
+        let strength = Strength::of(found.score, &score_range(found.tier));
+        RankedHit::new(hit, found.tier, strength, &found.missing)
+    });
+    Ok(rated.collect())
+}
+
+/// Finds the best match of a query in a body.
+type SnippetFn = Arc<dyn Fn(&str) -> Option<Snippet> + Send + Sync>;
+
+/// Returns the hits that may be served, each with its position in `versions`.
+async fn signed_hits<E: Env>(
+    context: &FederationContext<E>,
+    search: &impl PublicSearch,
+    versions: Vec<u64>,
+    make_snippet: SnippetFn,
+) -> Result<Vec<(usize, ContentHit)>, Fault> {
+    let Some(key) = key_of(context).await? else { return Ok(Vec::new()) };
     let read = move |state: &dyn Source| searchable_entries(state, &versions);
     let entries = context.meta.read(Freshness::Local, read).await?;
     let deadline = context.env.now().after(SNIPPETS_TIME_MAX);
-    let mut hits: Vec<(Entry, Option<Snippet>)> = Vec::new();
-    for entry in entries {
+    let mut hits: Vec<(usize, Entry, Option<Snippet>)> = Vec::new();
+    for (at, entry) in entries {
         let has_time = context.env.now() < deadline;
         let snippet = if has_time {
-            snippet_of(&context.env, search, &entry, query.clone()).await?
+            snippet_of(&context.env, search, &entry, Arc::clone(&make_snippet)).await?
         } else {
             None
         };
-        hits.push((entry, snippet));
+        hits.push((at, entry, snippet));
     }
-    let sign = move || -> Vec<ContentHit> {
+    let sign = move || -> Vec<_> {
         hits.into_iter()
-            .map(|(entry, snippet)| ContentHit { entry: entry.signed(&key), snippet })
+            .map(|(at, entry, snippet)| (at, ContentHit { entry: entry.signed(&key), snippet }))
             .collect()
     };
     Ok(context.env.compute(sign).await)
@@ -109,11 +172,14 @@ async fn find<E: Env>(
 
 /// Returns the entries of those `versions` that are current, public and in an indexed bucket, as
 /// many as fit in a response.
-fn searchable_entries(state: &dyn Source, versions: &[u64]) -> Result<Vec<Entry>, SourceError> {
+fn searchable_entries(
+    state: &dyn Source,
+    versions: &[u64],
+) -> Result<Vec<(usize, Entry)>, SourceError> {
     let epoch = query::catalog(state)?.epoch;
     let mut entries = Vec::new();
     let mut bytes = 0;
-    for version in versions {
+    for (at, version) in versions.iter().enumerate() {
         if let Some(entry) = entry(state, epoch, *version)?
             && query::indexes_contents(state, &entry.bucket)?
         {
@@ -121,7 +187,7 @@ fn searchable_entries(state: &dyn Source, versions: &[u64]) -> Result<Vec<Entry>
             if bytes > OVERLAY_ENTRIES_BYTES_MAX {
                 break;
             }
-            entries.push(entry);
+            entries.push((at, entry));
         }
     }
     Ok(entries)
@@ -132,8 +198,8 @@ async fn snippet_of<E: Env>(
     env: &E,
     search: &impl PublicSearch,
     entry: &Entry,
-    query: Query,
+    make_snippet: SnippetFn,
 ) -> Result<Option<Snippet>, Fault> {
     let Some(text) = search.text(entry.root).await? else { return Ok(None) };
-    env.compute(move || guarded(|| Ok(snippet(&query, &text.body)))).await
+    env.compute(move || guarded(|| Ok(make_snippet(&text.body)))).await
 }

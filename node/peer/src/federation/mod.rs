@@ -52,7 +52,7 @@ use tokio::sync::Semaphore;
 pub use browse::RemoteListing;
 pub(crate) use browse::{browse, resolve};
 pub(crate) use client::send_request;
-pub(crate) use content_client::{probe_contents, query_contents};
+pub(crate) use content_client::{probe_contents, query_contents, query_ranked};
 pub(crate) use context::FederationContext;
 pub(crate) use fetch::{fetch, fetch_block};
 pub use friends::{FriendLink, FriendStatus};

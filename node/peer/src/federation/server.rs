@@ -186,7 +186,8 @@ async fn respond<E: Env>(
     if let Some((cluster, request)) = content_request
         && cluster == context.meta.cluster()
     {
-        let is_search = matches!(request, ContentRequest::Search { .. });
+        let is_search =
+            matches!(request, ContentRequest::Search { .. } | ContentRequest::Rank { .. });
         let response = Box::pin(catalogs.content_server.respond(context, search, request));
         return if is_search { capacity.metered(env, response).await } else { response.await };
     }

@@ -51,15 +51,10 @@ pub(super) async fn search_remote_contents<E: Env>(
     clusters: Vec<ClusterStatus>,
 ) -> Result<RemoteContents, Fault> {
     let env = &context.env;
-    let mut parts = BTreeMap::new();
-    let Some((text, terms)) = query.for_others().zip(ContentTerms::of(query, body_terms)) else {
-        parts.extend(clusters.iter().map(|known| (known.cluster, QueryOutcome::PassedOver)));
-        return Ok(RemoteContents { hits: Vec::new(), parts });
-    };
-    let candidates = candidates(env, catalogs, clusters, &terms, &mut parts);
+    let Some(text) = query.for_others() else { return Ok(RemoteContents::default()) };
+    let (chosen, mut parts) = choose_clusters(env, catalogs, query, clusters).await;
     let mut queries = Vec::new();
-    for known in most_promising(env, catalogs, candidates, &terms, &mut parts).await {
-        parts.insert(known.cluster, QueryOutcome::Late);
+    for known in chosen {
         let text = text.clone();
         queries.push(async move {
             let hits = query_contents(env, catalogs, &known, text).await;
@@ -84,6 +79,21 @@ pub(super) async fn search_remote_contents<E: Env>(
     parts.extend(verified.parts);
     catalogs.remember(verified.hits.iter().map(|(hit, _)| &hit.document));
     Ok(RemoteContents { hits: verified.hits, parts })
+}
+
+/// Returns the clusters that get the query, and the outcomes so far, in which those count as late.
+pub(super) async fn choose_clusters<E: Env>(
+    env: &E,
+    catalogs: &Catalogs,
+    query: &Query,
+    clusters: Vec<ClusterStatus>,
+) -> (Vec<ClusterStatus>, BTreeMap<ClusterId, QueryOutcome>) {
+    let mut parts = BTreeMap::new();
+    let Some(terms) = ContentTerms::of(query, body_terms) else { return (Vec::new(), parts) };
+    let candidates = candidates(env, catalogs, clusters, &terms, &mut parts);
+    let chosen = most_promising(env, catalogs, candidates, &terms, &mut parts).await;
+    parts.extend(chosen.iter().map(|known| (known.cluster, QueryOutcome::Late)));
+    (chosen, parts)
 }
 
 /// Returns the clusters to probe, and records the outcome of those that need no probe.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_services::index::{Document, Hit, Id, Index, IndexChange, Page};
 use protocol_base::{ClusterId, Fault, WallTime};
 use protocol_federation::catalog::{CatalogError, PublicKey};
-use protocol_federation::search::{Condition, ContentHit, Query};
+use protocol_federation::search::{Clause, Condition, ContentHit, Query};
 use protocol_federation::text::Snippet;
 use tracing::debug;
 
@@ -76,25 +76,28 @@ fn acceptable(
     query: &Query,
     now: WallTime,
 ) -> Result<BTreeSet<Id>, Fault> {
-    let index = Index::in_memory()?;
-    index.change(
-        hits.iter().map(|(hit, _)| IndexChange::Put(Box::new(hit.document.clone()))).collect(),
-    )?;
-    index.commit(0)?;
+    let index = index_of(hits.iter().map(|(hit, _)| hit.document.clone()).collect())?;
     let matching = |query: &Query| -> Result<BTreeSet<Id>, Fault> {
         let found = index.search_others(None, query, Page { after: 0, limit: hits.len() }, now)?;
         Ok(found.hits.iter().map(|hit| hit.document.id()).collect())
     };
     let mut filters = query.clone();
-    filters.clauses.retain(|clause| {
-        clause.excludes
-            || !matches!(
-                clause.wanted,
-                Condition::Word(_) | Condition::Prefix(_) | Condition::Phrase(_)
-            )
-    });
+    filters.clauses.retain(|clause| !needs_text(clause));
     let by_name = matching(query)?;
     Ok(matching(&filters)?.difference(&by_name).cloned().collect())
+}
+
+/// Returns whether an entry may fail this clause and still be a hit, because of its text.
+pub(super) fn needs_text(Clause { excludes, wanted }: &Clause) -> bool {
+    !excludes && matches!(wanted, Condition::Word(_) | Condition::Prefix(_) | Condition::Phrase(_))
+}
+
+/// Builds a temporary index. Blocks.
+pub(super) fn index_of(documents: Vec<Document>) -> Result<Index, Fault> {
+    let index = Index::in_memory()?;
+    index.change(documents.into_iter().map(|it| IndexChange::Put(Box::new(it))).collect())?;
+    index.commit(0)?;
+    Ok(index)
 }
 
 #[cfg(test)]

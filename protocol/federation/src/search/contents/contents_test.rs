@@ -13,12 +13,12 @@ use super::routes::{CACHE_BYTES_MAX, DOWNLOADS_MAX, PROBES_MAX};
 use super::summary::FILTER_BYTES_MAX;
 use super::{
     ContentHit, ContentRequest, ContentResponse, ContentRoutes, ContentSummary,
-    ContentSummaryBuilder, ContentTerms, Prospect,
+    ContentSummaryBuilder, ContentTerms, Prospect, RankedHit, Strength,
 };
 use crate::catalog::{
     ClusterKey, ClusterStatus, Entry, OverlayRequest, OverlayResponse, Reachability, SignedEntry,
 };
-use crate::search::Query;
+use crate::search::{BEST_QUERY_BYTES_MAX, Query, Tier};
 use crate::text::Snippet;
 
 const CLUSTER: ClusterId = ClusterId::from_bytes([7; 16]);
@@ -116,15 +116,16 @@ fn one_matching_clause_is_enough_to_route_a_query() {
 
 #[test]
 fn requests_match_their_golden_vectors() {
-    for (request, length, body) in [
-        (ContentRequest::Probe, "12", "00"),
-        (ContentRequest::Summary, "12", "01"),
-        (ContentRequest::Search { query: "cod".to_owned() }, "16", "0203636f64"),
+    for (request, marker_and_length, body) in [
+        (ContentRequest::Probe, "3112", "00"),
+        (ContentRequest::Summary, "3112", "01"),
+        (ContentRequest::Search { query: "cod".to_owned() }, "3116", "0203636f64"),
+        (ContentRequest::Rank { query: "cod".to_owned() }, "3216", "0303636f64"),
     ] {
         let bytes = request.to_overlay(CLUSTER).unwrap().encode().unwrap();
         assert_eq!(
             hex(&bytes),
-            format!("010173686f616c2f636f6e74656e74732f31{length}01{CLUSTER}{body}")
+            format!("010173686f616c2f636f6e74656e74732f{marker_and_length}01{CLUSTER}{body}")
         );
         // An older peer decodes the request, and takes it to be for another cluster's catalog.
         let carrier = OverlayRequest::decode(&bytes).unwrap();
@@ -141,7 +142,11 @@ fn responses_match_their_golden_vectors() {
     let hit = ContentHit { entry: entry(), snippet: Some(snippet) };
     // The catalog's tests cover the encoding of entries.
     let signed = hex(&encode("an entry", &hit.entry, usize::MAX).unwrap()[1..]);
+    let bare = ContentHit { snippet: None, ..hit.clone() };
+    let ranked =
+        RankedHit::new(bare, Tier::Partial, Strength::of(2.5, &(2.0..4.0)), &["cod".into()]);
     for (response, expected) in [
+        (ContentResponse::Ranked(vec![ranked]), format!("010301{signed}000480800103636f64")),
         (ContentResponse::Ready(None), "010000".to_owned()),
         (ContentResponse::Ready(Some(summary.digest())), format!("010001{digest}")),
         (ContentResponse::Summary(summary), "010108410a010000011100".to_owned()),
@@ -163,6 +168,16 @@ fn enforces_the_limits_of_messages() {
     assert!(
         ContentResponse::from_overlay(&ContentResponse::Found(hits).to_overlay().unwrap()).is_err()
     );
+    let rank = |bytes| ContentRequest::Rank { query: "a".repeat(bytes) }.to_overlay(CLUSTER);
+    assert!(ContentRequest::from_overlay(&rank(BEST_QUERY_BYTES_MAX).unwrap()).is_ok());
+    assert!(rank(2 * BEST_QUERY_BYTES_MAX).is_err());
+    let hit = ContentHit { entry: entry(), snippet: None };
+    let hit = RankedHit::new(hit, Tier::Partial, Strength(0), &vec!["cod".to_owned(); 1_000]);
+    let receive =
+        |hits| ContentResponse::from_overlay(&ContentResponse::Ranked(hits).to_overlay()?);
+    assert!(receive(vec![hit.clone(); SEARCH_HITS_MAX]).is_ok());
+    assert!(receive(vec![hit.clone(); SEARCH_HITS_MAX + 1]).is_err());
+    assert!(receive(vec![RankedHit { missing: "cod ".repeat(1_000), ..hit }]).is_err());
     for bytes in [0, 4, 9, 2 * FILTER_BYTES_MAX] {
         assert!(ContentSummary::try_from(Blob(vec![0_u8; bytes].into())).is_err(), "{bytes}");
     }

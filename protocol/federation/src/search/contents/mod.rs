@@ -8,10 +8,12 @@
 mod message;
 mod routes;
 mod summary;
+mod turns;
 
-pub use message::{ContentHit, ContentRequest, ContentResponse};
+pub use message::{ContentHit, ContentRequest, ContentResponse, RankedHit, Strength};
 pub use routes::ContentRoutes;
 pub use summary::{ContentSummary, ContentSummaryBuilder, ContentTerms, Prospect, SummaryDigest};
+pub use turns::{HitSource, take_turns};
 
 #[cfg(test)]
 mod contents_test;
