@@ -18,6 +18,7 @@ use super::growth::GrowthArgs;
 use super::idle::IdleArgs;
 use super::links::LinksArgs;
 use super::meta::baseline;
+use super::relevance::{self, RelevanceArgs};
 use super::scratch::Scratch;
 use super::{
     backup, cache, car, catalogs, compare, compress, contents, encrypt, erasure, export, folders,
@@ -83,6 +84,8 @@ pub struct BenchArgs {
     #[command(flatten)]
     contents: ContentsArgs,
     #[command(flatten)]
+    relevance: RelevanceArgs,
+    #[command(flatten)]
     links: LinksArgs,
     #[command(flatten)]
     compare: CompareArgs,
@@ -137,6 +140,9 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     }
     if args.name.or(args.only) == Some(Bench::Contents) && args.size.is_some() {
         anyhow::bail!("contents does not use --size; use --contents-documents");
+    }
+    if args.name != Some(Bench::Relevance) && args.relevance.collection.is_some() {
+        anyhow::bail!("only relevance takes a directory");
     }
     if let Some(path) = &args.shoald {
         use_daemon(path)?;
@@ -309,6 +315,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured =
             Box::pin(contents::run(&scratch, &args.contents, &args.compare.flags)).await?;
         output.add("contents", &measured, &[measured.table()])?;
+    }
+    if args.name.or(args.only) == Some(Bench::Relevance) {
+        let measured =
+            Box::pin(relevance::run(&scratch, &args.relevance, &args.compare.flags)).await?;
+        output.add("relevance", &measured, &[measured.table()])?;
     }
     if wants(Bench::Cache) {
         let measured = cache::run();

@@ -33,6 +33,7 @@ mod quiet;
 mod raft_commands;
 mod raw;
 mod readers;
+mod relevance;
 mod repair;
 mod repair_rate;
 mod report;

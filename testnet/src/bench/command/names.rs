@@ -33,6 +33,8 @@ pub(super) enum Bench {
     Search,
     /// Search inside documents: latency, memory and CPU, compared with SQLite and pdftotext. Runs only when named.
     Contents,
+    /// Ranking quality on the test collection in DIR, compared with SQLite. Runs only when named.
+    Relevance,
     /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
     /// CPU time and disk reads of a small and a large idle cluster. Runs only when named.

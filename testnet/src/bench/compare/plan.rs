@@ -104,7 +104,7 @@ pub(in crate::bench) struct CompareArgs {
     /// Also write the chart, the tables and the JSON results to this directory.
     #[arg(long, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
-    /// Extra flags for every Shoal daemon, after `--`. Growth, links and multipart use them too.
+    /// Extra flags for every Shoal daemon, after `--`. Contents, growth, links, multipart and relevance use them too.
     #[arg(last = true)]
     pub(in crate::bench) flags: Vec<String>,
 }

@@ -19,8 +19,9 @@ use crate::bench::quiet::until_quiet;
 use crate::bench::report::progress;
 use crate::chaos::contents::api;
 use crate::chaos::wait::{Stopwatch, pause, until};
+use crate::http::Http;
 
-const UPLOAD_CONCURRENCY: usize = 64;
+pub(in crate::bench) const UPLOAD_CONCURRENCY: usize = 64;
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -28,7 +29,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL_PER_OBJECT: Duration = Duration::from_micros(30);
 
 /// How long the peers may make no progress.
-const STALL_TIMEOUT: Duration = Duration::from_secs(300);
+pub(in crate::bench) const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Stores the documents, and waits until every peer has indexed their names.
 pub(super) async fn upload(testbed: &Testbed<'_>) -> anyhow::Result<()> {
@@ -39,7 +40,8 @@ pub(super) async fn upload(testbed: &Testbed<'_>) -> anyhow::Result<()> {
         }
         let name =
             format!("{BUCKET}/{}?tag=year={}", workload::key(number), workload::year(number));
-        api::put(&testbed.http, testbed.url(0), &name, workload::body(number).into_bytes()).await
+        let body = workload::body(number % testbed.args.distinct_texts());
+        api::put(&testbed.http, testbed.url(0), &name, body.into_bytes()).await
     };
     let numbers = stream::iter((0..documents).map(anyhow::Ok));
     numbers.try_for_each_concurrent(UPLOAD_CONCURRENCY, store).await?;
@@ -73,7 +75,7 @@ pub(super) async fn measure(
     let watch = Stopwatch::start();
     api::index_bucket(http, Method::PATCH, testbed.url(0), BUCKET).await?;
     let backfill = async {
-        let skipped = wait_until_indexed(testbed, BUCKET, args.documents).await?;
+        let skipped = wait_until_indexed(http, urls, BUCKET, args.documents).await?;
         ensure!(skipped == 0, "{skipped} documents were skipped");
         is_done.set(true);
         anyhow::Ok(watch.elapsed())
@@ -97,7 +99,21 @@ pub(super) async fn measure(
     figures.record("backfill: extractions", extractions as f64);
     let sent = sent_bytes(testbed).await? - sent_before;
     figures.record("backfill: all traffic between peers, MiB", mib(sent));
+    record_sizes(testbed, figures).await
+}
 
+/// Takes over the documents of an earlier run, and finishes its backfill if that was interrupted.
+pub(super) async fn resume(
+    testbed: &Testbed<'_>,
+    figures: &mut ContentFigures,
+) -> anyhow::Result<()> {
+    let Testbed { args, http, urls, .. } = testbed;
+    wait_until_indexed(http, urls, BUCKET, args.documents).await?;
+    record_sizes(testbed, figures).await
+}
+
+async fn record_sizes(testbed: &Testbed<'_>, figures: &mut ContentFigures) -> anyhow::Result<()> {
+    let Testbed { http, urls, .. } = testbed;
     wait_until_quiet(testbed).await?;
     let index = testbed.nodes().map(|node| allocated(&node.data_dir.join("contents"))).max();
     let index = index.filter(|bytes| *bytes > 0).context("cannot find the content index")?;
@@ -108,8 +124,9 @@ pub(super) async fn measure(
 }
 
 /// Waits until every peer has finished a bucket's `objects`. Returns how many were skipped.
-pub(super) async fn wait_until_indexed(
-    testbed: &Testbed<'_>,
+pub(in crate::bench) async fn wait_until_indexed(
+    http: &Http,
+    urls: &[String],
     bucket: &str,
     objects: u32,
 ) -> anyhow::Result<u32> {
@@ -118,7 +135,7 @@ pub(super) async fn wait_until_indexed(
     let mut reported = Stopwatch::start();
     loop {
         pause(POLL_INTERVAL_MIN.max(POLL_INTERVAL_PER_OBJECT * objects)).await;
-        let requests = testbed.urls.iter().map(|url| api::indexing(&testbed.http, url, bucket));
+        let requests = urls.iter().map(|url| api::indexing(http, url, bucket));
         let peers = try_join_all(requests).await?;
         if peers.iter().all(|peer| peer.is_complete(objects)) {
             return Ok(peers[0].skipped);

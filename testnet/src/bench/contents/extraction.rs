@@ -42,7 +42,7 @@ pub(super) async fn measure(
     let children_before = testbed.sum_cpu_s(process::children_cpu_s)?;
     let daemons_before = testbed.sum_cpu_s(process::cpu_s)?;
     api::index_bucket(http, Method::PATCH, url, BUCKET).await?;
-    let skipped = wait_until_indexed(testbed, BUCKET, count).await?;
+    let skipped = wait_until_indexed(&testbed.http, &testbed.urls, BUCKET, count).await?;
     let children = testbed.sum_cpu_s(process::children_cpu_s)? - children_before;
     let daemons = testbed.sum_cpu_s(process::cpu_s)? - daemons_before;
     figures.record("extraction: skipped PDFs", skipped.into());

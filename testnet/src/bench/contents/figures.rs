@@ -10,6 +10,7 @@ use crate::bench::report::{Table, median, p99, progress};
 #[derive(Clone, Debug, Serialize)]
 pub(in crate::bench) struct ContentFigures {
     documents: u32,
+    distinct_texts: u32,
     peers: u8,
     encrypted: bool,
     figures: Vec<Figure>,
@@ -37,7 +38,13 @@ impl Figure {
 impl ContentFigures {
     pub(super) fn new(args: &ContentsArgs) -> Self {
         let documents = if args.needs_documents() { args.documents } else { 0 };
-        Self { documents, peers: args.peers, encrypted: args.encrypts, figures: Vec::new() }
+        Self {
+            documents,
+            distinct_texts: args.distinct_texts().min(documents),
+            peers: args.peers,
+            encrypted: args.encrypts,
+            figures: Vec::new(),
+        }
     }
 
     pub(super) fn record(&mut self, name: &str, value: f64) {
@@ -64,8 +71,8 @@ impl ContentFigures {
     pub(in crate::bench) fn table(&self) -> Table {
         let encryption = if self.encrypted { "on" } else { "off" };
         let title = format!(
-            "contents: {} documents of 20 kB; peers: {}; encryption: {encryption}",
-            self.documents, self.peers
+            "contents: {} documents of 20 kB, {} distinct; peers: {}; encryption: {encryption}",
+            self.documents, self.distinct_texts, self.peers
         );
         let mut table = Table::new(title, &["figure", "value", "target"]);
         for figure in &self.figures {

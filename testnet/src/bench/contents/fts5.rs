@@ -10,7 +10,7 @@ use tokio::task::yield_now;
 use super::ContentsArgs;
 use super::figures::{ContentFigures, mib, p99_ms};
 use super::queries::{QuerySample, WARM_UP_QUERIES, latencies};
-use super::workload::{self, PAGE_HITS, QueryKind};
+use super::workload::{self, Mode, PAGE_HITS};
 use crate::bench::report::progress;
 use crate::chaos::wait::Stopwatch;
 
@@ -18,49 +18,61 @@ use crate::chaos::wait::Stopwatch;
 pub(super) async fn compare(
     path: &Path,
     args: &ContentsArgs,
+    mode: Mode,
     shoal: &[QuerySample],
     figures: &mut ContentFigures,
 ) -> anyhow::Result<()> {
-    progress("building the SQLite index");
-    let watch = Stopwatch::start();
-    let connection = build(path, args).await?;
-    figures.record("SQLite: generating and indexing, s", watch.elapsed().as_secs_f64());
-    figures.record("SQLite: index and texts, MiB", mib(path.metadata()?.len()));
+    let mut connection = Connection::open(path)?;
+    // A negative cache size is in KiB.
+    connection.pragma_update(None, "cache_size", -1024 * i64::from(args.memory_mib))?;
+    if !connection.table_exists(None, "documents")? {
+        progress("building the SQLite index");
+        let watch = Stopwatch::start();
+        connection = build(connection, args).await?;
+        figures.record("SQLite: generating and indexing, s", watch.elapsed().as_secs_f64());
+        figures.record("SQLite: index and texts, MiB", mib(path.metadata()?.len()));
+    }
 
+    let label = mode.label();
     let mut all = Vec::new();
-    for kind in QueryKind::ALL {
+    for kind in mode.kinds() {
         let mut samples = Vec::new();
         for number in 0..WARM_UP_QUERIES + args.queries {
-            samples.push(search(&connection, &kind.query(number, args.documents).sqlite)?);
+            samples.push(search(
+                &connection,
+                &kind.query(mode, number, args.distinct_texts()).sqlite,
+            )?);
             yield_now().await;
         }
         let timed = &samples[WARM_UP_QUERIES as usize..];
-        figures.latencies(&format!("SQLite, {}", kind.name()), &latencies(timed), None);
+        figures.latencies(&format!("{label}SQLite, {}", kind.name()), &latencies(timed), None);
         all.extend_from_slice(timed);
     }
-    figures.latencies("SQLite, all queries", &latencies(&all), None);
+    figures.latencies(&format!("{label}SQLite, all queries"), &latencies(&all), None);
     let ratio = p99_ms(&latencies(shoal)) / p99_ms(&latencies(&all));
+    if mode == Mode::Best {
+        figures.check("best: p99 of Shoal / p99 of SQLite", ratio, 0.5);
+        return Ok(());
+    }
     figures.check("p99 of Shoal / p99 of SQLite", ratio, 1.0);
     let differing = shoal.iter().zip(&all).filter(|(ours, theirs)| ours.matches != theirs.matches);
     figures.check("queries whose match counts differ", differing.count() as f64, 0.0);
     Ok(())
 }
 
-async fn build(path: &Path, args: &ContentsArgs) -> rusqlite::Result<Connection> {
-    let connection = Connection::open(path)?;
-    // A negative cache size is in KiB.
-    connection.pragma_update(None, "cache_size", -1024 * i64::from(args.memory_mib))?;
+/// Builds the table in one transaction, so that an interrupted run leaves none.
+async fn build(connection: Connection, args: &ContentsArgs) -> rusqlite::Result<Connection> {
     // A write buffer of 64 MiB saves most merges.
     connection.execute_batch(
-        "CREATE VIRTUAL TABLE documents USING fts5 (name, year, body);
-         INSERT INTO documents (documents, rank) VALUES ('hashsize', 67108864);
-         BEGIN;",
+        "BEGIN;
+         CREATE VIRTUAL TABLE documents USING fts5 (name, year, body, tokenize = porter);
+         INSERT INTO documents (documents, rank) VALUES ('hashsize', 67108864);",
     )?;
     for number in 0..args.documents {
         connection.prepare_cached("INSERT INTO documents VALUES (?, ?, ?)")?.execute(params![
             workload::key(number),
             workload::year(number),
-            workload::body(number)
+            workload::body(number % args.distinct_texts())
         ])?;
         yield_now().await;
     }

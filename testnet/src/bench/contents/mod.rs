@@ -19,13 +19,19 @@ use super::report::progress;
 use super::sampler::with_peak;
 use super::scratch::Scratch;
 use super::{dataset, encrypt};
-use crate::harness::{NodeState, Testnet, UpOptions};
+use crate::chaos::contents::api;
+use crate::harness::{NodeState, State, Testnet, UpOptions};
 use crate::http::Http;
+pub(super) use backfill::{STALL_TIMEOUT, UPLOAD_CONCURRENCY, wait_until_indexed};
 pub(super) use figures::ContentFigures;
 use figures::mib;
+use queries::QuerySample;
+use workload::Mode;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
+    /// Latency of the ranked list, compared with FTS5 matching any word.
+    Best,
     /// CPU time for the PDFs in --contents-pdfs, compared with pdftotext.
     Extraction,
     /// Latency of reads and writes with and without a backfill.
@@ -47,6 +53,9 @@ pub(super) struct ContentsArgs {
     /// Number of 20 kB documents.
     #[arg(long = "contents-documents", value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     documents: u32,
+    /// Repeat the texts after this many documents. Each distinct text starts a parser process, so fewer load faster.
+    #[arg(long = "contents-texts", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    texts: Option<u32>,
     /// Number of peers. Each one indexes every document.
     #[arg(long = "contents-peers", value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=20))]
     peers: u8,
@@ -65,9 +74,16 @@ pub(super) struct ContentsArgs {
     /// A directory tree with PDFs for the extraction part.
     #[arg(long = "contents-pdfs", value_name = "DIR")]
     pdfs: Option<PathBuf>,
+    /// Keep the indexed documents in this directory. A later run of the same size reuses them, with any --shoald, and only times queries.
+    #[arg(long = "contents-keep", value_name = "DIR", conflicts_with_all = ["encrypts", "pdfs"])]
+    kept: Option<PathBuf>,
 }
 
 impl ContentsArgs {
+    fn distinct_texts(&self) -> u32 {
+        self.texts.unwrap_or(u32::MAX).min(self.documents)
+    }
+
     fn wants(&self, part: Part) -> bool {
         self.parts.is_empty() || self.parts.contains(&part)
     }
@@ -77,7 +93,7 @@ impl ContentsArgs {
     }
 
     fn needs_documents(&self) -> bool {
-        self.wants_queries() || self.wants(Part::Foreground)
+        self.wants_queries() || self.wants(Part::Best) || self.wants(Part::Foreground)
     }
 }
 
@@ -87,6 +103,8 @@ struct Testbed<'a> {
     net: &'a Testnet,
     /// The network's directory.
     dir: &'a Path,
+    /// Whether an earlier run has loaded the documents.
+    is_reused: bool,
     http: Http,
     urls: Vec<String>,
 }
@@ -126,26 +144,45 @@ pub(super) async fn run(
         progress("this is a test build; measure with the binaries of ./testnet/build");
     }
     let mut flags = flags.to_vec();
-    flags.extend(["--memory".to_owned(), format!("{}MiB", args.memory_mib)]);
+    let memory = format!("{}MiB", args.memory_mib);
+    flags.extend(["--memory".to_owned(), memory.clone()]);
     if args.encrypts {
         flags.extend(["--encryption-key-file".to_owned(), encrypt::write_key(scratch)?]);
     }
     let replicas = args.peers.min(dataset::REPLICAS);
     let options = UpOptions { flags, ..UpOptions::peers(args.peers.into()).replicas(replicas) };
     let http = Http::new()?;
-    let dir = scratch.path().join("contents");
+    let parent = args.kept.as_deref().unwrap_or(scratch.path());
+    let corpus = format!("contents-{}-{}", args.documents, args.distinct_texts());
+    let dir = parent.join(format!("{corpus}-{}", args.peers));
     let mut interrupts = Interrupts::new()?;
     let mut figures = ContentFigures::new(args);
 
-    let net = Testnet::up(&dir, &options).await?;
-    let testbed = Testbed { args, net: &net, dir: &dir, http, urls: dataset::urls(&net) };
-    let measured = interrupts.guard(Box::pin(measure(&testbed, &mut figures))).await;
-    net.down()?;
-    let samples = measured??;
-    // With the daemons gone, SQLite has the machine and their disk space to itself.
-    if args.wants(Part::Sqlite) {
-        let path = scratch.path().join("contents.sqlite");
-        interrupts.guard(fts5::compare(&path, args, &samples, &mut figures)).await??;
+    let is_reused = State::load(&dir).is_ok();
+    let mut net =
+        if is_reused { Testnet::load(&dir)? } else { Testnet::up(&dir, &options).await? };
+    let names: Vec<String> = net.nodes().map(|node| node.name.clone()).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let work = async {
+        if is_reused {
+            names.iter().try_for_each(|name| net.set_flag(name, "--memory", &memory))?;
+            net.restart_all(&names).await?;
+        }
+        let urls = dataset::urls(&net);
+        measure(&Testbed { args, net: &net, dir: &dir, is_reused, http, urls }, &mut figures).await
+    };
+    let measured = interrupts.guard(Box::pin(work)).await;
+    if args.kept.is_some() {
+        names.iter().try_for_each(|name| net.stop(name))?;
+    } else {
+        net.down()?;
+    }
+    // With the daemons gone, SQLite has the machine to itself.
+    let path = parent.join(format!("{corpus}.sqlite"));
+    for (mode, samples) in measured?? {
+        if mode == Mode::Best || args.wants(Part::Sqlite) {
+            interrupts.guard(fts5::compare(&path, args, mode, &samples, &mut figures)).await??;
+        }
     }
     Ok(figures)
 }
@@ -154,7 +191,7 @@ pub(super) async fn run(
 async fn measure(
     testbed: &Testbed<'_>,
     figures: &mut ContentFigures,
-) -> anyhow::Result<Vec<queries::QuerySample>> {
+) -> anyhow::Result<Vec<(Mode, Vec<QuerySample>)>> {
     let args = testbed.args;
     if args.wants(Part::Extraction) {
         match &args.pdfs {
@@ -163,7 +200,11 @@ async fn measure(
         }
     }
     let mut samples = Vec::new();
-    if args.needs_documents() {
+    if testbed.is_reused {
+        progress("reusing the documents, so only queries are timed");
+        let ((), peak) = with_peak(testbed.dir, backfill::resume(testbed, figures)).await?;
+        testbed.record_peak(figures, "restart", peak);
+    } else if args.needs_documents() {
         let ((), peak) = with_peak(testbed.dir, Box::pin(backfill::upload(testbed))).await?;
         testbed.record_peak(figures, "upload without indexing", peak);
         if args.wants_queries() {
@@ -177,11 +218,20 @@ async fn measure(
         let names_only = [("contents", "false")];
         queries::names(testbed, "names after indexing, names only", &names_only, figures).await?;
         queries::names(testbed, "names after indexing", &[], figures).await?;
-        let (timed, peak) = with_peak(testbed.dir, queries::contents(testbed, figures)).await?;
-        testbed.record_peak(figures, "queries", peak);
-        samples = timed;
     }
-    if args.wants(Part::Freshness) {
+    for (mode, is_wanted) in
+        [(Mode::Plain, args.wants_queries()), (Mode::Best, args.wants(Part::Best))]
+    {
+        if is_wanted && mode == Mode::Best && !api::has_best(&testbed.http, testbed.url(0)).await? {
+            progress("best is not measured, because this daemon lacks it");
+        } else if is_wanted {
+            let work = queries::contents(testbed, mode, figures);
+            let (timed, peak) = with_peak(testbed.dir, work).await?;
+            testbed.record_peak(figures, &format!("{}queries", mode.label()), peak);
+            samples.push((mode, timed));
+        }
+    }
+    if args.wants(Part::Freshness) && !testbed.is_reused {
         freshness::measure(testbed, "idle", figures).await?;
     }
     Ok(samples)

@@ -6,7 +6,7 @@ use anyhow::ensure;
 
 use super::Testbed;
 use super::figures::ContentFigures;
-use super::workload::{self, PAGE_HITS, QueryKind};
+use super::workload::{self, Mode, PAGE_HITS};
 use crate::chaos::contents::api;
 use crate::chaos::wait::Stopwatch;
 
@@ -49,26 +49,32 @@ pub(super) async fn names(
 
 pub(super) async fn contents(
     testbed: &Testbed<'_>,
+    mode: Mode,
     figures: &mut ContentFigures,
 ) -> anyhow::Result<Vec<QuerySample>> {
     let limit = PAGE_HITS.to_string();
-    let options = [("limit", limit.as_str())];
+    let mut options = vec![("limit", limit.as_str())];
+    options.extend((mode == Mode::Best).then_some(("mode", "best")));
+    let label = mode.label();
     let mut all = Vec::new();
-    for kind in QueryKind::ALL {
+    for kind in mode.kinds() {
         let mut samples = Vec::new();
         for number in 0..WARM_UP_QUERIES + testbed.args.queries {
-            let query = kind.query(number, testbed.args.documents).shoal;
+            let query = kind.query(mode, number, testbed.args.distinct_texts()).shoal;
             let watch = Stopwatch::start();
             let found = api::search(&testbed.http, testbed.url(0), &query, &options).await?;
             samples.push(QuerySample { latency: watch.elapsed(), matches: found.total });
             let snippets = found.hits.iter().filter(|hit| hit.snippet.is_some()).count();
             let wanted = found.total.min(PAGE_HITS) as usize;
-            ensure!(snippets == wanted, "{query} has {snippets} snippets instead of {wanted}");
+            // The ranked list also has names that resemble a word, which need no snippet.
+            let is_complete = snippets == wanted || (mode == Mode::Best && snippets > 0);
+            ensure!(is_complete, "{query} has {snippets} snippets instead of {wanted}");
         }
         let timed = &samples[WARM_UP_QUERIES as usize..];
-        figures.latencies(&format!("Shoal, {}", kind.name()), &latencies(timed), None);
+        figures.latencies(&format!("{label}Shoal, {}", kind.name()), &latencies(timed), None);
         all.extend_from_slice(timed);
     }
-    figures.latencies("Shoal, all queries", &latencies(&all), Some(P99_MS_MAX));
+    let target = (mode == Mode::Plain).then_some(P99_MS_MAX);
+    figures.latencies(&format!("{label}Shoal, all queries"), &latencies(&all), target);
     Ok(all)
 }

@@ -35,6 +35,26 @@ pub(super) fn year(number: u32) -> u32 {
     2000 + number % 10
 }
 
+/// Whether a hit needs every word of a query, or any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    Plain,
+    Best,
+}
+
+impl Mode {
+    /// Returns the start of the names of this mode's figures.
+    pub(super) fn label(self) -> &'static str {
+        if self == Self::Best { "best: " } else { "" }
+    }
+
+    pub(super) fn kinds(self) -> impl Iterator<Item = QueryKind> {
+        QueryKind::IN_BOTH_MODES
+            .into_iter()
+            .chain((self == Self::Best).then_some(QueryKind::Sentence))
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryKind {
     Rare,
@@ -43,6 +63,7 @@ pub(super) enum QueryKind {
     Phrase,
     Prefix,
     Filtered,
+    Sentence,
 }
 
 /// One query in the syntax of each engine.
@@ -53,7 +74,7 @@ pub(super) struct QueryPair {
 }
 
 impl QueryKind {
-    pub(super) const ALL: [Self; 6] =
+    const IN_BOTH_MODES: [Self; 6] =
         [Self::Rare, Self::Common, Self::TwoWords, Self::Phrase, Self::Prefix, Self::Filtered];
 
     pub(super) fn name(self) -> &'static str {
@@ -64,22 +85,28 @@ impl QueryKind {
             Self::Phrase => "phrase",
             Self::Prefix => "prefix",
             Self::Filtered => "filtered",
+            Self::Sentence => "sentence",
         }
     }
 
     /// Returns a numbered query of this kind, for a corpus of `documents`.
-    pub(super) fn query(self, number: u32, documents: u32) -> QueryPair {
+    pub(super) fn query(self, mode: Mode, number: u32, documents: u32) -> QueryPair {
         let mut prng = Prng::new(((self as u64 + 1) << 32) + u64::from(number));
         let mut word = |ranks: Range<u32>| corpus::word(corpus::rank(&mut prng, ranks));
+        let excerpt = |words| {
+            body(number % documents)
+                .split(' ')
+                .skip(1_000)
+                .take(words)
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
         let text = match self {
             Self::Rare => word(RARE_RANKS),
             Self::Common => word(COMMON_RANKS),
             Self::TwoWords => format!("{} {}", word(ORDINARY_RANKS), word(ORDINARY_RANKS)),
-            Self::Phrase => {
-                let body = body(number % documents);
-                let phrase: Vec<&str> = body.split(' ').skip(1_000).take(3).collect();
-                format!("\"{}\"", phrase.join(" "))
-            }
+            Self::Phrase => format!("\"{}\"", excerpt(3)),
+            Self::Sentence => excerpt(10),
             Self::Prefix => format!("{}*", &word(ORDINARY_RANKS)[..4]),
             Self::Filtered => {
                 let word = word(ORDINARY_RANKS);
@@ -90,6 +117,7 @@ impl QueryKind {
                 };
             }
         };
-        QueryPair { shoal: text.clone(), sqlite: text }
+        let joint = if mode == Mode::Best && self != Self::Phrase { " OR " } else { " " };
+        QueryPair { sqlite: text.replace(' ', joint), shoal: text }
     }
 }

@@ -33,6 +33,8 @@ impl Indexing {
 pub(crate) struct ContentHits {
     pub(crate) total: u32,
     pub(crate) hits: Vec<ContentHit>,
+    #[cfg(feature = "benchmarks")]
+    pub(crate) contents: Option<protocol_api::ContentCoverage>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -68,6 +70,13 @@ pub(crate) async fn put(http: &Http, url: &str, name: &str, file: Vec<u8>) -> an
 pub(crate) async fn indexing(http: &Http, url: &str, bucket: &str) -> anyhow::Result<Indexing> {
     let request = http.request(Method::GET, &format!("{url}/api/v1/indexing?bucket={bucket}"));
     call(request).await.done()?.document()
+}
+
+/// Returns whether a peer has `mode=best`. Older ones refuse the parameter.
+#[cfg(feature = "benchmarks")]
+pub(crate) async fn has_best(http: &Http, url: &str) -> anyhow::Result<bool> {
+    let request = http.request(Method::GET, &format!("{url}/api/v1/search?q=q&mode=best"));
+    Ok(call(request).await.answered()?.status != 400)
 }
 
 pub(crate) async fn search(
