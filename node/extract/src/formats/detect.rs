@@ -51,6 +51,9 @@ pub fn sniff(head: &[u8]) -> Option<Format> {
     } else if starts(b"\x89PNG") || starts(b"\xff\xd8\xff") || starts(b"II*\0") || starts(b"MM\0*")
     {
         Some(Format::Picture)
+    } else if starts(b"BM") && matches!(head.get(14..18), Some([_, 0, 0, 0])) {
+        // The white pixels of a scan would pass for text, but the length of its header does not.
+        Some(Format::Picture)
     } else if images::sniff(head) == Ok(MediaFormat::Heif) {
         Some(Format::Heif)
     } else if starts(b"{\\rtf") {
@@ -66,7 +69,7 @@ pub fn sniff(head: &[u8]) -> Option<Format> {
     } else {
         // A text could also start with these signatures.
         let is_webp = starts(b"RIFF") && head.get(8..12).is_some_and(|kind| kind == b"WEBP");
-        (is_webp || starts(b"GIF8") || starts(b"BM")).then_some(Format::Picture)
+        (is_webp || starts(b"GIF8")).then_some(Format::Picture)
     }
 }
 

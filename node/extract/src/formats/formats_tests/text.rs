@@ -55,6 +55,8 @@ fn other_data_is_not_text() {
     assert_eq!(extract([0_u8; 100]), Err(SkipReason::Unsupported));
     assert_eq!(extract("%!PS words"), Err(SkipReason::Unsupported));
     assert_eq!(extract(b"\x89PNG\r\n\x1a\n"), Err(SkipReason::NeedsOcr));
+    let white_bitmap = [&b"BM"[..], &[0; 12], &[40, 0, 0, 0], &[0xff; 9000]].concat();
+    assert_eq!(extract(white_bitmap), Err(SkipReason::NeedsOcr));
     assert_eq!(extract(" \r\n"), Err(SkipReason::NoText));
 }
 
