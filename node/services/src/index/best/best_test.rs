@@ -58,6 +58,10 @@ fn finds_and_marks_other_spellings_in_names_and_text() {
         "Verträge|Vertrag|Vertrages",
         "journal|journaux",
         "canción|canciones",
+        "informação|informações",
+        "huis|huizen",
+        "9:05|09:05",
+        "e-mail|email",
         "fattura|fatture",
         "договор|договоры",
         "Müller|mueller",
@@ -77,7 +81,9 @@ fn finds_and_marks_other_spellings_in_names_and_text() {
         ("arzt", "Zahnarzt", Forms),
         ("*versicherung", "Hausratversicherung", Text),
         ("4567", "ＮＯ４５６７", Forms),
-        ("e-mail", "email", Forms),
+        ("taxpayer", "tax payer", Forms),
+        ("April 2028", "21.04.2028", Forms),
+        ("21 April", "2028-04-21", Forms),
         ("insurence", "insurance", Typo),
         ("bat", "bathymetry", Typo),
     ];
@@ -129,6 +135,7 @@ fn ranks_in_tiers_and_keeps_operators_strict() {
         ("image -dentist", &[(7, Text)]),
         ("images", &[(7, Forms)]),
         ("!!!", &[]),
+        ("\0", &[]),
     ] {
         let expected = expected.iter().map(|(at, tier)| (files[*at].document.key.clone(), *tier));
         assert_eq!(indexes.find(&parse(query)), expected.collect::<Vec<_>>(), "{query}");

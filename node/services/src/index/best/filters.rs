@@ -1,4 +1,4 @@
-//! Applies the strict clauses of a query: filters, exclusions, phrases and prefixes.
+//! Selects documents by their paths, and by the strict clauses of a query.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use tantivy::query::{EnableScoring, Weight};
 use tantivy::schema::Field;
 use tantivy::{BitSet, DocId, SegmentReader, TantivyError};
 
-use super::postings::with_term;
+use super::postings::{count_term, with_term};
 use super::segment::Pass;
 use crate::index::contents::{BodyPattern, count_occurrences};
 use crate::index::document::Fields;
@@ -105,8 +105,58 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// Returns the documents whose name may be the query. A name such as `🎂.jpg` has no term that
+    /// sets it apart, so it takes a scan of the paths.
+    pub(super) fn possible_names(&self) -> tantivy::Result<BitSet> {
+        let text = &self.query.text;
+        let stem = text.rsplit_once('.').map(|(stem, _)| stem).filter(|stem| !stem.is_empty());
+        if !text.is_empty() && Words::default().of(stem.unwrap_or(text)).is_empty() {
+            let separator = if self.view.is_catalog { '/' } else { '\0' };
+            return self.with_path(&self.segment.visible, |path, _| {
+                path.split_once(separator).is_some_and(|(_, rest)| rest.contains(text))
+            });
+        }
+        let mut found = BitSet::with_max_value(self.reader.max_doc());
+        for doc in self.with_name_terms(&self.query.name_terms)? {
+            found.insert(doc);
+        }
+        Ok(found)
+    }
+
+    /// Returns the first of each run of documents `among` that share a folder.
+    pub(super) fn first_in_folders(&self, among: &BitSet) -> tantivy::Result<BitSet> {
+        self.with_path(among, |path, previous| {
+            let [folder, previous] = [path, previous].map(|it| it.rfind('/').map(|at| &it[..at]));
+            folder.is_some() && folder != previous
+        })
+    }
+
+    /// Scans the paths in order. `accepts` also gets the path of the last document found.
+    fn with_path(
+        &self,
+        among: &BitSet,
+        accepts: impl Fn(&str, &str) -> bool,
+    ) -> tantivy::Result<BitSet> {
+        let fields = &self.view.index.0.fields;
+        let field = if self.view.is_catalog { fields.cluster } else { fields.id };
+        let index = self.reader.inverted_index(field)?;
+        let mut found = BitSet::with_max_value(self.reader.max_doc());
+        let mut previous = String::new();
+        let mut paths = index.terms().stream()?;
+        while let Some((path, info)) = paths.next() {
+            let path = String::from_utf8_lossy(path);
+            if accepts(&path, &previous) {
+                for (doc, _) in count_term(&index, info, among)? {
+                    found.insert(doc);
+                    previous = path.to_string();
+                }
+            }
+        }
+        Ok(found)
+    }
+
     /// Returns the visible documents whose path has all of at least one term.
-    pub(super) fn with_name_terms(&self, terms: &[String]) -> tantivy::Result<Vec<DocId>> {
+    fn with_name_terms(&self, terms: &[String]) -> tantivy::Result<Vec<DocId>> {
         let index = self.reader.inverted_index(self.view.names.name)?;
         let mut docs: Option<Vec<DocId>> = None;
         for term in BTreeSet::from_iter(terms) {

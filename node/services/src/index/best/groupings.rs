@@ -1,4 +1,4 @@
-//! The other ways to write a date, an amount, a phone number or an identifier.
+//! The other ways to write a date, an amount, a phone number, an identifier or a compound.
 
 use std::ops::RangeInclusive;
 
@@ -40,6 +40,9 @@ fn is_digits(text: &str) -> bool {
 pub(super) fn date(text: &str) -> Option<Pattern> {
     let fillers = list(DATE_FILLERS);
     let terms = body_terms(text);
+    if fillers.contains(terms.first()?) {
+        return None;
+    }
     let parts = terms.iter().filter(|term| !fillers.contains(term));
     let readings = match parts.map(String::as_str).collect::<Vec<_>>()[..] {
         [all] if all.len() == 8 && is_digits(all) => {
@@ -48,12 +51,13 @@ pub(super) fn date(text: &str) -> Option<Pattern> {
         [year, month, day] if year.len() == 4 && is_digits(year) => vec![(year, month, day)],
         [day, month, year] if text.contains('.') && is_digits(day) => vec![(year, month, day)],
         [first, second, year] => vec![(year, second, first), (year, first, second)],
+        [first, second] => return part_of_date(first, second).or(part_of_date(second, first)),
         _ => return None,
     };
     let mut pattern = Pattern::default();
     for (year, month, day) in readings.into_iter().filter_map(parse_date) {
         let days = list(&format!("{day} {day:02}"));
-        let months = list(&format!("{month} {month:02} {}", MONTHS[month - 1]));
+        let months = month_spellings(month);
         let years = list(&format!("{year} {:02}", year % 100));
         pattern.add(&[list(&format!("{year}{month:02}{day:02} {day:02}{month:02}{year}"))]);
         pattern.add(&[&years[..1], &months, &days]);
@@ -67,6 +71,29 @@ pub(super) fn date(text: &str) -> Option<Pattern> {
     (!pattern.edges.is_empty()).then_some(pattern)
 }
 
+/// Returns the spellings of a named month with a day or a year.
+fn part_of_date(month: &str, number: &str) -> Option<Pattern> {
+    let months = month_spellings(month_named(month)?);
+    let number = number.parse::<u32>().ok().filter(|it| matches!(it, 1..=31 | 1800..=2199))?;
+    let numbers = list(&format!("{number} {number:02}"));
+    let mut pattern = Pattern::default();
+    pattern.add(&[&months, &numbers]);
+    pattern.add(&[&numbers, &months]);
+    if number > 31 {
+        let compact = |day| format!("{number}{}{day:02}", months[1]);
+        pattern.add(&[(1..=31).map(compact).collect::<Vec<_>>()]);
+    }
+    Some(pattern)
+}
+
+fn month_named(name: &str) -> Option<usize> {
+    MONTHS.iter().position(|names| names.split(' ').any(|it| it == name)).map(|at| at + 1)
+}
+
+fn month_spellings(month: usize) -> Vec<String> {
+    list(&format!("{month} {month:02} {}", MONTHS[month - 1]))
+}
+
 fn parse_date((year, month, day): (&str, &str, &str)) -> Option<(usize, usize, usize)> {
     let within = |text: &str, range: RangeInclusive<usize>| {
         text.parse().ok().filter(|number| range.contains(number))
@@ -75,8 +102,7 @@ fn parse_date((year, month, day): (&str, &str, &str)) -> Option<(usize, usize, u
         2 => within(year, 0..=99).map(|year| year + if year < 70 { 2000 } else { 1900 }),
         _ => within(year, 1800..=2199),
     };
-    let named = MONTHS.iter().position(|names| names.split(' ').any(|name| name == month));
-    let month = named.map(|at| at + 1).or_else(|| within(month, 1..=12));
+    let month = month_named(month).or_else(|| within(month, 1..=12));
     Some((year?, month?, within(day, 1..=31)?))
 }
 
@@ -86,6 +112,14 @@ pub(super) fn number(text: &str, has_plus: bool) -> Vec<Pattern> {
     let joined = groups.concat();
     if !joined.is_ascii() || joined.len() > *IDENTIFIER_BYTES.end() {
         return Vec::new();
+    }
+    if let [hour, minute] = &groups[..]
+        && let Ok(hour @ 0..10) = hour.parse::<u8>()
+        && text.contains(':')
+    {
+        let mut time = Pattern::default();
+        time.add(&[list(&format!("{hour} {hour:02}")), list(minute)]);
+        return vec![time];
     }
     let has_fraction = text.rsplit_once(['.', ',']).is_some_and(|(_, last)| last.len() <= 2);
     if is_digits(&joined)
@@ -116,6 +150,20 @@ pub(super) fn number(text: &str, has_plus: bool) -> Vec<Pattern> {
         patterns.push(abroad);
     }
     patterns
+}
+
+/// Returns the ways to write a word as two, such as `e-mail` and `tax payer`.
+pub(super) fn halves(text: &str) -> Option<Pattern> {
+    let word = body_terms(text).concat();
+    if !IDENTIFIER_BYTES.contains(&word.len()) || !word.bytes().all(|it| it.is_ascii_lowercase()) {
+        return None;
+    }
+    let mut pattern = Pattern::default();
+    // A shorter first half would mostly be a stop word, as in `a round`.
+    for at in (1..word.len() - 2).filter(|at| *at >= 3 || ["e", "t", "x"].contains(&&word[..*at])) {
+        pattern.add(&[list(&word[..at]), list(&word[at..])]);
+    }
+    Some(pattern)
 }
 
 /// Returns an amount with and without thousands separators and trailing zeros.

@@ -66,8 +66,9 @@ pub(super) fn language_of(term: &str, detected: Option<Algorithm>) -> Algorithm 
     }
 }
 
-/// Returns the other terms for a word with umlauts, such as `mueller` for `Müller` and the reverse.
-pub(super) fn transliterations(word: &str, term: &str) -> BTreeSet<String> {
+/// Returns the terms that no stemmer relates to a word: `mueller` for `Müller` and the reverse, and
+/// Portuguese and Dutch plurals that change the stem.
+pub(super) fn other_spellings(word: &str, term: &str) -> BTreeSet<String> {
     let mut spellings = BTreeSet::new();
     let mut long: String = word.to_lowercase().nfc().collect();
     let mut short = term.to_owned();
@@ -77,6 +78,10 @@ pub(super) fn transliterations(word: &str, term: &str) -> BTreeSet<String> {
         // Only one of the pairs in `steuererklaerung` is an umlaut.
         let pairs = term.match_indices(pair).take(3);
         spellings.extend(pairs.map(|(at, _)| [&term[..=at], &term[at + 2..]].concat()));
+    }
+    for (one, many) in [("ao", "oes"), ("s", "zen"), ("f", "ven")] {
+        spellings.extend(term.strip_suffix(one).map(|stem| [stem, many].concat()));
+        spellings.extend(term.strip_suffix(many).map(|stem| [stem, one].concat()));
     }
     spellings.insert(short);
     spellings.extend(body_terms(&long));

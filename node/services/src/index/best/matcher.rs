@@ -174,7 +174,7 @@ impl Compiled {
         let text_of = |run: &[Placed]| &text[run[0].0.start..run[run.len() - 1].0.end];
         let has_digit = |(range, _): &Placed| text[range.clone()].contains(char::is_numeric);
         for run in (1..=DATE_WORDS_MAX).flat_map(|length| placed.windows(length)) {
-            if run.last().is_some_and(has_digit) {
+            if run.iter().any(has_digit) {
                 self.add_grouping(run, || groupings::date(text_of(run)));
             }
         }
@@ -198,6 +198,9 @@ impl Compiled {
             let mut joined = Pattern::default();
             joined.add_phrase(&[body_terms(text_of(run)).concat()]);
             self.add_grouping(run, || (run.len() > 1).then_some(joined));
+        }
+        for word in placed.chunks(1).filter(|_| placed.len() <= KEYWORDS_MAX) {
+            self.add_grouping(word, || groupings::halves(text_of(word)));
         }
     }
 
@@ -227,8 +230,8 @@ impl Compiled {
             let folder = path.strip_suffix(name).map(str::trim_end);
             folder.is_some_and(|folder| folder.is_empty() || folder.ends_with('/'))
         };
-        let (path, name) = (path.trim_end_matches('/'), self.text.trim_matches('/'));
         let stem = path.rsplit_once('.').filter(|(_, extension)| !extension.contains('/'));
+        let (path, name) = (path.trim_end_matches('/'), self.text.trim_matches('/'));
         if ends_with(path, name) {
             Some(0.75)
         } else if ends_with(&fold(path), &fold(name)) {

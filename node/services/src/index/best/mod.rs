@@ -48,6 +48,8 @@ pub struct BestSearch<'a> {
     pub is_public: bool,
     /// The buckets whose text must not be searched.
     pub excluded_buckets: &'a [String],
+    /// Whether to list only one file per folder and segment. Cost: a scan of all paths.
+    pub one_per_folder: bool,
     pub limit: usize,
 }
 

@@ -9,11 +9,9 @@ use tantivy::schema::IndexRecordOption::WithFreqsAndPositions;
 use tantivy::{BitSet, DocAddress};
 
 use super::filters::{members, stored};
-use super::postings::count_term;
 use super::scoring::{Band, Scorer};
 use super::segment::Pass;
 use super::word::Quality;
-use crate::index::Words;
 use crate::index::contents::{BodyPattern, TIE_BREAK, reaches};
 use crate::index::document::{MODIFIED, VERSION};
 
@@ -87,6 +85,7 @@ pub(super) struct Ranking<'a> {
     /// The shortest paths that have every term of the query, which may be their exact name.
     pub(super) names: Best,
     pub(super) total: u64,
+    pub(super) one_per_folder: bool,
     /// Whether the index of names reports the documents that match without their body.
     pub(super) leaves_names: bool,
     /// The version and id hash of each object whose name matches, but whose body is excluded.
@@ -136,7 +135,8 @@ impl Pass<'_> {
         let read = stored(reader)?;
         let needs_no_word = query.text.is_empty() || optional < query.words.len();
         let has_exclusions = !ranking.excluded.is_empty() && hashes.is_none() && !view.is_catalog;
-        for doc in members(&self.segment.visible) {
+        let firsts = ranking.one_per_folder.then(|| self.first_in_folders(&allowed.by_name));
+        for doc in members(firsts.transpose()?.as_ref().unwrap_or(&self.segment.visible)) {
             let sum = &sums[doc as usize];
             let version = || versions.first(doc).unwrap_or(0);
             let is_type = usize::from(sum.media_type_words) == query.words.len().max(1);
@@ -198,32 +198,6 @@ impl Pass<'_> {
             }
         }
         Ok(sums)
-    }
-
-    /// Returns the documents whose name may be the query. A name such as `🎂.jpg` has no term that
-    /// sets it apart, so it takes a scan of the paths.
-    fn possible_names(&self) -> tantivy::Result<BitSet> {
-        let text = &self.query.text;
-        let stem = text.rsplit_once('.').map(|(stem, _)| stem).filter(|stem| !stem.is_empty());
-        let mut found = BitSet::with_max_value(self.reader.max_doc());
-        if text.is_empty() || !Words::default().of(stem.unwrap_or(text)).is_empty() {
-            for doc in self.with_name_terms(&self.query.name_terms)? {
-                found.insert(doc);
-            }
-            return Ok(found);
-        }
-        let fields = &self.view.index.0.fields;
-        let field = if self.view.is_catalog { fields.cluster } else { fields.id };
-        let index = self.reader.inverted_index(field)?;
-        let mut paths = index.terms().stream()?;
-        while let Some((path, info)) = paths.next() {
-            if String::from_utf8_lossy(path).contains(text) {
-                for (doc, _) in count_term(&index, info, &self.segment.visible)? {
-                    found.insert(doc);
-                }
-            }
-        }
-        Ok(found)
     }
 
     /// Adds the gains for the positions of words to hits in ascending order of address.

@@ -67,6 +67,7 @@ impl<'a> BestSearch<'a> {
                 hits: Best::new(self.limit.max(REFINED_HITS)),
                 names: Best::new(COMPARED_NAMES_MAX),
                 total: 0,
+                one_per_folder: self.one_per_folder,
                 leaves_names: source.contents.is_some() && self.names.is_some(),
                 excluded: &mut excluded,
             };

@@ -11,7 +11,7 @@ use tantivy::query::{DfaWrapper, FuzzyTermQuery};
 use tantivy::schema::Field;
 use tantivy_fst::Automaton;
 
-use super::language::{LATIN_LANGUAGES, language_of, transliterations};
+use super::language::{LATIN_LANGUAGES, language_of, other_spellings};
 
 /// The fewest characters that two forms of a word share. Shorter words have no forms.
 const STEM_CHARS_MIN: usize = 3;
@@ -113,7 +113,7 @@ impl Word {
         if !has_related {
             return;
         }
-        let spellings = transliterations(&self.text, term);
+        let spellings = other_spellings(&self.text, term);
         let related = |term, language| Forms::new(term, language, Quality::Related);
         self.forms.extend(spellings.iter().filter_map(|it| related(it, Algorithm::German)));
         if term.is_ascii() {
