@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use cli_base::failure::Failure;
+use cli_base::output;
 use cli_base::pattern::Pattern;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
@@ -79,6 +80,15 @@ async fn one_way(
         Sides::Push { directory, to } => {
             destination = bind(to, directory, args).await?;
             let sync = context(args, &to.endpoints, directory, &destination, shared).await?;
+            // A script's first upload creates the bucket, with the settings that scripts expect.
+            if output::is_terminal() && !json && !args.dry_run && directory.is_dir() {
+                let side = Side { endpoints: &to.endpoints, folder: &destination };
+                let prepared = Box::pin(side.prepare_upload()).await;
+                // A watch can start during an outage.
+                if !args.continuous.watch {
+                    prepared?;
+                }
+            }
             Route::Push { sync, follow_symlinks: args.follow_symlinks }
         }
         Sides::Pull { from, directory } => {

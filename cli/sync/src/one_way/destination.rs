@@ -60,6 +60,6 @@ async fn describe_missing_bucket(side: Side<'_>) -> Result<String, Fault> {
         None => "the cluster's grace period".to_owned(),
     };
     Ok(format!(
-        "the destination has no bucket {bucket} that you can see; the first upload creates it if the name is free and you may create buckets; it then keeps deleted files for only {period}, which `shoal bucket set {bucket} --keep-deleted 30d` changes"
+        "the destination has no bucket {bucket} that you can see; the first upload creates it if the name is free and you may create buckets; it then keeps deleted files for only {period}, which `shoal bucket set {bucket} --keep-deleted 30d` changes, and its text is not searched until you run `shoal bucket set {bucket} --index-contents true`"
     ))
 }

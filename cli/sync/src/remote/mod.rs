@@ -1,5 +1,6 @@
 //! The requests to a remote folder that syncs in every direction make.
 
+mod bucket;
 pub(crate) mod compare;
 mod feed;
 pub(crate) mod unreadable;

@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cli_base::output;
-use cli_base::target::{Name, segment};
+use cli_base::target::Name;
 use cli_client::changes::{Feed, FeedEvent};
 use cli_client::metadata::{cid_of, read_bucket};
-use cli_client::request::{ApiRequest, millis};
+use cli_client::request::millis;
 use cli_plan::one_way::Uncopyable;
 use cli_plan::two_way::base::RemoteObject;
 use cli_transfer::filter::Filter;
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
-use protocol_api::{BucketUpdate, FileAttributes, Object, ObjectChange};
+use protocol_api::{FileAttributes, Object, ObjectChange};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
-use reqwest::Method;
 
 use super::sides::{Continuity, Refreshed, RemoteListing};
 use crate::local::to_nanos;
@@ -24,8 +23,6 @@ use crate::remote::{Follower, Side, unreadable};
 
 /// The user metadata that holds [`RemoteObject::seal`], in hexadecimal.
 pub(super) const SEAL_ENTRY: &str = "shoal-seal";
-/// How long a bucket that the sync creates keeps deleted files.
-const TRASH_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// A deletion is often noticed days later, so a first sync warns of a shorter period.
 const SHORT_TRASH_PERIOD: Duration = Duration::from_hours(7 * 24);
 /// How often one refresh lists the folder again, if the feed cannot keep up.
@@ -151,6 +148,7 @@ impl<'a> LiveListing<'a> {
             Err(fault) if fault.kind == Kind::NotFound => {}
             info => {
                 let info = info?;
+                self.side.note_unsearched_text(&info);
                 if matches!(info.versioning.as_str(), "unversioned" | "suspended") {
                     output::warning(&format!(
                         "bucket {name} keeps no earlier versions, so only the trash of another computer can undo a change"
@@ -169,17 +167,8 @@ impl<'a> LiveListing<'a> {
         if self.is_dry_run {
             return Ok(false);
         }
-        let settings =
-            BucketUpdate { keep_deleted_ms: Some(millis(TRASH_PERIOD)), ..BucketUpdate::default() };
-        let request = ApiRequest::write(
-            Method::PUT,
-            format!("buckets/{}", segment(name)),
-            format!("create bucket {name}"),
-        );
-        match request.json(&settings).execute(endpoints).await {
-            Ok(()) => output::warning(&format!(
-                "created bucket {name}, which keeps deleted files for 30 days"
-            )),
+        match self.side.create_bucket().await {
+            Ok(()) => {}
             // Another computer may have created it at the same moment.
             Err(_) if read_bucket(endpoints, name).await.is_ok() => {}
             Err(fault) if matches!(fault.kind, Kind::Conflict | Kind::Denied) => {

@@ -1,0 +1,62 @@
+//! Creates the bucket of a first sync, and tells a person if search will not look inside its files.
+
+use std::time::Duration;
+
+use cli_base::output;
+use cli_base::target::segment;
+use cli_client::metadata::read_bucket;
+use cli_client::request::{ApiRequest, millis};
+use protocol_api::{Bucket, BucketUpdate};
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::FeatureLevel;
+use reqwest::Method;
+
+use super::Side;
+
+/// How long a bucket that a sync creates keeps deleted files.
+const TRASH_PERIOD: Duration = Duration::from_hours(30 * 24);
+
+impl Side<'_> {
+    /// Creates the bucket with the settings that the console gives a new one.
+    pub(crate) async fn create_bucket(self) -> Result<(), Fault> {
+        let name = &self.folder.location().bucket;
+        let cluster = self.cluster_settings().await?;
+        let can_index = cluster.is_some_and(|it| it.feature_level >= FeatureLevel::FILES.0);
+        let settings = BucketUpdate {
+            keep_deleted_ms: Some(millis(TRASH_PERIOD)),
+            index_contents: can_index.then_some(true),
+            ..BucketUpdate::default()
+        };
+        let path = format!("buckets/{}", segment(name));
+        let request = ApiRequest::write(Method::PUT, path, format!("create bucket {name}"));
+        Box::pin(request.json(&settings).execute(self.endpoints)).await?;
+        let searched = if can_index { "by name and by their text" } else { "only by name" };
+        output::warning(&format!(
+            "created bucket {name}, which keeps deleted files for 30 days; search finds its files {searched}"
+        ));
+        Ok(())
+    }
+
+    /// Prepares the destination of a one-way upload that a person started. Fails only if the cluster
+    /// is unavailable, because the sync itself explains a bucket that it cannot use.
+    pub async fn prepare_upload(self) -> Result<(), Fault> {
+        let result = match read_bucket(self.endpoints, &self.folder.location().bucket).await {
+            Err(fault) if fault.kind == Kind::NotFound => self.create_bucket().await,
+            bucket => bucket.map(|bucket| self.note_unsearched_text(&bucket)),
+        };
+        result.or_else(|fault| if fault.kind == Kind::Unavailable { Err(fault) } else { Ok(()) })
+    }
+
+    /// Prints only on a terminal, so that a scheduled sync stays quiet.
+    pub(crate) fn note_unsearched_text(self, bucket: &Bucket) {
+        if bucket.index_contents || !output::is_terminal() {
+            return;
+        }
+        let remedy = if bucket.access == "manage" {
+            format!("`shoal bucket set {} --index-contents true` changes that", bucket.name)
+        } else {
+            "its owner can change that".to_owned()
+        };
+        output::warning(&format!("the text of files in {} is not searched; {remedy}", self.folder));
+    }
+}
