@@ -37,6 +37,7 @@ import { oidcPage } from "./pages/oidc/settings.js";
 import { photosPage } from "./pages/photos/page.js";
 import { remoteFilePage } from "./pages/remote/file.js";
 import { searchPage } from "./pages/search/page.js";
+import { unreadablePage } from "./pages/search/unreadable.js";
 import { sharedPage } from "./pages/shared/page.js";
 import { signInPage } from "./pages/sign-in.js";
 import { toolsPage } from "./pages/tools.js";
@@ -70,6 +71,7 @@ const ROUTES = new Map([
   ["devices", { section: "Connect a device", page: devicesPage }],
   ["pins", { section: "Pins", page: pinsPage }],
   ["search", { section: "Search", page: searchPage }],
+  ["unreadable", { section: "Search", page: unreadablePage }],
   ["cluster", { section: "Cluster", page: clusterPage }],
   ["replace", { section: "Cluster", page: replacePage, adminOnly: true }],
   ["buckets", { section: "Buckets", page: bucketsPage }],

@@ -13,9 +13,11 @@ pub(crate) mod oidc;
 pub(crate) mod parse;
 #[cfg(test)]
 mod reference;
+mod search;
 pub(crate) mod share;
 pub(crate) mod sync;
 mod sync_watch;
+pub(crate) mod unreadable;
 pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
@@ -224,13 +226,18 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  shoal search holiday oslo\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
                       shoal search 'tag:place=Oslo' --json\n\n\
-                      Every term must match. `word*` matches a prefix, double quotes match a phrase, and `-word` \
-                      excludes a term. Quote the query in the shell if it contains `>`, `*` or `-word`. \
-                      Names and tags tolerate typos, and their matches come first.\n\n\
+                      On a terminal, the best matches in names and text come first, in any word form, then typos, and last \
+                      files that lack some of the words. With piped output or --json, every term must match, only names \
+                      and tags tolerate typos, and their matches come first. --best and --best=false override that.\n\n\
+                      `word*` matches a prefix, double quotes match a phrase, and `-word` excludes a term. Quote the query \
+                      in the shell if it contains `>`, `*` or `&`, and put `--` before one that looks like an option.\n\n\
                       Text is searched in buckets that have --index-contents. Piped output has one line per result, \
                       and includes the matching text only with --contents or --json."
     )]
     Search(Search),
+    /// List the files whose text search could not read, or try them again
+    #[command(after_help = "Example: shoal unreadable documents --retry")]
+    Unreadable(unreadable::Unreadable),
     /// Remove objects, object versions or unnamed content
     #[command(
         after_help = "Examples:\n  shoal rm photos/oslo.jpg\n  shoal rm photos/oslo.jpg --version 17\n  \

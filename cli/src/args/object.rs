@@ -197,10 +197,16 @@ pub(crate) struct List {
 
 #[derive(Debug, Args)]
 pub(crate) struct Search {
-    /// Words, prefix*, "a phrase", -not, tag:NAME, tag:NAME=VALUE, type:image, size:>1MB, owner:NAME, bucket:NAME,
-    /// cluster:NAME, taken:2024-07; all terms must match
+    /// Any text, prefix*, "a phrase", -not, tag:NAME, tag:NAME=VALUE, type:image, size:>1MB, owner:NAME, bucket:NAME,
+    /// cluster:NAME, taken:2024-07
     #[arg(required_unless_present = "tags", value_name = "QUERY")]
     pub(crate) query: Vec<String>,
+    /// Rank names and text together, with word forms, typos and partial matches; with --best=false, every term must match [default: true on a terminal]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) best: Option<bool>,
+    /// As an administrator, include other people's homes, which --best leaves out
+    #[arg(long)]
+    pub(crate) all_homes: bool,
     /// Search only this cluster, by name or ID
     #[arg(long, value_name = "NAME", conflicts_with = "local")]
     pub(crate) cluster: Option<String>,

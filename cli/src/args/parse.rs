@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
 
-use super::{Action, Cli, Command, LocalCommand, help};
+use super::{Action, Cli, Command, LocalCommand, help, search};
 
 /// Commands, each with the names that other tools use for it.
 const SYNONYMS: [(&str, &[&str]); 13] = [
@@ -27,7 +27,9 @@ const SYNONYMS: [(&str, &[&str]); 13] = [
 
 /// Parses `argv`, the program name first.
 pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
-    let matches = match help::command().try_get_matches_from(argv) {
+    let command = help::command();
+    let argv = &search::escape_dashes(&command, argv);
+    let matches = match command.try_get_matches_from(argv) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => {
             help::command().try_get_matches_from(join_negative_values(argv))
         }

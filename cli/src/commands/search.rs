@@ -5,7 +5,7 @@ use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::{
-    ContentCoverage, Hit, Holder, Marked, SearchPage, SearchState, Searched, Snippet,
+    ContentCoverage, Hit, Holder, Marked, Match, SearchPage, SearchState, Searched, Snippet,
 };
 use protocol_base::limits::SEARCH_HITS_MAX;
 use protocol_base::{Fault, Kind};
@@ -26,25 +26,44 @@ const WARNINGS_PER_STATE_MAX: usize = 3;
 /// Aligns a snippet with the second column of its hit.
 const SNIPPET_INDENT: usize = 13;
 
+/// The most missing words that a partial hit names.
+const MISSING_WORDS_MAX: usize = 5;
+
 /// Runs the search on the first peer that responds.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
-    let query = query(args)?;
     let mut all = SearchPage::default();
     let mut after = args.after.clone();
     let mut contents = (args.contents || args.names_only).then_some(args.contents);
-    // Scripts expect every copy as a hit of its own.
-    let mut folds = args.fold.unwrap_or(!json && output::is_terminal());
+    // Scripts expect every word to match, and every copy as a hit of its own.
+    let is_for_person = !json && output::is_terminal();
+    let mut is_best = args.best.unwrap_or(is_for_person);
+    let mut folds = args.fold.unwrap_or(is_for_person);
     loop {
+        let query = query(args, is_best)?;
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
-        let request = ApiRequest::get("search", format!("search {query:?}"))
+        // Errors leave out the query, which can be long and can contain the name of a parameter.
+        let request = ApiRequest::get("search", "search")
             .parameter("q", &query)
             .parameter("limit", left)
+            .parameter_if("mode", is_best.then_some("best"))
+            .parameter_if("homes", (is_best && args.all_homes).then_some("all"))
             .parameter_if("contents", contents)
             .parameter_if("fold", folds.then_some(true))
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
         let request = if args.local { request.flag("local") } else { request };
         let page = match request.send::<SearchPage>(endpoints).await {
+            // A peer names the first unknown parameter and lists the known ones, so `mode` goes first.
+            Err(fault) if is_best && rejects(&fault, "mode") => {
+                output::warning(
+                    "the peer is too old for --best; every term must match, and an administrator's search includes all homes",
+                );
+                is_best = false;
+                // After a failover, earlier pages are in another order.
+                all = SearchPage::default();
+                after.clone_from(&args.after);
+                continue;
+            }
             Err(fault) if folds && rejects(&fault, "fold") => {
                 folds = false;
                 continue;
@@ -86,8 +105,19 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             output::line(&output::plain(&line))?;
         }
     }
-    let gaps = content_warnings(all.contents.unwrap_or_default(), args, all.hits.is_empty());
+    let is_partial = |hit: &Hit| hit.matched == Some(Match::Partial);
+    let lacks_match = all.hits.iter().all(is_partial);
+    if lacks_match && !all.hits.is_empty() {
+        output::warning("these results have only some of the words");
+    }
+    if lacks_match && all.other_homes > 0 {
+        output::warning("other people's homes were not searched; --all-homes includes them");
+    }
+    let gaps = content_warnings(all.contents.unwrap_or_default(), args, lacks_match);
     warnings(&all).iter().chain(&gaps).for_each(|warning| output::warning(warning));
+    if all.hits.is_empty() && args.best.is_none() && !is_for_person {
+        output::warning("add --best to include word forms, extensions and partial matches");
+    }
     Ok(())
 }
 
@@ -98,8 +128,12 @@ fn rejects(fault: &Fault, parameter: &str) -> bool {
 }
 
 /// Joins the words and `--tag` options into one query.
-fn query(args: &Search) -> Result<String, Fault> {
-    let mut words = args.query.clone();
+fn query(args: &Search, is_best: bool) -> Result<String, Fault> {
+    // The argument parser puts a space before a leading dash.
+    let unescaped = |word: &String| {
+        word.strip_prefix(" -").map_or_else(|| word.clone(), |rest| format!("-{rest}"))
+    };
+    let mut words: Vec<String> = args.query.iter().map(unescaped).collect();
     for tag in &args.tags {
         let text = format!("{}={}", tag.name, tag.value);
         if text.contains('"') {
@@ -108,6 +142,10 @@ fn query(args: &Search) -> Result<String, Fault> {
             return Err(Fault::new(Kind::Invalid, detail));
         }
         words.push(format!("tag:\"{text}\""));
+    }
+    if is_best {
+        // The filters go first, where a stray quote in pasted text cannot turn them into a phrase.
+        words.rotate_right(args.tags.len());
     }
     Ok(words.join(" "))
 }
@@ -145,15 +183,33 @@ fn row(hit: &Hit, cluster: &str, highlighter: Highlighter) -> String {
             (marked(name, Marked::TagName, tag), marked(value, Marked::TagValue, tag));
         format!("  {name}={value}")
     });
+    let (size, cid) = if hit.folder {
+        ("folder".to_owned(), String::new())
+    } else {
+        (output::bytes_text(hit.size), format!("  {}", output::plain(&hit.cid)))
+    };
     format!(
-        "{:>11}  {:<10}  {}/{}  {}{}",
-        output::bytes_text(hit.size),
+        "{size:>11}  {:<10}  {}/{}{cid}{}{}",
         output::plain(cluster),
         marked(&hit.bucket, Marked::Bucket, None),
         marked(&hit.key, Marked::Key, None),
-        output::plain(&hit.cid),
         tags.collect::<String>(),
+        partial_note(hit),
     )
+}
+
+/// Returns the end of the line of a hit that has only some of the words.
+fn partial_note(hit: &Hit) -> String {
+    if hit.matched != Some(Match::Partial) {
+        return String::new();
+    }
+    let (named, others) = hit.missing.split_at(hit.missing.len().min(MISSING_WORDS_MAX));
+    let words = output::plain(&named.join(", "));
+    match (named.len(), others.len()) {
+        (0, _) => "  [missing: some words]".to_owned(),
+        (_, 0) => format!("  [missing: {words}]"),
+        (_, more) => format!("  [missing: {words} and {more} more]"),
+    }
 }
 
 /// Formats a snippet as one line. Its only control characters are the highlighting.
@@ -163,9 +219,9 @@ fn snippet_line(snippet: &Snippet, highlighter: Highlighter) -> String {
     format!("{}{page}{}", " ".repeat(SNIPPET_INDENT), highlighter.text(&snippet.text, &marks))
 }
 
-/// Returns warnings about contents that were not searched. A search with hits reports only the gaps
-/// that are temporary.
-fn content_warnings(coverage: ContentCoverage, args: &Search, is_empty: bool) -> Vec<String> {
+/// Returns warnings about contents that were not searched. A search with a full match reports only
+/// the gaps that are temporary.
+fn content_warnings(coverage: ContentCoverage, args: &Search, lacks_match: bool) -> Vec<String> {
     let count =
         |number: u64, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
     let mut warnings = Vec::new();
@@ -177,19 +233,19 @@ fn content_warnings(coverage: ContentCoverage, args: &Search, is_empty: bool) ->
     } else if coverage.building && coverage.indexed_buckets > 0 {
         warnings.push("contents are still being indexed; try again later".to_owned());
     }
-    if is_empty && coverage.unindexed_buckets > 0 {
+    if lacks_match && coverage.unindexed_buckets > 0 {
         warnings.push(format!(
             "the contents of {} are not indexed; run `shoal bucket set BUCKET --index-contents true`",
             count(coverage.unindexed_buckets, "bucket")
         ));
     }
-    if is_empty && coverage.skipped > 0 {
+    if lacks_match && coverage.skipped > 0 {
         warnings.push(format!(
-            "no text could be read from {}; `shoal stat BUCKET/KEY` says why",
+            "no text could be read from {}; `shoal unreadable` lists the documents among them",
             count(coverage.skipped, "file")
         ));
     }
-    if coverage.unasked_clusters > 0 && (is_empty || args.contents) {
+    if coverage.unasked_clusters > 0 && (lacks_match || args.contents) {
         let clusters = count(coverage.unasked_clusters, "other cluster");
         let remedy = if args.contents {
             "; `shoal catalog clusters` shows which are reachable"
@@ -203,7 +259,7 @@ fn content_warnings(coverage: ContentCoverage, args: &Search, is_empty: bool) ->
 
 /// Returns warnings about further results, and about clusters whose results are missing or old.
 fn warnings(found: &SearchPage) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings: Vec<String> = found.notice.iter().cloned().collect();
     if found.hits.is_empty() {
         warnings.push(no_results_message(found));
     }
@@ -302,6 +358,8 @@ mod tests {
     fn args(words: &[&str], tags: &[&str]) -> Search {
         Search {
             query: words.iter().map(|word| (*word).to_owned()).collect(),
+            best: None,
+            all_homes: false,
             cluster: None,
             local: false,
             contents: false,
@@ -316,9 +374,11 @@ mod tests {
 
     #[test]
     fn joins_words_and_tags_into_one_query() {
-        let joined = query(&args(&["oslo", "2024*"], &["place=New York"])).expect("a valid query");
+        let joined =
+            query(&args(&["oslo", "2024*"], &["place=New York"]), false).expect("a valid query");
         assert_eq!(joined, "oslo 2024* tag:\"place=New York\"");
-        assert!(query(&args(&[], &["a=\"b"])).is_err());
+        assert!(query(&args(&[], &["a=\"b"]), false).is_err());
+        assert_eq!(query(&args(&["5\""], &["a=b"]), true).expect("any text"), "tag:\"a=b\" 5\"");
     }
 
     #[test]
@@ -337,6 +397,10 @@ mod tests {
             score: 1.0,
             snippet: None,
             holders: Vec::new(),
+            matched: None,
+            missing: Vec::new(),
+            folder: false,
+            file_time: None,
             age_ms: Some(0),
             marks: vec![
                 Mark { part: Marked::Key, tag: None, start: 0, end: 4 },
@@ -365,7 +429,7 @@ mod tests {
             total: 2,
             next: Some("1".to_owned()),
             took_ms: 1,
-            contents: None,
+            ..SearchPage::default()
         };
         let messages = warnings(&found).join("; ");
         for part in [

@@ -144,6 +144,7 @@ fn an_empty_result_says_which_contents_were_not_searched() {
     let f = Fixture::new();
     for (contents, advice) in [
         (json!({ "unindexed_buckets": 2 }), "shoal bucket set BUCKET --index-contents true"),
+        (json!({}), "add --best"),
         (json!({ "pending": 1 }), "1 file are not indexed yet"),
         (json!({ "building": true, "indexed_buckets": 1 }), "still being indexed"),
         (json!({ "skipped": 4 }), "no text could be read from 4 files"),
@@ -167,8 +168,107 @@ fn an_older_peer_searches_names_and_is_reported_as_too_old() {
     refuse(&f, "GET search?q=rent&limit=20&contents=", unknown);
     assert_eq!(f.run("search rent --names-only"), f.run("search rent"));
     assert_exit(&f.run("search rent --contents"), 0, "too old");
+    let unknown = refused(400, "invalid", r#"unknown query parameter \"mode\" (supported: fold)"#);
+    refuse(&f, "GET search?q=rent&limit=20&mode=", unknown);
+    let fallback = f.run("search rent --best --all-homes --fold");
+    assert_exit(&fallback, 0, "too old for --best");
+    assert_eq!(fallback.stdout, f.run("search rent").stdout);
+    assert_eq!(f.peer.requests_with("limit=20&fold=true"), 1);
+    refuse(&f, "GET search?q=modern", refused(400, "invalid", "too long"));
+    assert_exit(&f.run("search modern --best"), 2, "too long");
+    assert_eq!(f.peer.requests_with("q=modern"), 1);
     refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
     assert_exit(&f.run("cat --text b/k"), 3, "older version");
     refuse(&f, "PATCH buckets/b", refused(422, "invalid", "unknown field `index_contents`"));
     assert_exit(&f.run("bucket set b --index-contents true"), 2, "older version");
+}
+
+#[test]
+#[ignore = "needs script"]
+fn best_is_the_default_only_for_a_person() {
+    let f = Fixture::new();
+    respond(&f, "GET search", &page(&[], &Value::Null));
+    let was_best =
+        || f.peer.recorded("GET /api/v1/search").pop().unwrap().line.contains("mode=best");
+    for (options, terminal, piped) in [
+        ("", true, false),
+        (" --json", false, false),
+        (" --best=false", false, false),
+        (" --json --best", true, true),
+    ] {
+        let line = format!("search{options} rent");
+        on_terminal(&f, &line);
+        assert_eq!(was_best(), terminal, "{line}");
+        assert!(f.run(&line).status.success());
+        assert_eq!(was_best(), piped, "{line}");
+    }
+    assert_eq!(f.peer.requests_with("homes="), 0);
+    f.run("search rent --best --all-homes");
+    assert_eq!(f.peer.requests_with("homes=all"), 1);
+}
+
+#[test]
+fn a_leading_dash_is_text_unless_it_looks_like_an_option() {
+    let f = Fixture::new();
+    respond(&f, "GET search", &page(&[], &Value::Null));
+    for (line, sent) in [
+        ("search report -final.pdf --limit 3", "q=report+-final.pdf&limit=3"),
+        ("--json search --best -holiday - -5 --- x", "q=-holiday+-+-5+---+x&"),
+        ("search --notes.txt", "q=--notes.txt&"),
+        ("search -- --local -x", "q=--local+-x&"),
+    ] {
+        assert!(f.run(line).status.success(), "{line}");
+        let request = f.peer.recorded("GET /api/v1/search").pop().unwrap().line;
+        assert!(request.replace("%20", "+").contains(sent), "{request}");
+    }
+    for line in ["search a --locl", "search a -local", "search a -n 5", "search a --cluster -bc"] {
+        assert_exit(&f.run(line), 2, "--help");
+    }
+}
+
+#[test]
+fn folders_and_partial_hits_are_marked() {
+    let f = Fixture::new();
+    let mut folder = hit();
+    folder["key"] = "rent/".into();
+    folder["folder"] = true.into();
+    folder["match"] = "partial".into();
+    folder["missing"] = json!(["a\u{1b}[2J", "b", "c", "d", "e", "f", "g"]);
+    let mut found = page(&[folder], &json!({ "unasked_clusters": 1 }));
+    found["other_homes"] = 2.into();
+    found["notice"] = "size:big is no filter".into();
+    respond(&f, "GET search", &found);
+    let output = f.run("search --best rent");
+    let row = "     folder  home        b/rent/  [missing: a [2J, b, c, d, e and 2 more]\n";
+    assert_eq!(text(&output), row);
+    for advice in ["only some of the words", "--all-homes", "size:big", "add --contents"] {
+        assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs script"]
+fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
+    let f = Fixture::new();
+    f.local(&["a"]);
+    f.remote(&["a"]);
+    let line = format!("sync {} shoal://b/p", f.path("in").display());
+    refuse(&f, "GET buckets/b", refused(404, "not_found", "no bucket b"));
+    respond(&f, "PUT buckets/b", &bucket(&json!({})));
+    assert!(f.run(&line).status.success());
+    on_terminal(&f, &format!("{line} --dry-run"));
+    assert!(f.peer.recorded("PUT /api/v1/buckets").is_empty());
+    for (level, setting, note) in [(3, Value::Null, "only by name"), (4, json!(true), "their text")]
+    {
+        let settings = json!({
+            "replicas": 1, "grace_ms": 1, "gc_paused": false, "recoveries": 0, "members": [],
+            "feature_level": level, "latest_feature_level": level,
+        });
+        respond(&f, "GET cluster/settings", &settings);
+        assert!(on_terminal(&f, &line).contains(note));
+        assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], setting);
+    }
+    respond(&f, "GET buckets/b", &bucket(&json!({ "access": "manage" })));
+    assert!(on_terminal(&f, &line).contains("shoal bucket set b --index-contents true"));
+    assert!(!String::from_utf8_lossy(&f.run(&line).stderr).contains("not searched"));
 }

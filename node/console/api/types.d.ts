@@ -240,6 +240,12 @@ export interface Hit extends ObjectFields {
   snippet?: Snippet | null;
   /** The places that have this content, starting with the hit's own. */
   holders?: Holder[];
+  match?: "name" | "text" | "forms" | "typo" | "partial" | "type";
+  /** The words that a partial match lacks. */
+  missing?: string[];
+  folder?: boolean;
+  /** The date that the file view shows. */
+  file_time?: string;
 }
 
 export interface Holder extends ObjectName {
@@ -276,6 +282,17 @@ export interface TextStatus {
   truncated: boolean;
 }
 
+export type UnreadableScope = { bucket: string; homes: string; key?: string };
+
+export interface UnreadableFile extends ObjectName {
+  message: string;
+  can_retry: boolean;
+}
+
+export interface UnreadableFiles extends PageOf<"files", UnreadableFile> {
+  building: boolean;
+}
+
 export type CatalogState =
   | "searched"
   | "building"
@@ -301,6 +318,10 @@ export interface SearchResults extends PageOf<"hits", Hit> {
   total: number;
   took_ms: number;
   contents?: Coverage;
+  /** Explains a part of the query that was not taken as the user may have meant it. */
+  notice?: string;
+  /** How many other people's homes an administrator's search left out. */
+  other_homes?: number;
 }
 
 export interface Catalogs {

@@ -73,7 +73,7 @@ test("a user's pages", async ({ ui, page, cluster }) => {
     ["folder", { bucket: ben.home, prefix: "Projects/Garden/" }, "received"],
     ["object", { bucket, key: NOTES }],
     ["search", { q: "beach" }],
-    ..."places photos shared links trash trashes settings devices account files"
+    ..."unreadable places photos shared links trash trashes settings devices account files"
       .split(" ")
       .map((route) => [route]),
   ]);

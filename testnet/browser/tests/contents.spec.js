@@ -77,6 +77,37 @@ test("an empty result leads to the switch, and snippets stay text", async ({ ui,
   await expect.poll(() => cluster.hitCount("axolotl")).toBe(0);
 });
 
+test("an unreadable file is listed with its reason and read again", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const path = "shredded/<b>torn & #1.pdf";
+  await cluster.api("PUT", "buckets/shredded", { index_contents: true });
+  await cluster.put(...path.split("/"), "%PDF-1.4\nshreds", { type: "application/pdf" });
+  await ui.signIn("bucket", { name: "shredded" });
+  await ui.link("Show unreadable files").click();
+  const row = ui.region("Unreadable files").getByRole("listitem");
+  await expect(row).toContainText("The file is damaged");
+  await ui.inspect("unreadable");
+  await ui.click(`Try again: ${path}`);
+  await expect(page.getByText("Reading 1 file again")).toBeVisible();
+  await expect(ui.button(`Try again: ${path}`)).toBeEnabled();
+
+  // Only a much larger cluster sends a page that is empty but not the last.
+  const files = [{ bucket: "shredded", key: "late.pdf", message: "", can_retry: true }];
+  await page.route(/\/api\/v1\/text-failures/, (route, request) => {
+    const rest = request.url().includes("after=")
+      ? { files, next: null }
+      : { files: [], next: "1" };
+    return route.fulfill({ json: { retried: 2, ...rest } });
+  });
+  await ui.open("unreadable");
+  await expect(row).toContainText("late.pdf");
+  await ui.click("Try all again");
+  await expect(page.getByText("Reading 4 files again")).toBeVisible();
+});
+
 test("a backlog is shown until it is done", async ({ ui, page, cluster }) => {
   await cluster.api("PUT", "buckets/unread", { index_contents: true });
   const empty = await cluster.api("GET", "search?q=pangolin");

@@ -9,6 +9,7 @@ const PAGES = [
   ["object", { bucket, key: "a" }],
   ["pins"],
   ["search", { q: "a" }],
+  ["unreadable"],
   ["cluster"],
   ["replace", { peer: "a" }],
   ["buckets"],

@@ -37,6 +37,12 @@ twoPeers(
     expectedErrors.push(/status of 50[34]/);
     const { peers } = await cluster.api("GET", "endpoints");
     const witness = ui.through({ http: peers.find(({ name }) => name === "small").url });
+    await cluster.api("PUT", "buckets/papers", { index_contents: true });
+    await expect
+      .poll(() => witness.cluster.api("GET", "buckets/papers").catch(() => ({})))
+      .toMatchObject({ index_contents: true });
+    await witness.open("unreadable");
+    await expect(ui.region("Unreadable files")).toContainText("This machine cannot search");
     await witness.open("search", { q: "holiday" });
     await expect(ui.region("Results").getByRole("link")).toHaveText([/^a0 /, /^a1 /]);
     await page.getByRole("link", { name: /^a0 / }).click();

@@ -72,6 +72,8 @@ test("a user works in My files without meeting a storage term", async ({
     await check("My files/picnic.txt");
     await page.getByLabel("Search terms").fill("zeppelin");
     await check("No matching files");
+    await ui.open("unreadable");
+    await check("No unreadable files");
     await ui.link("Files").click();
     await ui.act("Delete", "picnic.txt");
     await check("30 days");

@@ -1,6 +1,8 @@
 // Searching this cluster and another one.
 
+import { utimes, writeFile } from "node:fs/promises";
 import { expect, test } from "../support/fixtures.js";
+import { createMember, shareFromHome } from "../support/members.js";
 import { seededBytes } from "../support/samples.js";
 
 test("a misspelt search finds, downloads and imports another cluster's file", async ({
@@ -44,4 +46,67 @@ test("a misspelt search finds, downloads and imports another cluster's file", as
   await expect(hits).not.toContainText("Also at");
   await hits.getByRole("link").click();
   await expect(ui.region("Tags")).toContainText("sea=baltic");
+});
+
+test("any text finds word forms, then partial matches", async ({ ui, page, cluster }) => {
+  const ida = await createMember(cluster, "ida");
+  await ida.put(ida.home, "quarry.txt", "Flint & Daughters cut slate.");
+  await ui.signIn("files", {}, ida.token);
+  const file = test.info().outputPath("Offer - pantry.txt");
+  await writeFile(file, "Flint & Daughters sent an invoice.");
+  await utimes(file, 1e9, 1e9);
+  await ui.choose("Upload files", file);
+  await expect.poll(() => ida.hitCount("flint")).toBe(2);
+  await ui.click("Close uploads");
+
+  await ui.open("search", { q: "Flint & Daughters: invoices" });
+  const hits = ui.region("Results").getByRole("listitem");
+  await expect(hits).toContainText(["Offer - pantry.txt", "Missing: invoices"]);
+  await expect(hits.first()).not.toContainText("Missing");
+  await ui.inspect("partial");
+  await page.getByLabel("Search terms").fill("slate size:big");
+  await expect(ui.region("Results")).toContainText("Only some of your words");
+  await expect(ui.region("Results").getByRole("alert")).toContainText("size");
+  await ui.capture("notice");
+
+  await page.getByLabel("Search terms").fill("Offer - pantry.txt");
+  await expect(hits.first()).toContainText(/pantry.* · Text · .*2001/s);
+  const date = (await hits.first().locator("small").innerText()).split(" · ").at(-1);
+  await hits.first().getByRole("link").click();
+  await expect(ui.region("Details")).toContainText(date);
+  await ui.capture("details");
+});
+
+test("folders open as folders, and other homes take a choice", async ({
+  ui,
+  visitor,
+  cluster,
+  remote,
+}) => {
+  const olaf = await createMember(cluster, "olaf");
+  const runa = await createMember(cluster, "runa");
+  await olaf.put(olaf.home, "Hush/Regatta Photos/start.txt", "Ready");
+  await shareFromHome(olaf, "Hush/Regatta Photos/", runa, "read");
+  await remote.put("club", "Regatta Photos/finish.txt", "Done", { publish: true });
+  await expect.poll(() => cluster.hitCount("regatta")).toBe(2);
+  const query = { q: "Regatta Photos" };
+
+  await visitor.signIn("search", query, runa.token);
+  await expect(visitor.link("Regatta Photos/")).toBeVisible();
+  await expect(visitor.page.getByRole("main")).not.toContainText(/Hush|private files/);
+  await visitor.link("Regatta Photos/").click();
+  await expect(visitor.link("start.txt")).toBeVisible();
+
+  await ui.signIn("search", query);
+  await ui.link("club/Regatta Photos/").click();
+  await expect(ui.link("finish.txt")).toBeVisible();
+  await ui.page.goBack();
+  await expect(ui.link("club/Regatta Photos/")).toBeVisible();
+  await expect(ui.region("Results")).not.toContainText("Hush");
+  await ui.page.getByLabel("Include other people's private files").check();
+  const folder = ui.link(`${olaf.home}/Hush/Regatta Photos/`);
+  await expect(folder).toBeVisible();
+  await ui.inspect("folders");
+  await folder.click();
+  await expect(ui.link("start.txt")).toBeVisible();
 });

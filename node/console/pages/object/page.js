@@ -16,6 +16,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
 import { PagedResource } from "../../lib/resource.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
+import { typeName } from "../../lib/type-names.js";
 import { download, downloadAs } from "../../ui/download.js";
 import { button, card, facts, loaded, notice, pageHeader, userText } from "../../ui/elements.js";
 import { menuButton } from "../../ui/menu.js";
@@ -156,12 +157,15 @@ function detailsCard(object, searchNote) {
     "Details",
     facts({
       Size: bytes(object.size),
-      Type: object.content_type,
+      Type: typeName(object),
       Owner: object.owner,
       Modified: date(fileDate(object)),
       Written: date(object.modified),
       ...(searchNote && { Searchable: searchNote }),
-      ...(isTechnical() && { CID: html`<code>${object.cid}</code>` }),
+      ...(isTechnical() && {
+        "Media type": object.content_type,
+        CID: html`<code>${object.cid}</code>`,
+      }),
       ...(retention && {
         Retention: `${isRetained(object) ? "Until" : "Ended"} ${date(retention.until)} (${retention.mode} mode)`,
       }),

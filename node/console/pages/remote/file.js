@@ -1,9 +1,11 @@
 // One file that another cluster has published.
 
 import { isTree, listObjects } from "../../api/objects.js";
+import { isTechnical } from "../../api/session.js";
 import { baseName, bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
+import { typeName } from "../../lib/type-names.js";
 import { button, card, facts, loaded, pageHeader, userText } from "../../ui/elements.js";
 import { downloadEntries } from "../files/actions.js";
 import { createPreview } from "../object/preview.js";
@@ -41,7 +43,8 @@ export function remoteFilePage(params, signal) {
   function content({ object }) {
     const details = facts({
       Size: bytes(object.size),
-      Type: userText(object.content_type),
+      Type: typeName(object),
+      ...(isTechnical() && { "Media type": userText(object.content_type) }),
       Modified: date(object.modified),
     });
     return html`<div class="object">

@@ -7,6 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { every } from "../../lib/view.js";
 import { facts, loaded } from "../../ui/elements.js";
+import { unreadableLink } from "./coverage.js";
 
 export const BACKLOG_POLL_MS = 3000;
 
@@ -30,12 +31,15 @@ export function createBacklog(signal, isWanted, bucket) {
     counts ??= new Resource(signal, (signal) => getIndexing(signal, bucket));
     return isMissingIndex(counts.error)
       ? html`<p class="padded muted">To see the progress, use a machine that stores files.</p>`
-      : loaded(counts, "the progress", backlogFacts);
+      : loaded(counts, "the progress", (counts) => backlogFacts(counts, bucket));
   };
 }
 
-/** @param {import("../../api/types.js").Indexing} counts */
-function backlogFacts({ indexed, pending, skipped, building }) {
+/**
+ * @param {import("../../api/types.js").Indexing} counts
+ * @param {string} [bucket]
+ */
+function backlogFacts({ indexed, pending, skipped, building }, bucket) {
   const done = indexed + skipped;
   const bar = html`<progress
     aria-label="Files read"
@@ -49,6 +53,9 @@ function backlogFacts({ indexed, pending, skipped, building }) {
       building ? ", and still looking for more" : "",
       pending ? bar : nothing,
     ],
-    Skipped: `${count(skipped, "file")}${skipped ? ". Open a file to see why." : ""}`,
+    Skipped: [
+      count(skipped, "file"),
+      skipped ? html`<div>${unreadableLink({ bucket })}</div>` : nothing,
+    ],
   });
 }

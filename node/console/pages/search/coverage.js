@@ -3,7 +3,7 @@
 import { isTechnical } from "../../api/session.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { bucketLink } from "../../lib/routes.js";
+import { bucketLink, withQuery } from "../../lib/routes.js";
 import { button } from "../../ui/elements.js";
 
 /** @import { Bucket, Coverage } from "../../api/types.js" */
@@ -24,12 +24,20 @@ export function pendingNote(coverage) {
   </p>`;
 }
 
-/** @param {Coverage | undefined} coverage */
-export function skippedNote(coverage) {
+/** @param {{ bucket?: string, homes?: string }} scope */
+export function unreadableLink(scope) {
+  return html`<a href=${withQuery("#/unreadable", scope)}>Show unreadable files</a>`;
+}
+
+/**
+ * @param {Coverage | undefined} coverage
+ * @param {string} homes
+ */
+export function skippedNote(coverage, homes) {
   if (!coverage?.skipped) return nothing;
   return html`<p class="coverage muted">
     Shoal could read no text from ${count(coverage.skipped, "file")}. That is usual for photos and
-    scans; a file's page gives the reason.
+    videos. ${unreadableLink({ homes })}
   </p>`;
 }
 

@@ -6,9 +6,10 @@ import { currentSession, isTechnical } from "../../api/session.js";
 import { bytes, date, duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { objectLink, pathLink } from "../../lib/routes.js";
+import { typeName } from "../../lib/type-names.js";
 import { download, downloadAs } from "../../ui/download.js";
 import { badge, button, iconButton, userText } from "../../ui/elements.js";
-import { fileIcon } from "../../ui/icons.js";
+import { fileIcon, icon } from "../../ui/icons.js";
 import { parentOf } from "../files/listing.js";
 import { importDialog } from "../remote/import.js";
 import { originName } from "../remote/location.js";
@@ -17,6 +18,7 @@ import { originName } from "../remote/location.js";
 
 /** A follow tags its copies with the clusters that they came through. */
 const ORIGIN_TAG = "shoal-origin";
+const MISSING_WORDS_MAX = 5;
 
 /**
  * Mark offsets count code points, whereas string indexes count UTF-16 units.
@@ -78,6 +80,18 @@ function otherHolders(holders) {
   return html`<small class="holders">Also at ${links}</small>`;
 }
 
+/**
+ * Marks a hit that does not have the words as they were typed.
+ * @param {Hit} hit
+ */
+function matchNote({ match, missing = [] }) {
+  if (match === "type") return badge("Matches the file type");
+  if (match !== "partial") return nothing;
+  const words = missing.slice(0, MISSING_WORDS_MAX).join(", ") || "some words";
+  const more = missing.length - MISSING_WORDS_MAX;
+  return badge(["Missing: ", userText(words), more > 0 ? ` and ${more} more` : ""], "warn");
+}
+
 /** @param {Hit} hit */
 export function hitView(hit) {
   const isLocal = hit.cluster_id === currentSession()?.cluster.id;
@@ -120,20 +134,26 @@ export function hitView(hit) {
     button("Open folder", openFolder, { style: "small" }),
     button("Import", () => importDialog(hit), { style: "small" }),
   ];
+  const href = hit.folder
+    ? pathLink(`${hit.bucket}/${hit.key}`, file.origin)
+    : objectLink(file, hit.snippet?.page);
+  const details = hit.folder
+    ? "Folder"
+    : `${bytes(hit.size)} · ${typeName(hit)} · ${date(hit.file_time ?? hit.modified)}`;
+  const actions = html`<div class="actions">
+    ${isLocal ? nothing : remoteActions} ${isTree(hit) ? nothing : downloads}
+  </div>`;
   return html`<li>
-    ${fileIcon(hit.content_type)}
+    ${hit.folder ? icon("folder") : fileIcon(hit.content_type)}
     <div class="grow">
-      <strong><a href=${objectLink(file, hit.snippet?.page)}>${path}</a></strong>
-      <small
-        >${bytes(hit.size)} · ${marked("content_type", hit.content_type)} ·
-        ${date(hit.modified)}</small
-      >
+      <strong><a href=${href}>${path}</a></strong>
+      <small>${details}</small>
       ${hit.snippet ? snippetView(hit.snippet) : nothing}
-      <div class="tags">${isLocal && !isTechnical() ? nothing : source}${tags}</div>
+      <div class="tags">
+        ${matchNote(hit)}${isLocal && !isTechnical() ? nothing : source}${tags}
+      </div>
       ${otherHolders(others)}
     </div>
-    <div class="actions">
-      ${isLocal ? nothing : remoteActions} ${isTree(hit) ? nothing : downloads}
-    </div>
+    ${hit.folder ? nothing : actions}
   </li>`;
 }

@@ -1,18 +1,16 @@
 // Search as you type, across this cluster and the catalogs of others.
 
-import { storageAddresses } from "../../api/addresses.js";
 import { listFriends } from "../../api/friends.js";
 import { listBuckets } from "../../api/objects.js";
 import { loadShares } from "../../api/places.js";
 import { isMissingIndex, listCatalogs, search } from "../../api/search.js";
-import { isTechnical } from "../../api/session.js";
+import { isAdmin, isTechnical } from "../../api/session.js";
 import { count, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { saveQuery } from "../../lib/routes.js";
 import { debounce, every, withInput } from "../../lib/view.js";
-import { addressLinks } from "../../ui/connection.js";
-import { card, emptyState, loaded, pageHeader } from "../../ui/elements.js";
+import { card, emptyState, loaded, notice, pageHeader, userText } from "../../ui/elements.js";
 import { pager } from "../../ui/table.js";
 import { BACKLOG_POLL_MS } from "./backlog.js";
 import { catalogTable, incompleteNotice } from "./catalogs.js";
@@ -22,8 +20,10 @@ import {
   pendingNote,
   skippedNote,
   unindexedNote,
+  unreadableLink,
 } from "./coverage.js";
 import { hitView } from "./hit.js";
+import { homesChoice, searchElsewhere } from "./scope.js";
 
 const EXAMPLES = [
   '"exact phrase"',
@@ -40,7 +40,11 @@ const NOT_SEARCHED = { hits: [], clusters: [], total: 0, next: null, took_ms: 0 
 
 /** @type {import("../../lib/routes.js").Page} */
 export function searchPage(params, signal) {
-  const query = { q: params.get("q") ?? "", cluster: params.get("cluster") ?? "" };
+  const query = {
+    q: params.get("q") ?? "",
+    cluster: params.get("cluster") ?? "",
+    homes: params.get("homes") ?? "",
+  };
   const catalogs = new Resource(signal, listCatalogs);
   every(5000, signal, catalogs.poll);
   const friends = new Resource(signal, listFriends);
@@ -49,10 +53,14 @@ export function searchPage(params, signal) {
   new Resource(signal, loadShares);
   // Consent covers one query and is not in the address, so neither typing nor a link sends words away.
   let asksOthers = false;
+  // Once offered, the choice stays, so that it keeps the focus while results load.
+  let offersHomes = isAdmin() && Boolean(query.homes);
   const pages = new PagedResource(signal, async (after, signal) => {
     const contents = asksOthers;
     if (!query.q.trim() && !query.cluster) return NOT_SEARCHED;
-    return { ...(await search({ ...query, contents, after }, signal)), hasAsked: contents };
+    const results = await search({ ...query, contents, after }, signal);
+    if (results.other_homes) offersHomes = true;
+    return { ...results, hasAsked: contents };
   });
   // Only an empty result is refreshed, so that no hit moves under the pointer.
   every(BACKLOG_POLL_MS, signal, () => {
@@ -68,8 +76,8 @@ export function searchPage(params, signal) {
   const resultsWithNotes = (results) => [
     resultsView(results),
     pendingNote(results.contents),
-    skippedNote(results.contents),
-    results.total ? nothing : unindexedNote(results.contents, buckets.value?.buckets ?? []),
+    skippedNote(results.contents, query.homes),
+    lacksMatch(results) ? unindexedNote(results.contents, buckets.value?.buckets ?? []) : nothing,
     otherClustersNote(results.contents, Boolean(results.hasAsked), askOthers),
   ];
 
@@ -78,13 +86,12 @@ export function searchPage(params, signal) {
     void pages.first();
   });
 
-  /** @param {keyof typeof query} name */
-  const update = (name) =>
-    withInput(({ value }) => {
-      query[name] = value;
-      asksOthers = false;
-      run();
-    });
+  /** @param {Partial<typeof query>} change */
+  function update(change) {
+    Object.assign(query, change);
+    asksOthers = false;
+    run();
+  }
 
   /** @param {Event} event */
   function onSubmit(event) {
@@ -111,17 +118,18 @@ export function searchPage(params, signal) {
         data-initial-focus
         autocapitalize="off"
         .value=${query.q}
-        @input=${update("q")}
+        @input=${withInput(({ value }) => update({ q: value }))}
       />
       <select
         aria-label="Cluster"
         ?hidden=${!isTechnical() && !catalogs.value?.clusters?.length}
-        @change=${update("cluster")}
+        @change=${withInput(({ value }) => update({ cluster: value }))}
       >
         <option value="">All clusters</option>
         ${clusterOptions()}
       </select>
     </form>
+    ${offersHomes ? homesChoice(query.homes, (homes) => update({ homes })) : nothing}
     <section class="card" aria-label="Results">
       ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsWithNotes)}
       ${pager(pages)}
@@ -130,11 +138,12 @@ export function searchPage(params, signal) {
   `;
 }
 
-function searchElsewhere() {
-  return html`<div class="padded stack" role="alert">
-    <p><b>This machine cannot search.</b> Use a machine that stores files.</p>
-    ${addressLinks(storageAddresses())}
-  </div>`;
+/**
+ * Whether no hit on this page has all of the words.
+ * @param {import("../../api/types.js").SearchResults} results
+ */
+function lacksMatch({ hits }) {
+  return hits.every((hit) => hit.match === "partial");
 }
 
 /** @param {import("../../api/types.js").SearchResults} results */
@@ -146,13 +155,15 @@ function resultsView(results) {
     return emptyState(
       "search",
       "Type to search",
-      "Small typos in names are tolerated. Narrow the results with filters such as these.",
-      examples,
+      "Type a few words, or paste a name or a sentence. Narrow the results with filters such as these.",
+      [examples, unreadableLink({})],
     );
   }
   const { hits, total, took_ms, clusters } = results;
+  const partial = hits.length && lacksMatch(results) ? ". Only some of your words match." : "";
   return html`
-    <p class="toolbar muted" role="status">${count(total, "result")} in ${took_ms} ms</p>
+    <p class="toolbar muted" role="status">${count(total, "result")} in ${took_ms} ms${partial}</p>
+    ${results.notice ? notice("info", userText(results.notice)) : nothing}
     ${incompleteNotice(clusters)}
     ${
       hits.length
@@ -162,7 +173,7 @@ function resultsView(results) {
         : emptyState(
             "search",
             "No matching files",
-            "Try fewer words. New files take a few seconds to appear.",
+            "Try other words. New files take a few seconds to appear.",
           )
     }
   `;
