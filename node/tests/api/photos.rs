@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::daemon::{Daemon, Expect, User, eventually};
 
 /// Both samples were taken at [`TAKEN`].
-const JPEG: &[u8] = include_bytes!("../../../protocol/federation/src/media/samples/dated.jpg");
-const MOV: &[u8] = include_bytes!("../../../protocol/federation/src/media/samples/dated.mov");
+const JPEG: &[u8] = include_bytes!("../../parsers/src/media/samples/dated.jpg");
+const MOV: &[u8] = include_bytes!("../../parsers/src/media/samples/dated.mov");
 const TAKEN: &str = "2024-07-14T18:03:22";
 
 async fn get(user: &User<'_>, path: &str) -> Value {
@@ -71,7 +71,7 @@ async fn files_are_listed_and_found_by_date_and_are_read_once() {
     }
     admin.request("DELETE objects/box/clip.mov").expect(200).await;
     assert!(!get(&admin, "photos").await.to_string().contains("clip.mov"));
-    wait_for_photos(&admin, &["moved.jpg", "copy.jpg", "damaged.jpg"]).await;
+    wait_for_photos(&admin, &["copy.jpg", "damaged.jpg"]).await;
     let metrics = daemon.guest("GET /metrics").expect(200).await.body;
     assert!(metrics.contains("shoal_photo_date_reads_total 3\n"), "{metrics}");
 }
@@ -83,15 +83,19 @@ async fn a_timeline_has_only_what_its_user_owns_or_was_given() {
     let ann = daemon.restricted("ann").await;
     let bob = daemon.restricted("bob").await;
     ann.request("PUT buckets/album").expect(201).await;
-    upload(&ann, "album/trip/a.jpg", JPEG).await;
+    // The private copy stands for both in Ann's timeline, but must not hide the other from Bob.
     upload(&ann, "album/private.jpg", JPEG).await;
-    let photos = wait_for_photos(&ann, &["private.jpg", "trip/a.jpg"]).await;
+    upload(&ann, "album/trip/a.jpg", JPEG).await;
+    upload(&ann, "album/trip/a.mov", MOV).await;
+    upload(&ann, "album/undated.jpg", &JPEG[..30]).await;
+    let photos = wait_for_photos(&ann, &["private.jpg", "undated.jpg"]).await;
     assert_eq!(get(&admin, "photos?bucket=album").await["photos"], photos);
 
     let share = json!({ "bucket": "album", "key": "trip/", "user": "bob", "access": "read" });
     let id = ann.request("POST file-grants").json(&share).expect(200).await.text("id");
+    let shared = wait_for_photos(&bob, &["trip/a.jpg"]).await;
     for query in ["", "?bucket=album"] {
-        assert_eq!(get(&bob, &format!("photos{query}")).await["photos"], json!([photos[1]]));
+        assert_eq!(get(&bob, &format!("photos{query}")).await["photos"], shared);
         assert_eq!(get(&bob, &format!("photos/months{query}")).await["months"][0]["count"], 1);
     }
 
@@ -101,4 +105,20 @@ async fn a_timeline_has_only_what_its_user_owns_or_was_given() {
         assert_eq!(get(user, "photos").await["photos"], json!([]));
         assert_eq!(get(user, "photos/months").await["months"], json!([]));
     }
+}
+
+#[tokio::test]
+async fn the_name_dates_a_file_and_a_rename_changes_no_date() {
+    let daemon = Daemon::start(&[]).await;
+    let admin = User { daemon: &daemon, token: daemon.token.clone() };
+    let keys = ["IMG-20190521-WA0007.jpg", "20990101.jpg", "IMG-20010909-WA0001.jpg"];
+    for key in keys.iter().rev() {
+        upload(&admin, &format!("box/{key}"), key.as_bytes()).await;
+    }
+    let dates = ["2019-05-21T00:00:00", "2001-09-09T01:46:40", "2001-09-09T01:46:40"];
+    assert_eq!(column(&wait_for_photos(&admin, &keys).await, "taken"), dates);
+    let body = json!({ "op": "move", "from": { "bucket": "box", "key": keys[0] } });
+    admin.request("POST objects/box/beach.jpg").json(&body).expect(200).await;
+    let photos = wait_for_photos(&admin, &["beach.jpg", keys[1], keys[2]]).await;
+    assert_eq!(column(&photos, "taken"), dates);
 }

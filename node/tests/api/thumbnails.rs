@@ -108,6 +108,11 @@ async fn a_file_is_read_once_whether_or_not_it_is_an_image() {
         get(&daemon, &format!("{key}-copy"), status).await;
         assert_eq!(downloads(&daemon).await, before + 1, "{key}");
     }
+    // Large thumbnails are kept only on disk.
+    let before = downloads(&daemon).await;
+    get(&daemon, "good?large", 200).await;
+    get(&daemon, "good-copy?large", 200).await;
+    assert_eq!(downloads(&daemon).await, before + 1);
 }
 
 #[tokio::test]
@@ -162,6 +167,7 @@ async fn the_systems_programs_render_heic_photos_videos_and_pdfs() {
         ("phone.heic", (160, 320)),
         ("nclx.heic", (400, 200)),
         ("phone.mp4", (64, 128)),
+        ("fade.mp4", (128, 64)),
         ("clip.webm", (128, 64)),
         ("pages.pdf", (400, 200)),
     ] {
@@ -169,6 +175,18 @@ async fn the_systems_programs_render_heic_photos_videos_and_pdfs() {
         assert_shows(&daemon, name, size, RED_AND_BLUE).await;
     }
     assert_shows(&daemon, "phone.heic?large", (512, 1024), RED_AND_BLUE).await;
+
+    // Samsung phones describe the images after their data. The first description becomes padding.
+    let mut late = sample("phone.heic");
+    let [start, end] =
+        [b"meta", b"mdat"].map(|kind| late.windows(4).position(|it| it == kind).unwrap() - 4);
+    let padded = late.len() + (1 << 20);
+    late.extend(b"\0\x10\0\0free");
+    late.resize(padded, 0);
+    late.extend_from_within(start..end);
+    late[start + 4..][..4].copy_from_slice(b"free");
+    put(&daemon, "late", &late, 201).await;
+    assert_shows(&daemon, "late?large", (512, 1024), RED_AND_BLUE).await;
 }
 
 #[tokio::test]

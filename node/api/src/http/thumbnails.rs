@@ -8,7 +8,7 @@ use axum::response::Response;
 use node_peer::objects::{ThumbnailSize, thumbnail};
 use protocol_api as api;
 use protocol_base::{Cid, Codec, Fault, Kind};
-use protocol_metadata::metadata::{Refusal, SettingRefusal};
+use protocol_metadata::metadata::{Content, Refusal, SettingRefusal};
 
 use super::missing;
 use super::objects::{find_version, name_of, version_of};
@@ -55,7 +55,7 @@ pub(super) async fn read(
         let detail = format!("{bucket}/{key} does not have the content given in cid");
         return Err(Fault::new(Kind::Precondition, detail).into());
     }
-    let mut entity = entity(&api, content.root, content.size, is_large).await?;
+    let mut entity = entity(&api, &content, is_large).await?;
     if expected.is_some() {
         entity.cache_control = "private, max-age=604800, immutable";
     }
@@ -64,15 +64,10 @@ pub(super) async fn read(
     entity.serve(&api, &method, &headers).await
 }
 
-/// Returns the thumbnail of the file `root`. The caller checks the right to read it.
-pub(crate) async fn entity(
-    api: &Api,
-    root: Cid,
-    file_bytes: u64,
-    is_large: bool,
-) -> Result<Entity, Fault> {
+/// Returns the thumbnail of a file. The caller checks the right to read it.
+pub(crate) async fn entity(api: &Api, content: &Content, is_large: bool) -> Result<Entity, Fault> {
     let size = if is_large { ThumbnailSize::Large } else { ThumbnailSize::Small };
-    let webp = thumbnail(api.node.objects(), root, file_bytes, size).await?;
+    let webp = thumbnail(api.node.objects(), content, size).await?;
     let cid = Cid::of(Codec::Raw, &webp);
     let mut entity = Entity::immutable(cid, Payload::Block(webp), "image/webp");
     entity.cache_control = "private, no-cache";

@@ -5,6 +5,8 @@
 use std::fmt::Display;
 use std::io::Cursor;
 
+use node_parsers::media::exif::{self, UPRIGHT};
+use node_parsers::media::webp_chunks;
 use tokio_util::sync::CancellationToken;
 use zune_jpeg::JpegDecoder;
 use zune_jpeg::zune_core::bytestream::ZCursor;
@@ -12,8 +14,7 @@ use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
 
 use super::colour::InkConverter;
-use super::headers::{self, UPRIGHT};
-use super::picture::Scaler;
+use super::picture::{Picture, Scaler};
 use super::{ColourSpace, MediaFormat, sniff, tiff_file};
 
 /// Memory for decoding in the daemon, in total and for one image. It fits a progressive JPEG of 12 megapixels.
@@ -79,6 +80,38 @@ pub(crate) fn render_assuming(
     edge: usize,
     cancelled: &CancellationToken,
 ) -> Result<Vec<u8>, String> {
+    decode_upright(assumed, file, edge, cancelled)?.encode()
+}
+
+/// Like [`render`], but returns a binary PGM image for text recognition.
+pub(crate) fn grey(file: &[u8], edge: usize) -> Result<Vec<u8>, String> {
+    Ok(decode_upright(None, file, edge, &CancellationToken::new())?.encode_grey())
+}
+
+/// Returns how far the pixels of a PNG image are from both black and white, on average, out of 255.
+/// It reads a sample of them, and returns `None` unless they are 8-bit RGB.
+pub(crate) fn exposure(png: &[u8]) -> Option<usize> {
+    let limits = png::Limits { bytes: OVERHEAD_BYTES / 2 };
+    let mut reader = png::Decoder::new_with_limits(Cursor::new(png), limits).read_info().ok()?;
+    if reader.output_color_type() != (png::ColorType::Rgb, png::BitDepth::Eight) {
+        return None;
+    }
+    let (mut sum, mut count) = (0_usize, 0);
+    while let Some(row) = reader.next_row().ok()? {
+        for &[r, g, b] in row.data().as_chunks::<3>().0.iter().step_by(8) {
+            sum += usize::from(r.max(g).max(b).min(u8::MAX - r.min(g).min(b)));
+            count += 1;
+        }
+    }
+    sum.checked_div(count)
+}
+
+fn decode_upright(
+    assumed: Option<ColourSpace>,
+    file: &[u8],
+    edge: usize,
+    cancelled: &CancellationToken,
+) -> Result<Picture, String> {
     let image = open(file, edge)?;
     let colours = image.colours.or(assumed);
     let mut scaler = Scaler::new(image.width, image.height, edge);
@@ -90,7 +123,7 @@ pub(crate) fn render_assuming(
     if let Some(colours) = colours {
         colours.convert(&mut picture.pixels);
     }
-    picture.upright(image.orientation).encode()
+    Ok(picture.upright(image.orientation))
 }
 
 fn open(file: &[u8], edge: usize) -> Result<Image<'_>, String> {
@@ -154,8 +187,8 @@ fn open_jpeg(file: &[u8], edge: usize) -> Result<Image<'_>, String> {
     let is_buffered = decoder.buffers_all_coefficients() != Some(false);
     let coefficient_bytes = if is_buffered { pixels * components / 8 * 17 } else { 0 };
     let plane_bytes = if reduced.is_some() { width * height * components * 2 } else { 0 };
-    let orientation = decoder.exif().map_or(UPRIGHT, |exif| headers::orientation(exif));
-    let is_adobe_rgb = decoder.exif().is_some_and(|exif| headers::is_adobe_rgb(exif));
+    let orientation = decoder.exif().map_or(UPRIGHT, |exif| exif::orientation(exif));
+    let is_adobe_rgb = decoder.exif().is_some_and(|exif| exif::is_adobe_rgb(exif));
     let profile = decoder.icc_profile().map(ColourSpace::Icc);
     let colours = profile.or_else(|| is_adobe_rgb.then_some(ColourSpace::AdobeRgb));
     let is_cmyk = components == 4;
@@ -203,7 +236,7 @@ fn open_png(file: &[u8]) -> Result<Image<'_>, String> {
     let pixels = check_size(width, height)?;
     let mut reader = decoder.read_info().map_err(unreadable)?;
     let channels = reader.output_color_type().0.samples();
-    let orientation = reader.info().exif_metadata.as_deref().map_or(UPRIGHT, headers::orientation);
+    let orientation = reader.info().exif_metadata.as_deref().map_or(UPRIGHT, exif::orientation);
     let colours = ColourSpace::from_png(reader.info());
     let buffer_bytes = if is_interlaced { pixels * channels } else { 0 };
 
@@ -251,7 +284,7 @@ fn open_gif(file: &[u8]) -> Result<Image<'_>, String> {
 /// Decodes the first frame. The decoder does not limit its own allocations, so they are estimated
 /// from the chunks.
 fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
-    let chunks = headers::webp_chunks(file);
+    let chunks = webp_chunks(file);
     let mut decoder = image_webp::WebPDecoder::new(Cursor::new(file)).map_err(unreadable)?;
     decoder.set_memory_limit(OVERHEAD_BYTES / 2);
     let (width, height) = decoder.dimensions();
@@ -262,7 +295,7 @@ fn open_webp(file: &[u8]) -> Result<Image<'_>, String> {
         return Err(unreadable("its frame is larger than its canvas"));
     }
     let exif = decoder.exif_metadata().ok().flatten();
-    let orientation = exif.as_deref().map_or(UPRIGHT, headers::orientation);
+    let orientation = exif.as_deref().map_or(UPRIGHT, exif::orientation);
     let colours = decoder.icc_profile().ok().flatten().map(ColourSpace::Icc);
     let channels = if decoder.has_alpha() { 4 } else { 3 };
     // Besides the result, the decoder holds two copies of the file and the image in its coded form.

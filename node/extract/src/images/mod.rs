@@ -3,22 +3,19 @@
 //! The daemon runs them itself only if [`working_bytes`] can bound their memory. Other files belong
 //! in the sandbox.
 
-pub mod boxes;
 mod colour;
 mod decode;
 #[cfg(test)]
 mod decode_test;
-mod detect;
-pub mod headers;
 mod picture;
 mod tiff_file;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub(crate) use colour::ColourSpace;
-pub(crate) use decode::render_assuming;
 pub use decode::{WORKING_BYTES_MAX, render, working_bytes};
-pub use detect::{MediaFormat, SNIFF_BYTES, sniff};
+pub(crate) use decode::{exposure, grey, render_assuming};
+pub use node_parsers::media::{MediaFormat, SNIFF_BYTES, sniff};
 
 /// Runs `work`, and turns a panic in a codec into an error.
 ///

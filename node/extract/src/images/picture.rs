@@ -43,6 +43,17 @@ impl Picture {
         Self { width, height, pixels }
     }
 
+    /// Returns a binary PGM file, in which transparent areas are white.
+    pub(super) fn encode_grey(self) -> Vec<u8> {
+        let mut file = format!("P5\n{} {}\n255\n", self.width, self.height).into_bytes();
+        file.extend(self.pixels.iter().map(|pixel| {
+            let [r, g, b, alpha] = pixel.map(u32::from);
+            let darkness = 255 - (77 * r + 150 * g + 29 * b) / 256;
+            u8::try_from(255 - darkness * alpha / 255).unwrap_or(u8::MAX)
+        }));
+        file
+    }
+
     /// Returns a lossy WebP file without metadata.
     pub(super) fn encode(self) -> Result<Vec<u8>, String> {
         let is_opaque = self.pixels.iter().all(|pixel| pixel[3] == u8::MAX);

@@ -3,6 +3,7 @@
 use std::io::Cursor;
 use std::num::NonZeroUsize;
 
+use node_parsers::media::exif::UPRIGHT;
 use tiff::ColorType;
 use tiff::decoder::{Decoder, DecodingResult, Limits};
 use tiff::tags::Tag;
@@ -10,7 +11,6 @@ use tiff::tags::Tag;
 use super::ColourSpace;
 use super::colour::InkConverter;
 use super::decode::{DecodeTarget, Image, UNBOUNDED, check_size, unreadable};
-use super::headers::UPRIGHT;
 
 pub(super) fn open(file: &[u8]) -> Result<Image<'_>, String> {
     let decoder = Decoder::new(Cursor::new(file)).map_err(unreadable)?;

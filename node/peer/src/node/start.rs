@@ -126,6 +126,11 @@ pub async fn start<E: Env>(
     });
     subsystems.repair.conversion_space = handler.conversion_space.clone();
     let subsystems = Opaque::new(subsystems);
+    if !options.witness {
+        let objects = Arc::clone(&subsystems.objects);
+        let sweep = crate::objects::sweep_thumbnails(objects, settings.store_settings());
+        subsystems.objects.env.spawn("thumbnails.sweep", sweep);
+    }
     let planted = settings.bug_fields();
     let search = Search::over(settings.index).with_contents(contents);
     let node = Node {

@@ -60,6 +60,6 @@ pub use provenance::held_blocks;
 pub(crate) use provenance::{blocks_of, referenced};
 pub use quota::within_quota;
 pub(crate) use redundancy::follow_zone_setting;
-pub use thumbnails::ThumbnailSize;
-pub use thumbnails::thumbnail;
+pub(crate) use thumbnails::sweep_thumbnails;
+pub use thumbnails::{ThumbnailSize, thumbnail};
 pub(crate) use upload::{ClaimOutcome, ReplicaWrite, source_in_zone};

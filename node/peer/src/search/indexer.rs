@@ -44,7 +44,8 @@ pub(crate) async fn run_indexer<E: Env>(
     index.monitor(&context.env);
     let updater = IndexUpdater { context: context.clone(), index, dates: Arc::default() };
     let sealed_at = updater.on_index(Index::sealed_state).await.ok().flatten();
-    if opened_at.is_none_or(|state| sealed_at != Some(state.to_string())) {
+    let is_outdated = updater.on_index(Index::has_outdated_media).await.unwrap_or(true);
+    if is_outdated || opened_at.is_none_or(|state| sealed_at != Some(state.to_string())) {
         changes.add(Backlog::All);
     }
     let env = &context.env;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use node_runtime::env::Env;
-use node_services::index::{Document, EmbeddedDate, Id, Index, IndexChange, MediaDate, guarded};
+use node_services::index::{Document, EmbeddedDate, Id, Index, IndexChange, guarded};
 use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_base::limits::LIST_ROWS_MAX;
@@ -73,7 +73,7 @@ impl<E: Env> IndexUpdater<E> {
                     Some(date) => date,
                     None => index.embedded_date(&document.cid)?,
                 };
-                index.put_media(&document, MediaDate { embedded, fallback: file.modified })?;
+                index.put_media(&document, file.date(index, &document, embedded)?)?;
                 if embedded == EmbeddedDate::Pending {
                     pending.push(name);
                 }

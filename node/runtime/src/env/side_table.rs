@@ -20,6 +20,10 @@ pub enum SideTable {
     TextHeaders = b's',
     /// The compressed texts of documents, by extractor version and root.
     Texts = b't',
+    /// The size and upload of each row of [`Self::Thumbnails`], under the same key.
+    ThumbnailHeaders = b'u',
+    /// WebP images, by renderer version, root and size.
+    Thumbnails = b'v',
 }
 
 impl SideTable {
@@ -50,5 +54,7 @@ mod tests {
         assert_eq!(SideTable::JobNumbers.key(&[]), "n");
         assert_eq!(SideTable::TextHeaders.key(&[]), "s");
         assert_eq!(SideTable::Texts.key(&[]), "t");
+        assert_eq!(SideTable::ThumbnailHeaders.key(&[]), "u");
+        assert_eq!(SideTable::Thumbnails.key(&[]), "v");
     }
 }

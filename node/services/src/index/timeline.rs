@@ -1,9 +1,12 @@
 //! Lists and counts photos and videos by their date taken.
 //!
-//! Cost: one pass over the dates of the selected files. Only the documents of a page are loaded.
+//! Copies of a file are one item, and so are the two files of a Live Photo. Each query decides this
+//! among the files that it may see, so a hidden file never hides another.
+//!
+//! Cost: sorting 56 bytes for each of those files, of any month. Only the documents of a page are loaded.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 use std::str::FromStr;
@@ -13,7 +16,7 @@ use protocol_federation::media::{Month, Taken, TakenRange};
 use tantivy::query::{BooleanQuery, EnableScoring, Query, RangeQuery};
 use tantivy::{DocAddress, Searcher, Term};
 
-use super::dates::{ID_HASH, IS_PENDING, TAKEN};
+use super::dates::{HASHES, IS_PENDING, TAKEN};
 use super::document::{Document, Fields, Id, VERSION};
 use super::handle::{Index, failed};
 use super::query::{BoxedQuery, exact, taken_within};
@@ -31,8 +34,7 @@ pub struct TimelineFilter {
 
 impl TimelineFilter {
     fn query(&self, fields: &Fields) -> BooleanQuery {
-        let range = self.month.map_or(TakenRange::ALL, Month::range);
-        let mut required = vec![taken_within(fields.dates.taken, range)];
+        let mut required = vec![taken_within(fields.dates.taken, TakenRange::ALL)];
         required.extend(self.visible.as_ref().map(|visible| visible.query(fields)));
         required.extend(self.folder.as_ref().map(|folder| in_folder(folder, fields)));
         BooleanQuery::intersection(required)
@@ -100,6 +102,8 @@ pub struct TimelineCounts {
 struct TimelineMatch {
     position: TimelinePosition,
     address: DocAddress,
+    content_hash: u64,
+    live_photo_key: u64,
     is_pending: bool,
 }
 
@@ -109,11 +113,10 @@ impl Index {
     pub fn timeline_counts(&self, filter: &TimelineFilter) -> Result<TimelineCounts, Fault> {
         self.checked(|| {
             let mut counts = TimelineCounts::default();
-            for_each_match(&self.searcher(), &filter.query(&self.0.fields), |found| {
+            for found in self.timeline_items(&self.searcher(), filter)? {
                 *counts.months.entry(found.position.taken.month()).or_default() += 1;
                 counts.pending += u64::from(found.is_pending);
-            })
-            .map_err(|error| failed(&error))?;
+            }
             Ok(counts)
         })
     }
@@ -128,20 +131,12 @@ impl Index {
     ) -> Result<TimelinePage, Fault> {
         self.checked(|| {
             let searcher = self.searcher();
-            let mut newest = BinaryHeap::new();
-            let mut has_more = false;
-            for_each_match(&searcher, &filter.query(&self.0.fields), |found| {
-                if after.is_none_or(|after| found.position < after) {
-                    newest.push(Reverse((found.position, found.address)));
-                }
-                if newest.len() > limit {
-                    newest.pop();
-                    has_more = true;
-                }
-            })
-            .map_err(|error| failed(&error))?;
+            let mut items = self.timeline_items(&searcher, filter)?;
+            items.retain(|item| after.is_none_or(|after| item.position < after));
+            items.sort_unstable_by_key(|item| Reverse(item.position));
+            let has_more = items.len() > limit;
             let mut page = TimelinePage::default();
-            for Reverse((position, address)) in newest.into_sorted_vec() {
+            for TimelineMatch { position, address, .. } in items.into_iter().take(limit) {
                 let stored = searcher.doc(address).map_err(|error| failed(&error))?;
                 let document = Fields::stored_document(&stored)?;
                 page.entries.push(TimelineEntry { document, taken: position.taken });
@@ -149,6 +144,29 @@ impl Index {
             }
             Ok(page)
         })
+    }
+
+    /// Returns one file for each item, in no particular order.
+    fn timeline_items(
+        &self,
+        searcher: &Searcher,
+        filter: &TimelineFilter,
+    ) -> Result<Vec<TimelineMatch>, Fault> {
+        let mut files = Vec::new();
+        for_each_match(searcher, &filter.query(&self.0.fields), |file| files.push(file))
+            .map_err(|error| failed(&error))?;
+        // This puts each clip directly after the still of the same name.
+        files.sort_unstable_by_key(|file| (file.live_photo_key, file.position));
+        files.dedup_by(|clip, still| {
+            clip.live_photo_key % 2 == 1
+                && still.live_photo_key == clip.live_photo_key - 1
+                && still.position.taken.is_near(clip.position.taken)
+        });
+        // The oldest copy stands for all. Copies can differ in date, so the month is selected last.
+        files.sort_unstable_by_key(|file| (file.content_hash, file.position));
+        files.dedup_by_key(|file| file.content_hash);
+        files.retain(|file| filter.month.is_none_or(|month| file.position.taken.month() == month));
+        Ok(files)
     }
 }
 
@@ -163,16 +181,19 @@ fn for_each_match(
         let dates = columns.column_opt::<u64>(TAKEN)?;
         let Some(dates) = dates.filter(|dates| dates.values.num_vals() > 0) else { continue };
         let versions = columns.u64(VERSION)?;
-        let id_hashes = columns.u64(ID_HASH)?;
+        let hashes = columns.u64(HASHES)?;
         let pending = columns.u64(IS_PENDING)?;
         weight.for_each_no_score(segment, &mut |docs| {
             for doc in docs.iter().copied().filter(|doc| !segment.is_deleted(*doc)) {
                 let Some(taken) = dates.first(doc).map(Taken) else { continue };
                 let version = versions.first(doc).unwrap_or(0);
-                let id_hash = id_hashes.first(doc).unwrap_or(0);
+                let mut hashes = hashes.values_for_doc(doc);
+                let id_hash = hashes.next().unwrap_or(0);
                 visit(TimelineMatch {
                     position: TimelinePosition { taken, version, id_hash },
                     address: DocAddress::new(ordinal, doc),
+                    content_hash: hashes.next().unwrap_or(id_hash),
+                    live_photo_key: hashes.next().unwrap_or(0),
                     is_pending: pending.first(doc) == Some(1),
                 });
             }

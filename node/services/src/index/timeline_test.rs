@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use protocol_base::WallTime;
 use protocol_federation::media::Taken;
 
+use super::dates::HASHES;
 use super::document::{LAYOUT, UNDATED_LAYOUT};
 use super::index_test::{document, index_of, keys, put};
 use super::{Document, EmbeddedDate, Id, Index, IndexChange, MediaDate, TimelineFilter};
@@ -16,8 +16,8 @@ const AUGUST: EmbeddedDate = EmbeddedDate::Found(Taken(20_240_801_000_000));
 /// Indexes a photo whose CID is its key.
 fn put_photo(index: &Index, key: &str, embedded: EmbeddedDate) {
     let photo = Document { cid: key.to_owned(), ..document(key, &[]) };
-    let fallback = WallTime::from_unix_millis(0);
-    index.put_media(&photo, MediaDate { embedded, fallback }).unwrap();
+    let fallback = Taken(19_700_101_000_000);
+    index.put_media(&photo, MediaDate { embedded, fallback, first: None }).unwrap();
 }
 
 fn list(index: &Index, filter: &TimelineFilter, limit: usize) -> Vec<String> {
@@ -108,4 +108,37 @@ fn an_upgrade_marks_existing_photos_as_pending() {
     assert_eq!(index.documents(), 2);
     assert_eq!(index.pending_dates(None, 10).unwrap(), [Id::of("photos", "a.jpg")]);
     assert!(!path(UNDATED_LAYOUT).exists());
+}
+
+#[test]
+fn a_photo_of_an_older_build_is_listed_until_a_comparison_replaces_it() {
+    let index = index_of([]);
+    let fields = &index.0.fields;
+    let mut old = fields.document(&Document { version: 7, ..document("a.jpg", &[]) }).unwrap();
+    old.add_u64(fields.dates.taken, 20_240_801_000_000);
+    old.add_u64(fields.schema.get_field(HASHES).unwrap(), 1);
+    index.write(|writer| Ok(writer.add_document(old).unwrap())).unwrap();
+    index.commit(1).unwrap();
+    assert_eq!(list(&index, &TimelineFilter::default(), 10), ["a.jpg"]);
+    assert!(index.has_outdated_media().unwrap());
+    assert_eq!(index.ids(None, None, 10).unwrap(), [(Id::of("photos", "a.jpg"), 0)]);
+    put_photo(&index, "a.jpg", JULY);
+    index.commit(2).unwrap();
+    assert!(!index.has_outdated_media().unwrap());
+}
+
+#[test]
+fn a_clip_is_hidden_only_by_a_still_of_the_same_name_and_time() {
+    let index = index_of([]);
+    let absent = EmbeddedDate::Absent;
+    for (key, date) in [("1.HEIC", JULY), ("1.MOV", AUGUST), ("2.jpg", JULY), ("2.mov", absent)] {
+        put_photo(&index, key, date);
+    }
+    put_photo(&index, "other/1.MOV", JULY);
+    index.commit(1).unwrap();
+    let mut listed = list(&index, &TimelineFilter::default(), 1);
+    listed.sort();
+    assert_eq!(listed, ["1.HEIC", "2.jpg", "2.mov", "other/1.MOV"]);
+    let august = TimelineFilter { month: "2024-08".parse().ok(), ..Default::default() };
+    assert!(list(&index, &august, 1).is_empty());
 }

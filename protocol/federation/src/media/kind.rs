@@ -10,6 +10,10 @@ const PHOTOS: &[&str] =
 const VIDEOS: &[&str] =
     &["3gp", "3gpp", "avi", "m2ts", "m4v", "mkv", "mov", "mp4", "quicktime", "webm"];
 
+/// The folders in which NAS and desktop systems keep previews, snapshots and deleted files.
+pub const SYSTEM_FOLDERS: &[&str] =
+    &["@eaDir", "#recycle", "#snapshot", "@Recycle", "@Recently-Snapshot", "$RECYCLE.BIN"];
+
 /// The packet sizes of an MPEG transport stream, without and with timestamps.
 const PACKET_BYTES: [u64; 2] = [188, 192];
 
@@ -25,7 +29,8 @@ impl MediaKind {
     /// Hidden files and folders are left out, because other programs keep their previews there.
     #[must_use]
     pub fn of(key: &str, content_type: &str, size: u64) -> Option<Self> {
-        if size == 0 || key.split('/').any(|part| part.starts_with('.')) {
+        let is_hidden = |part: &str| part.starts_with('.') || is_among(part, SYSTEM_FOLDERS);
+        if size == 0 || key.split('/').any(is_hidden) {
             return None;
         }
         if is_mts_video(key, size) {
@@ -78,6 +83,8 @@ mod tests {
             ("song.m4a", "audio/mp4", None),
             ("main.ts", "video/mp2t", None),
             ("a/._IMG_1.jpg", "image/jpeg", None),
+            ("a/@eaDir/1.jpg/SYNOPHOTO_THUMB_M.jpg", "image/jpeg", None),
+            ("@home/#1.jpg", "image/jpeg", Some(MediaKind::Photo)),
             (".thumbnails/1.jpg", "image/jpeg", None),
         ] {
             assert_eq!(MediaKind::of(key, content_type, 1), expected, "{key}");

@@ -1,16 +1,7 @@
-//! Recognises photos and videos, and reads the date on which they were taken.
+//! Which objects count as photos and videos, and the dates by which queries select them.
 
-mod boxes;
-mod exif;
-mod images;
 mod kind;
-mod probe;
 mod taken;
-mod view;
 
-pub use kind::MediaKind;
-pub use probe::{DateProbe, PROBE_READ_BYTES, PROBE_READS_MAX, ProbeStep};
+pub use kind::{MediaKind, SYSTEM_FOLDERS};
 pub use taken::{Month, Taken, TakenRange};
-
-#[cfg(test)]
-mod probe_test;

@@ -24,12 +24,31 @@ impl Taken {
 
     /// Parses `2024:07:14 18:03:22` with any separators. Returns `None` for an impossible date, such
     /// as the zeros of a camera whose clock was never set.
-    pub(super) fn parse(text: &[u8; 19]) -> Option<Self> {
+    #[must_use]
+    pub fn parse(text: &[u8; 19]) -> Option<Self> {
         has_digits_like(text, b"0000-00-00T00:00:00").then(|| Self(decimal(text)))?.validated()
     }
 
     fn validated(self) -> Option<Self> {
-        parse_date(&format!("{self}Z")).map(|_| self)
+        self.as_utc().map(|_| self)
+    }
+
+    fn as_utc(self) -> Option<WallTime> {
+        parse_date(&format!("{self}Z"))
+    }
+
+    /// Returns the midnight at which this day starts.
+    #[must_use]
+    pub const fn day(self) -> Self {
+        Self(self.0 / DAY * DAY)
+    }
+
+    /// Returns whether two dates are less than a day apart, as one moment is in two time zones.
+    #[must_use]
+    pub fn is_near(self, other: Self) -> bool {
+        let millis = |taken: Self| taken.as_utc().map(|time| time.as_unix_millis());
+        self.day() == other.day()
+            || millis(self).zip(millis(other)).is_some_and(|(a, b)| a.abs_diff(b) < 86_400_000)
     }
 
     #[must_use]

@@ -1,10 +1,14 @@
 //! Every peer's timeline converges on the dates in the current files, through changes and crashes.
+//! Thumbnails stay on disk for as long as their files exist and there is room.
 
 use std::collections::BTreeMap;
 
+use node_peer::objects::{ThumbnailSize, thumbnail};
+use node_runtime::env::{Disk, Env, SideTable};
 use node_services::index::TimelineFilter;
+use protocol_federation::media::Taken;
 
-use super::{Library, on_library, replace_indexes};
+use super::{Library, name, on_library, put_object, replace_indexes};
 
 /// Returns a TIFF file that has only a date.
 fn photo(taken: &str) -> String {
@@ -83,5 +87,65 @@ fn a_date_filter_also_applies_to_hits_inside_documents() {
         library.settle().await;
         assert_eq!(library.search("walrus taken:>1900").await.searched.total, 0);
         assert_eq!(library.search("walrus -taken:>1900").await.searched.total, 1);
+    });
+}
+
+#[test]
+fn a_file_without_any_date_keeps_its_upload_time_through_renames() {
+    on_library(4, async |library| {
+        library.put("other/0/a.png", "undated").await;
+        let taken = Taken::from_utc(library.version("other/0/a.png").await.modified);
+        for step in 1..4 {
+            library.sleep(5).await;
+            let path = format!("other/{step}/a.png");
+            library.rename(&format!("other/{}/a.png", step - 1), &path).await;
+            expect_timeline(library, &[(path, taken.to_string())].into()).await;
+        }
+    });
+}
+
+#[test]
+fn a_thumbnail_is_kept_until_its_file_is_deleted_or_the_disk_fills() {
+    const JPEG: &[u8] = include_bytes!("../../../../node/tests/fixtures/images/baseline.jpg");
+    on_library(5, async |library| {
+        let show = async |path: &str| {
+            let content = library.version(path).await.content.unwrap();
+            thumbnail(library.node().objects(), &content, ThumbnailSize::Large).await.unwrap()
+        };
+        let stored = async || {
+            let (node, table) = (library.node(), SideTable::Thumbnails);
+            let rows =
+                node.env().disk().scan(SideTable::MAP, table.key(&[]), Some(table.end()), 99);
+            rows.await.unwrap().len()
+        };
+        let add = async |path: &str| {
+            put_object(&library.node(), name(path), [JPEG, path.as_bytes()].concat().into(), false)
+                .await;
+            show(path).await;
+        };
+        add("other/a").await;
+        add("other/b").await;
+        library.rename("other/a", "other/moved").await;
+        library.delete("other/b").await;
+        library.restart(0, |_| ()).await;
+        assert_eq!(stored().await, 2);
+        library.sleep(15).await;
+        assert_eq!(stored().await, 1);
+
+        let webp = show("other/moved").await;
+        library.restart(0, |_| ()).await;
+        let machine = &library.cluster.hosts()[0].machine;
+        let space = machine.device().space();
+        machine.device().set_capacity(space.total_bytes - space.free_bytes + (256 << 10));
+        library.sleep(15).await;
+        assert_eq!(show("other/moved").await, webp);
+        assert_eq!(stored().await, 0);
+
+        // Each counts as 4 KiB, and together they take 5% of the disk.
+        machine.device().set_capacity(2 << 20);
+        for number in 0..30 {
+            add(&format!("other/{number}")).await;
+        }
+        assert_eq!(stored().await, 25);
     });
 }

@@ -78,7 +78,7 @@ async fn thumbnail(visit: &Visit, content: &Content, size: &str) -> Result<Entit
     if !matches!(size, "" | "large") {
         return Err(Failure::invalid("thumbnail must have no value, or the value large"));
     }
-    match thumbnails::entity(&visit.api, content.root, content.size, size == "large").await {
+    match thumbnails::entity(&visit.api, content, size == "large").await {
         // The reason can name the peer's tools, which guests must not see.
         Err(fault) if fault.kind == Kind::Invalid => {
             Err(Failure::invalid("this file has no thumbnail"))

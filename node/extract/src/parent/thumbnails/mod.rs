@@ -3,40 +3,41 @@
 //! A system program first turns a HEIC photo, a video or a PDF into a PNG image. The built-in
 //! decoders then scale that like any other image, which also drops its metadata.
 
+mod heif;
 mod video;
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use node_runtime::env::StoredFile;
-use protocol_base::Fault;
 use protocol_base::limits::{EXTRACT_FILE_BYTES_MAX, EXTRACT_MEMORY_BYTES_MAX};
+use protocol_base::{Fault, Kind};
 use protocol_federation::text::SkipReason;
-use tracing::warn;
 
+use super::Failure;
 use super::input::{Input, Spool};
 use super::process::Parser;
-use super::{Failure, programs};
-use crate::images::{self, MediaFormat, boxes};
+use super::programs::{Program, Programs};
+use crate::images::{self, MediaFormat};
 
 /// The largest file for the built-in decoders. It fits an uncompressed 16-bit TIFF of 44 megapixels.
 const IMAGE_FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// The start of a file, in which a HEIF file's description of its images is expected.
-const HEAD_BYTES: u64 = 256 << 10;
+/// The start of a file, which decides its format.
+const HEAD_BYTES: u64 = images::SNIFF_BYTES as u64;
 
-/// libheif scales by dropping pixels, so it is asked for a multiple of the size, up to a limit.
-const HEIF_OVERSAMPLING: usize = 3;
-const HEIF_EDGE_MAX: usize = 2048;
+/// The top-level boxes that are searched for a video's index or a photo's description. Each costs one read.
+const BOXES_MAX: usize = 64;
 
-/// The longer side of the smallest preview within a HEIF file that is used instead of its main image.
-const HEIF_PREVIEW_EDGE_MIN: usize = 320;
-/// The largest thumbnail for which such a preview is used.
-const HEIF_PREVIEW_SERVES_EDGE: usize = 400;
+/// The [`images::exposure`] below which a video frame is nearly black or white.
+const EXPOSURE_MIN: usize = 40;
 
-/// The output of a child process: the largest image, uncompressed, with four 16-bit channels.
-const OUTPUT_BYTES_MAX: usize = HEIF_EDGE_MAX * HEIF_EDGE_MAX * 8;
+/// The seconds into a video that are tried if its first frame is blank. Most fades end within two.
+const LATER_FRAMES: [&str; 4] = ["2", "0.5", "6", "15"];
+
+/// The most that a program prints per pixel: four 16-bit channels, uncompressed.
+const OUTPUT_BYTES_PER_PIXEL: usize = 8;
 
 /// A person is waiting, so decoders must progress on a busy machine. They still yield to the daemon.
 const NICENESS: i32 = 5;
@@ -68,52 +69,35 @@ impl From<Failure> for ThumbnailError {
     }
 }
 
-/// The path of a system program, or why it cannot be used and what to do.
-#[derive(Debug)]
-struct Tool(Result<PathBuf, String>);
-
-impl Tool {
-    fn find(name: &str, package: &str, subject: &str, private_paths: &[PathBuf]) -> Self {
-        Self(match programs::find(name, private_paths) {
-            Ok(Some(path)) => Ok(path),
-            Ok(None) => {
-                Err(format!("{subject} need the package {package}; install it and restart shoald"))
-            }
-            // The error can name private paths, and link visitors see the returned text.
-            Err(err) => {
-                warn!(%err, "{subject} will have no thumbnails");
-                Err(format!("{subject} need {name}, which cannot be confined; see shoald's log"))
-            }
-        })
-    }
-
-    fn path(&self) -> Result<&Path, ThumbnailError> {
-        self.0.as_deref().map_err(|problem| ThumbnailError::Refused(problem.clone()))
-    }
-}
-
 #[derive(Debug)]
 pub(super) struct Thumbnailer {
-    heif: Tool,
-    ffmpeg: Tool,
-    pdftoppm: Tool,
+    programs: Programs,
     /// CPU time for all steps of one thumbnail together.
     time_limit: Duration,
 }
 
 impl Thumbnailer {
-    pub(super) fn new(time_limit: Duration, private_paths: &[PathBuf]) -> Self {
-        Self {
-            heif: Tool::find("heif-thumbnailer", "heif-thumbnailer", "HEIC photos", private_paths),
-            ffmpeg: Tool::find("ffmpeg", "ffmpeg", "videos", private_paths),
-            pdftoppm: Tool::find("pdftoppm", "poppler-utils", "PDFs", private_paths),
-            time_limit,
-        }
+    pub(super) fn new(time_limit: Duration, programs: Programs) -> Self {
+        Self { programs, time_limit }
     }
 
-    pub(super) fn problems(&self) -> Vec<String> {
-        let tools = [&self.heif, &self.ffmpeg, &self.pdftoppm];
-        tools.into_iter().filter_map(|tool| tool.0.as_ref().err().cloned()).collect()
+    fn job(&self, edge: usize) -> RenderJob<'_> {
+        RenderJob { programs: &self.programs, edge, time_left: self.time_limit, is_urgent: true }
+    }
+
+    /// Returns the main image of a HEIF file as an upright PNG image, at background priority.
+    pub(super) async fn heif_png(
+        &self,
+        file: Input<'_>,
+        edge: usize,
+        time_left: &mut Duration,
+    ) -> Result<Vec<u8>, Failure> {
+        let file = Spool::fill(file).await?;
+        heif::prepare(&file)?;
+        let mut job = RenderJob { time_left: *time_left, is_urgent: false, ..self.job(edge) };
+        let png = job.heif_image(&["-p", "-s", &edge.to_string()], &file).await;
+        *time_left = job.time_left;
+        png
     }
 
     pub(super) async fn render(
@@ -121,8 +105,7 @@ impl Thumbnailer {
         file: &dyn StoredFile,
         edge: usize,
     ) -> Result<Result<Vec<u8>, String>, Fault> {
-        let mut job = RenderJob { file, edge, time_left: self.time_limit };
-        match Box::pin(job.render(self)).await {
+        match Box::pin(self.job(edge).render(file)).await {
             Ok(webp) => Ok(Ok(webp)),
             Err(ThumbnailError::Refused(reason)) => Ok(Err(reason)),
             Err(ThumbnailError::Retry(fault)) => Err(fault),
@@ -132,16 +115,18 @@ impl Thumbnailer {
 
 /// The making of one thumbnail.
 struct RenderJob<'a> {
-    file: &'a dyn StoredFile,
+    programs: &'a Programs,
     edge: usize,
     time_left: Duration,
+    /// Whether a person is waiting for the result.
+    is_urgent: bool,
 }
 
 impl RenderJob<'_> {
-    async fn render(&mut self, tools: &Thumbnailer) -> Result<Vec<u8>, ThumbnailError> {
-        let file = self.file;
-        let mut head = read_range(file, 0..HEAD_BYTES).await?;
+    async fn render(&mut self, file: &dyn StoredFile) -> Result<Vec<u8>, ThumbnailError> {
+        let head = read_range(file, 0..HEAD_BYTES).await?;
         let format = images::sniff(&head).map_err(ThumbnailError::Refused)?;
+        let mut colour = Vec::new();
         let mut png = match format {
             MediaFormat::Jpeg
             | MediaFormat::Png
@@ -151,75 +136,87 @@ impl RenderJob<'_> {
                 let input = whole(file, IMAGE_FILE_BYTES_MAX)?;
                 return self.scale(input, file.size()).await;
             }
-            MediaFormat::Heif => self.heif_image(tools.heif.path()?, &mut head).await?,
-            MediaFormat::Pdf => self.first_page(tools.pdftoppm.path()?).await?,
+            MediaFormat::Heif => {
+                self.require(Program::Heif)?;
+                let file = Spool::fill(whole(file, EXTRACT_FILE_BYTES_MAX)?).await?;
+                colour = heif::prepare(&file)?;
+                self.heif_thumbnail(&file).await?
+            }
+            MediaFormat::Pdf => self.first_page(whole(file, EXTRACT_FILE_BYTES_MAX)?).await?,
             MediaFormat::Mp4 => {
-                let ffmpeg = tools.ffmpeg.path()?;
-                let excerpt = video::mp4_excerpt(file).await?;
-                self.first_frame(ffmpeg, "mov", &excerpt).await?
+                self.require(Program::Ffmpeg)?;
+                self.best_frame("mov", &video::mp4_excerpt(file).await?).await?
             }
             MediaFormat::Stream(demuxer) => {
-                let ffmpeg = tools.ffmpeg.path()?;
-                let excerpt = video::stream_excerpt(file).await?;
-                self.first_frame(ffmpeg, demuxer, &excerpt).await?
+                self.require(Program::Ffmpeg)?;
+                self.best_frame(demuxer, &video::stream_excerpt(file).await?).await?
             }
         };
         // ffmpeg can report success without having found a frame.
         png_edge(&png)?;
         let png_bytes = png.len() as u64;
-        if format == MediaFormat::Heif {
-            // libheif passes on only an ICC profile, and only that of the image that it decoded.
-            png.extend_from_slice(boxes::heif_colour(&head).unwrap_or_default());
-        }
+        // libheif passes on only an ICC profile, and only that of the image that it decoded.
+        png.extend(colour);
         self.scale(Input::from_bytes(png), png_bytes).await
     }
 
-    async fn heif_image(
-        &mut self,
-        tool: &Path,
-        head: &mut [u8],
-    ) -> Result<Vec<u8>, ThumbnailError> {
-        let spool = Spool::fill(whole(self.file, EXTRACT_FILE_BYTES_MAX)?).await?;
-        boxes::hide_shared_references(head);
-        spool.overwrite(0, head)?;
-        let size = (HEIF_OVERSAMPLING * self.edge).min(HEIF_EDGE_MAX).to_string();
-        if self.edge <= HEIF_PREVIEW_SERVES_EDGE {
-            // Without -p, the program decodes the file's preview if there is one.
-            match self.convert(tool, &["-s", &size, STDIN, STDOUT], &spool).await {
-                Ok(png) if png_edge(&png).is_ok_and(|edge| edge >= HEIF_PREVIEW_EDGE_MIN) => {
-                    return Ok(png);
-                }
-                Ok(_) | Err(Failure::Skip(SkipReason::Damaged)) => {}
-                Err(failure) => return Err(failure.into()),
-            }
-        }
-        Ok(self.convert(tool, &["-p", "-s", &size, STDIN, STDOUT], &spool).await?)
+    /// A missing or broken program is a fault, so that no cache records it against the file.
+    fn require(&self, program: Program) -> Result<PathBuf, Failure> {
+        self.programs.path(program).map_err(|problem| {
+            Failure::Retry(Fault::new(Kind::Invalid, format!("cannot make a thumbnail: {problem}")))
+        })
     }
 
-    async fn first_page(&mut self, pdftoppm: &Path) -> Result<Vec<u8>, ThumbnailError> {
+    async fn first_page(&mut self, input: Input<'_>) -> Result<Vec<u8>, Failure> {
         let size = self.edge.to_string();
         let arguments = ["-l", "1", "-cropbox", "-scale-to", &size, "-png", "-"];
-        let input = whole(self.file, EXTRACT_FILE_BYTES_MAX)?;
-        Ok(self.run(Parser::program(pdftoppm, &arguments), input).await?)
+        let parser = Parser::program(&self.require(Program::Pdftoppm)?, &arguments);
+        self.run(Some(Program::Pdftoppm), parser, input).await
     }
 
-    /// Naming the demuxer keeps ffmpeg from treating the file as a playlist that refers to others.
-    async fn first_frame(
-        &mut self,
-        ffmpeg: &Path,
-        demuxer: &str,
-        excerpt: &Spool,
-    ) -> Result<Vec<u8>, Failure> {
+    /// Returns the first frame tried that is not blank, or else the least blank one.
+    async fn best_frame(&mut self, demuxer: &str, excerpt: &Spool) -> Result<Vec<u8>, Failure> {
+        let edge = self.edge;
+        // The daemon reads the pixels, so it checks their number first.
+        let exposure = |png: &[u8]| {
+            png_edge(png).ok().filter(|it| *it <= 2 * edge).and_then(|_| images::exposure(png))
+        };
+        let mut best = self.frame(&format!("-f {demuxer}"), excerpt).await?;
+        let mut best_exposure = exposure(&best);
+        // Later frames are optional, so they must leave time for scaling.
+        let reserved = self.time_left / 2;
+        self.time_left -= reserved;
+        for seconds in LATER_FRAMES {
+            if best_exposure.is_none_or(|it| it >= EXPOSURE_MIN) {
+                break;
+            }
+            let frame = match self.frame(&format!("-f {demuxer} -ss {seconds}"), excerpt).await {
+                Ok(frame) => frame,
+                // The video or its excerpt may end earlier.
+                Err(Failure::Skip(_)) => continue,
+                Err(failure) => return Err(failure),
+            };
+            let frame_exposure = exposure(&frame);
+            if frame_exposure > best_exposure {
+                (best, best_exposure) = (frame, frame_exposure);
+            }
+        }
+        self.time_left += reserved;
+        Ok(best)
+    }
+
+    /// `options` must name the demuxer, or ffmpeg may treat the file as a playlist that refers to others.
+    async fn frame(&mut self, options: &str, excerpt: &Spool) -> Result<Vec<u8>, Failure> {
         let edge = self.edge;
         // ffmpeg applies the rotation first. The scale filter also makes the pixels square.
         let arguments = format!(
             "-v error -nostdin -threads 1 -filter_threads 1 -protocol_whitelist file \
-             -f {demuxer} -i {STDIN} -map 0:V:0 -frames:v 1 \
+             {options} -i {STDIN} -map 0:V:0 -frames:v 1 \
              -vf scale=w='max(1,min(iw*sar,{edge}*min(1,dar)))':h='max(1,ow/dar)' \
              -threads 1 -pix_fmt rgb24 -c:v png -compression_level 0 -f image2pipe pipe:1"
         );
         let arguments: Vec<&str> = arguments.split(' ').collect();
-        self.convert(ffmpeg, &arguments, excerpt).await
+        self.convert(Program::Ffmpeg, &arguments, excerpt).await
     }
 
     /// Runs the built-in decoders on the first `image_bytes` of `input`.
@@ -228,7 +225,7 @@ impl RenderJob<'_> {
         input: Input<'_>,
         image_bytes: u64,
     ) -> Result<Vec<u8>, ThumbnailError> {
-        let printed = self.run(Parser::thumbnail(self.edge, image_bytes), input).await?;
+        let printed = self.run(None, Parser::thumbnail(self.edge, image_bytes), input).await?;
         match postcard::from_bytes::<Result<&[u8], &str>>(&printed) {
             Ok(Ok(webp)) => Ok(webp.to_vec()),
             Ok(Err(reason)) => {
@@ -241,18 +238,30 @@ impl RenderJob<'_> {
 
     async fn convert(
         &mut self,
-        tool: &Path,
+        program: Program,
         arguments: &[&str],
         spool: &Spool,
     ) -> Result<Vec<u8>, Failure> {
-        let parser = Parser::media_program(tool, arguments, spool.sealed()?);
-        self.run(parser, Input::from_bytes(Vec::new())).await
+        let parser = Parser::media_program(&self.require(program)?, arguments, spool.sealed()?);
+        self.run(Some(program), parser, Input::from_bytes(Vec::new())).await
     }
 
-    async fn run(&mut self, mut parser: Parser, input: Input<'_>) -> Result<Vec<u8>, Failure> {
-        parser.output_bytes_max = OUTPUT_BYTES_MAX;
-        parser.niceness = NICENESS;
-        Ok(Box::pin(parser.run(input, &mut self.time_left)).await?.bytes)
+    /// Runs a system program or, without one, the built-in decoders.
+    async fn run(
+        &mut self,
+        program: Option<Program>,
+        mut parser: Parser,
+        input: Input<'_>,
+    ) -> Result<Vec<u8>, Failure> {
+        parser.output_bytes_max = self.edge.max(heif::EDGE_MAX).pow(2) * OUTPUT_BYTES_PER_PIXEL;
+        if self.is_urgent {
+            parser.niceness = NICENESS;
+        }
+        let mut printed = Box::pin(parser.run(input, &mut self.time_left)).await;
+        if let Some(program) = program {
+            printed = Box::pin(self.programs.verify(program, printed)).await;
+        }
+        Ok(printed?.bytes)
     }
 }
 
@@ -297,7 +306,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_oversized_image_is_refused_unread() {
-        let thumbnailer = Thumbnailer::new(Duration::ZERO, &[]);
+        let thumbnailer = Thumbnailer::new(Duration::ZERO, Programs::default());
         let rendered = thumbnailer.render(&OversizedJpeg, 400).await.unwrap();
         assert_eq!(rendered.unwrap_err(), "the file is larger than 256 MiB");
     }

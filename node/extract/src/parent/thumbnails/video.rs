@@ -1,12 +1,12 @@
-//! Copies the part of a video that ffmpeg needs for its first frame, however large the file is.
+//! Copies the part of a video that ffmpeg needs for its first frames, however large the file is.
 
 use std::ops::Range;
 
+use node_parsers::media::{BoxHeader, HEADER_BYTES_MAX};
 use node_runtime::env::StoredFile;
 use protocol_federation::text::SkipReason;
 
-use super::read_range;
-use crate::images::boxes::{BoxHeader, HEADER_BYTES_MAX};
+use super::{BOXES_MAX, read_range};
 use crate::parent::Failure;
 use crate::parent::input::{Input, Spool};
 
@@ -15,9 +15,6 @@ const MEDIA_BYTES_MAX: u64 = 16 << 20;
 
 /// The most that the index of an MP4 file, and whatever precedes its media data, may take.
 const INDEX_BYTES_MAX: u64 = 64 << 20;
-
-/// The top-level boxes that are searched for the index. Each costs one read.
-const BOXES_MAX: usize = 64;
 
 pub(super) async fn stream_excerpt(file: &dyn StoredFile) -> Result<Spool, Failure> {
     Spool::fill(Input::new(file.read(0..file.size().min(MEDIA_BYTES_MAX)))).await

@@ -3,10 +3,11 @@
 //! The daemon decodes ordinary images itself, and passes other files to the sandbox.
 //!
 //! Concurrent requests for one thumbnail share the work, which stops when the last of them is
-//! dropped. Nothing is written to disk.
+//! dropped. Thumbnails are kept on disk, but the reasons why files have none only in memory.
 
 mod cache;
 mod source;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -17,12 +18,16 @@ use futures::StreamExt;
 use node_extract::images::{self, SNIFF_BYTES, isolated};
 use node_runtime::env::{Env, StoredFile};
 use protocol_base::{Cid, Fault, Kind};
+use protocol_metadata::metadata::Content;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
+use tracing::debug;
 
 use super::ObjectContext;
 use cache::Cache;
 use source::SourceFile;
+use stored::StoredThumbnails;
+pub(crate) use stored::sweep_thumbnails;
 
 /// The largest file that the daemon decodes itself, and the total of those in memory. It fits a 50-megapixel photo.
 const FILE_BYTES_MAX: u32 = 32 << 20;
@@ -65,6 +70,7 @@ type ThumbnailJob = OnceCell<Result<Rendered, Fault>>;
 #[derive(Debug)]
 pub(super) struct Thumbnails {
     cache: Mutex<Cache>,
+    stored: StoredThumbnails,
     pending: Mutex<BTreeMap<ThumbnailKey, Weak<ThumbnailJob>>>,
     // A job acquires these semaphores in order, so jobs cannot deadlock.
     running: Arc<Semaphore>,
@@ -79,6 +85,7 @@ impl Thumbnails {
     pub(super) fn new(transfer_bytes: u32) -> Self {
         Self {
             cache: Mutex::new(Cache::new(transfer_bytes)),
+            stored: StoredThumbnails::default(),
             pending: Mutex::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             file_bytes: Arc::new(Semaphore::new(FILE_BYTES_MAX as usize)),
@@ -108,39 +115,42 @@ impl Thumbnails {
     }
 }
 
-/// Returns a WebP thumbnail of the committed file `root`, which has `file_bytes` bytes.
+/// Returns a WebP thumbnail of a committed file.
 ///
 /// # Errors
 /// [`Kind::Invalid`] if the file is unsupported, exceeds a limit or needs a missing program,
 /// [`Kind::Busy`] if too many are queued, or the error from reading it.
 pub async fn thumbnail<E: Env>(
     context: &ObjectContext<E>,
-    root: Cid,
-    file_bytes: u64,
+    content: &Content,
     size: ThumbnailSize,
 ) -> Result<Bytes, Fault> {
     let refuse =
         |reason: String| Fault::new(Kind::Invalid, format!("cannot make a thumbnail: {reason}"));
     let state = &context.state.thumbnails;
-    let key = (root, size);
+    let key = (content.root, size);
     let cached = state.cache().get(&key);
     if let Some(rendered) = cached {
         return rendered.map_err(refuse);
     }
     let job = state.job(key)?;
     // If the request that runs this is dropped, the next one that waits takes over.
-    let rendered = job.get_or_init(|| Box::pin(make(context, key, file_bytes))).await.clone()?;
+    let rendered = job.get_or_init(|| Box::pin(make(context, key, content))).await.clone()?;
     rendered.map_err(refuse)
 }
 
 async fn make<E: Env>(
     context: &ObjectContext<E>,
     key: ThumbnailKey,
-    file_bytes: u64,
+    content: &Content,
 ) -> Result<Rendered, Fault> {
     let state = &context.state.thumbnails;
+    let disk = context.env.disk();
+    if let Some(webp) = stored::read(disk, key).await {
+        return Ok(Ok(webp));
+    }
     let (root, size) = key;
-    let file = SourceFile { context, root, size: file_bytes };
+    let file = SourceFile { context, root, size: content.size };
     let in_daemon = match load(state, &file).await? {
         Some(loaded) => render(&context.env, state, loaded, size.edge()).await.transpose(),
         None => None,
@@ -155,6 +165,11 @@ async fn make<E: Env>(
     };
     // A copy, because the cache does not count a vector's spare capacity.
     let rendered = webp.map(|webp| Bytes::copy_from_slice(&webp));
+    if let Ok(webp) = &rendered
+        && let Err(err) = state.stored.write(disk, key, content.upload, webp).await
+    {
+        debug!(%err, %root, "cannot store a thumbnail");
+    }
     // A few large thumbnails would evict a whole folder's small ones.
     if size == ThumbnailSize::Small || rendered.is_err() {
         state.cache().insert(key, rendered.clone(), &context.state.memory);

@@ -1,8 +1,10 @@
-//! Decides whether an object has a date taken.
+//! Decides whether an object has a date taken, and which date applies if its content has none.
 
+use node_parsers::media::date_in_name;
+use node_services::index::{DateOrigin, Document, EmbeddedDate, Index, MediaDate};
 use protocol_api::dav::Properties;
-use protocol_base::{Cid, WallTime};
-use protocol_federation::media::MediaKind;
+use protocol_base::{Cid, Fault, WallTime};
+use protocol_federation::media::{MediaKind, Taken};
 use protocol_metadata::metadata::{ObjectName, ObjectVersion, Source, SourceError, s3};
 
 /// A photo or video that this peer can read.
@@ -10,8 +12,7 @@ use protocol_metadata::metadata::{ObjectName, ObjectVersion, Source, SourceError
 pub(in crate::search) struct MediaFile {
     pub(in crate::search) root: Cid,
     pub(in crate::search) size: u64,
-    /// The modification time that the client sent, or else the time of the write.
-    pub(in crate::search) modified: WallTime,
+    origin: DateOrigin,
 }
 
 impl MediaFile {
@@ -29,7 +30,34 @@ impl MediaFile {
         if attributes.sealed_key().is_some() {
             return Ok(None);
         }
-        let modified = Properties::from(attributes.metadata).modified().unwrap_or(version.modified);
-        Ok(Some(Self { root: content.root, size: content.size, modified }))
+        let modified = Properties::from(attributes.metadata).modified();
+        let origin = DateOrigin { upload: content.upload, modified };
+        Ok(Some(Self { root: content.root, size: content.size, origin }))
+    }
+
+    /// Returns the dates to index. The fallback is the date in the name, or else the date that the
+    /// file had before it was renamed, or else its file time.
+    pub(in crate::search) fn date(
+        &self,
+        index: &Index,
+        document: &Document,
+        embedded: EmbeddedDate,
+    ) -> Result<MediaDate, Fault> {
+        if let EmbeddedDate::Found(fallback) = embedded {
+            return Ok(MediaDate { embedded, fallback, first: None });
+        }
+        let written = WallTime::from_unix_millis(document.modified_ms);
+        let first = index.first_date(self.origin, document.version)?;
+        let file_time = Taken::from_utc(self.origin.modified.unwrap_or(written));
+        let unnamed = first.map_or(file_time, |(_, taken)| taken);
+        let written = Taken::from_utc(written);
+        let fallback = date_in_name(&document.key)
+            // A date after the upload is some other number.
+            .filter(|named| *named < written || named.is_near(written))
+            // A file time on the named day is more precise than a name without a time.
+            .filter(|named| *named != unnamed.day())
+            .unwrap_or(unnamed);
+        let first = first.unwrap_or((document.version, fallback));
+        Ok(MediaDate { embedded, fallback, first: Some((self.origin, first)) })
     }
 }

@@ -1,6 +1,6 @@
 //! The timeline of photos and videos, and the task that reads their dates.
 //!
-//! The name indexer writes a new file as pending, under its modification time. The date reader
+//! The name indexer writes a new file as pending, under the date in its name or its file time. The date reader
 //! then reads the file's headers, leaves the result in the [`DateQueue`], and marks the object as
 //! changed, so that the indexer writes it again. Every peer reads for itself.
 

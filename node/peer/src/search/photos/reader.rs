@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use node_parsers::media::{DateProbe, ProbeStep};
 use node_runtime::env::Env;
 use node_services::index::{EmbeddedDate, Id};
 use node_services::meta::Freshness;
 use protocol_base::{Fault, Instant};
-use protocol_federation::media::{DateProbe, ProbeStep};
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::{ObjectName, query};
 use tokio_util::sync::CancellationToken;

@@ -1,26 +1,28 @@
 //! Bounds-checked access to a file of which only some ranges are in memory.
 
-use core::cell::Cell;
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::ops::Range;
 
 /// The most fields that one pass over a file reads. Every loop in the parsers reads a field in each
 /// iteration, so this bounds their work. A HEIF image takes about eight for each of its tiles.
 const FIELD_READS_MAX: u32 = 16_384;
 
 #[derive(Debug)]
-pub(super) struct FilePart {
+pub(super) struct FilePart<'a> {
     pub(super) start: u64,
-    pub(super) bytes: Vec<u8>,
+    pub(super) bytes: Cow<'a, [u8]>,
 }
 
 /// The state of one pass over a file.
 pub(super) struct PartialFile<'a> {
-    parts: &'a [FilePart],
+    parts: &'a [FilePart<'a>],
     reads_left: Cell<u32>,
     first_missing: Cell<Option<u64>>,
 }
 
 impl<'a> PartialFile<'a> {
-    pub(super) fn new(parts: &'a [FilePart]) -> Self {
+    pub(super) fn new(parts: &'a [FilePart<'a>]) -> Self {
         Self { parts, reads_left: Cell::new(FIELD_READS_MAX), first_missing: Cell::new(None) }
     }
 
@@ -34,6 +36,13 @@ impl<'a> PartialFile<'a> {
     }
 }
 
+/// Parses bytes that are all in memory. No field may be skipped, so `parse` must take linear time.
+pub(super) fn with_view<T>(bytes: &[u8], parse: impl FnOnce(FileView<'_>) -> T) -> T {
+    let parts = [FilePart { start: 0, bytes: bytes.into() }];
+    let file = PartialFile { reads_left: Cell::new(u32::MAX), ..PartialFile::new(&parts) };
+    parse(file.view(bytes.len() as u64))
+}
+
 /// A range of a file. Offsets are relative to its start, and any access beyond it returns `None`.
 #[derive(Clone, Copy)]
 pub(super) struct FileView<'a> {
@@ -43,6 +52,11 @@ pub(super) struct FileView<'a> {
 }
 
 impl<'a> FileView<'a> {
+    /// Returns the position of this view in the file.
+    pub(super) fn range(self) -> Option<Range<usize>> {
+        Some(self.start.try_into().ok()?..(self.start + self.size).try_into().ok()?)
+    }
+
     pub(super) fn skip(self, bytes: u64) -> Option<Self> {
         let size = self.size.checked_sub(bytes)?;
         Some(Self { start: self.start + bytes, size, ..self })

@@ -11,7 +11,6 @@ const FIRST_BOXES: [&[u8]; 5] = [b"ftyp", b"moov", b"mdat", b"wide", b"free"];
 
 /// The kinds of file that can have a thumbnail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum MediaFormat {
     Jpeg,
     Png,

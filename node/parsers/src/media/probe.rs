@@ -1,12 +1,12 @@
 //! Finds the date in a file by asking for a few ranges of it.
 //!
 //! Each step parses the file from the start, using the ranges supplied so far, until it reaches
-//! bytes that are missing. The parsers only follow offsets: they neither decompress nor recurse.
+//! bytes that are missing.
 
 use core::ops::Range;
 
-use super::view::{FilePart, PartialFile};
-use super::{Taken, boxes, exif, images};
+use super::view::{FilePart, FileView, PartialFile};
+use super::{Taken, boxes, exif, heif, images, movie};
 
 /// The longest range that a probe asks for. It covers the headers of most photos.
 pub const PROBE_READ_BYTES: u64 = 128 << 10;
@@ -27,7 +27,7 @@ pub enum ProbeStep {
 #[derive(Debug)]
 pub struct DateProbe {
     size: u64,
-    parts: Vec<FilePart>,
+    parts: Vec<FilePart<'static>>,
 }
 
 impl DateProbe {
@@ -39,7 +39,7 @@ impl DateProbe {
 
     /// Adds the file's bytes from the offset `start`.
     pub fn supply(&mut self, start: u64, bytes: Vec<u8>) {
-        self.parts.push(FilePart { start, bytes });
+        self.parts.push(FilePart { start, bytes: bytes.into() });
     }
 
     #[must_use]
@@ -51,11 +51,20 @@ impl DateProbe {
             b"\x89PNG" => images::png_date(file),
             b"RIFF" => images::webp_date(file),
             b"II*\0" | b"MM\0*" => exif::date(file),
-            _ => boxes::date(file),
+            _ => date_in_boxes(file),
         });
         match partial.first_missing().filter(|_| self.parts.len() < PROBE_READS_MAX) {
             Some(start) => ProbeStep::Read(start..start + PROBE_READ_BYTES.min(self.size - start)),
             None => ProbeStep::Done(taken),
         }
     }
+}
+
+fn date_in_boxes(file: FileView<'_>) -> Option<Taken> {
+    boxes::boxes(file).find_map(|found| match &found.kind {
+        // A video has one index, so the search ends there even without a date.
+        b"moov" => Some(movie::date(found.body)),
+        b"meta" => heif::date(file, found.body).map(Some),
+        _ => None,
+    })?
 }
