@@ -29,7 +29,7 @@ fn ranks_remote_text_without_a_trace_of_private_documents() {
         overlay.settle().await;
         let expected = ["herring.txt Forms()", "menu.txt Partial(quotas)"];
         assert_eq!(list(overlay, "herring & quotas").await, expected);
-        assert_eq!(list(overlay, "herring quotas -menu type:text").await, expected[..1]);
+        assert_eq!(list(overlay, "herring quotas -menu bucket:papers").await, expected[..1]);
 
         let request = rank("herring quotas pikled smuggling");
         let before = overlay.ask(request.clone()).await.unwrap();
