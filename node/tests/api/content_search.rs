@@ -76,7 +76,7 @@ async fn text_is_inert_and_a_skipped_file_has_a_reason() {
     let admin = admin(&daemon);
     admin.request("PUT buckets/box").json(&json!({ "index_contents": true })).expect(201).await;
     assert_eq!(get(&admin, "buckets").await["buckets"][0]["index_contents"], true);
-    daemon.put("box/walrus.pdf", "%PDF-1.7\ncut short").await;
+    daemon.put("box/walrus.pdf", "PK\x03\x04cut short").await;
     daemon.put("box/a.html", "<!DOCTYPE html><html><p>&lt;script&gt; walrus</p></html>").await;
     let found = wait_for_hits(&daemon, "walrus", &["a.html", "walrus.pdf"]).await;
     assert_eq!(found["hits"][0]["key"], "walrus.pdf", "a name match ranks first");

@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "real processes run on the real clock")]
 
 mod accounts;
+mod best_search;
 mod block_reuse;
 mod bounded_work;
 mod bucket_settings;

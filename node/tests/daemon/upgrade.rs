@@ -144,6 +144,7 @@ fn assert_has_the_level_4_fixture(daemon: &Daemon) {
         ("file-grants", "folder/letters/"),
         ("cluster/options", "https://files.example"),
         ("search?q=lighthouse", "visit.txt"),
+        ("search?mode=best&q=letters", "\"folder\":true"),
     ] {
         let line = format!("GET /api/v1/{path}");
         daemon.wait_until(&line, || daemon.retry(&line, "").contains(expected));
@@ -155,10 +156,22 @@ fn a_directory_of_format_4_opens_and_upgrades() {
     let dir = tempfile::tempdir().unwrap();
     let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
     let daemon = Daemon::start(dir.path(), &released_directory(4), &[]);
+    // The released index answers from the first search on, and throughout the upgrade.
+    let search = || {
+        for query in ["lighthouse", "lighthouses&mode=best", "visits&mode=best"] {
+            let found = daemon.retry(&format!("GET /api/v1/search?q={query}"), "");
+            assert!(found.contains("visit.txt"), "{query}: {found}");
+        }
+    };
+    search();
     assert_has_the_level_4_fixture(&daemon);
     assert_eq!(format(), "4\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "5\n");
+    daemon.wait_until("the new format", || {
+        search();
+        format() == "5\n"
+    });
+    search();
     drop(daemon);
     assert_has_the_level_4_fixture(&Daemon::start(dir.path(), "true", &[]));
 }

@@ -75,7 +75,10 @@ pub use class::{ClassList, ClassPreview, Conversion};
 pub use class_status::{ClassFacts, ClassStatus, CodedClass};
 pub use cluster::{Cluster, CreateInvite, Invite, Invited, Invites, Peer, SetPeer};
 pub use cluster_options::{ClusterOptions, SetClusterOptions};
-pub use contents::{ContentCoverage, Indexing, Snippet, SnippetMark, TRUNCATED_HEADER, TextInfo};
+pub use contents::{
+    ContentCoverage, Indexing, RetriedPage, Snippet, SnippetMark, TRUNCATED_HEADER, TextInfo,
+    UnreadableFile, UnreadablePage,
+};
 pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
 pub use disk::{DiskState, DiskStatus};
@@ -114,7 +117,7 @@ pub use quota::{QuotaReport, SetQuota};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};
-pub use search::{Hit, Holder, Mark, Marked, SearchPage, SearchState, Searched};
+pub use search::{Hit, Holder, Mark, Marked, Match, SearchPage, SearchState, Searched};
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{
     CreateShare, DropLimits, DropUsage, MovedFolder, RenamedFolder, ReplacedItem, RestoredPrefix,

@@ -26,6 +26,16 @@ pub struct SearchPage {
     /// Which contents the search covered. Omitted with `contents=false`, and by older peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<ContentCoverage>,
+    /// With `mode=best`, why a term that looks like a filter was searched as text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
+    /// With `mode=best`, the number of other users' homes that `homes=all` would add. Omitted if 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub other_homes: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// A search result.
@@ -65,6 +75,37 @@ pub struct Hit {
     /// With `fold=true`, the places that have this content, starting with this hit's own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub holders: Vec<Holder>,
+    /// With `mode=best`, how the hit matches.
+    #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
+    pub matched: Option<Match>,
+    /// The words of the query that a partial match lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+    /// With `mode=best`, true for a folder. Its key ends with `/`, and its CID may be empty.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub folder: bool,
+    /// With `mode=best`, a local file's own date if its upload recorded one, or else `modified`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_time: Option<String>,
+}
+
+/// How a hit matches the query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = SearchMatch)]
+pub enum Match {
+    /// The query is the name of the file or folder.
+    Name,
+    /// Every word occurs as typed, in the name, tags or text.
+    Text,
+    /// Every word occurs, some in another form or grouping.
+    Forms,
+    /// Every word occurs, some with a typo.
+    Typo,
+    /// Only some of the words occur.
+    Partial,
+    /// Only the media type matches.
+    Type,
 }
 
 /// A place that has the content of a search result.

@@ -5,12 +5,21 @@ use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::{Instant, PeerId, address, byte_count};
 use protocol_blocks::repair::{Scrub, ScrubSettings};
 use protocol_federation::catalog::ClusterRecord;
-use protocol_federation::search::{Query, SummaryQuery};
+use protocol_federation::search::{BEST_QUERY_BYTES_MAX, BestQuery, Query, SummaryQuery};
 use protocol_metadata::metadata::{Outcome, Refusal};
 
-/// The part of a query that is sent to other clusters has no condition that the query lacks.
+/// The part of a query that is sent to other clusters has no condition that the query lacks. The
+/// lenient parser accepts any text, and agrees with the strict one wherever that succeeds.
 pub fn check_query(input: &[u8]) -> bool {
-    let Ok(query) = Query::parse(&String::from_utf8_lossy(input)) else { return false };
+    let text = String::from_utf8_lossy(input);
+    let lenient = BestQuery::parse(&text);
+    assert_eq!(lenient.is_ok(), text.len() <= BEST_QUERY_BYTES_MAX);
+    let Ok(lenient) = lenient else { return false };
+    assert_eq!(lenient.clauses.is_empty(), text.trim().is_empty());
+    assert!(lenient.for_others().is_some() || lenient.to_query().for_others().is_none());
+    let plain = BestQuery::parse_plain(&text);
+    let Ok(query) = Query::parse(&text) else { return false };
+    assert_eq!(plain.map(|plain| plain.clauses).as_ref(), Ok(&query.clauses));
     drop(SummaryQuery::of(&query, |text| text.split(' ').map(str::to_owned).collect()));
     if let Some(Ok(remote)) = query.for_others().map(|text| Query::parse(&text)) {
         assert!(remote.clauses.iter().all(|clause| query.clauses.contains(clause)));

@@ -125,8 +125,8 @@ async fn through_cli(folder: &Path, url: &str) -> anyhow::Result<()> {
     ensure!(found.hits.len() == 1 && found.total == 1, "{found:?}");
     let more = shoal(folder, &[url], &["search", "noise", "--limit", "120"]).await?.expect(0)?;
     ensure!(more.out.lines().count() == 120 && more.err.contains("120 of 300"), "{}", more.err);
-    let wrong = shoal(folder, &[url], &["search", "a tagg:b"]).await?;
-    wrong.expect_one_line(&["at character 3", "tagg"])?.expect(2)?;
+    let wrong = shoal(folder, &[url], &["search", "a size:b"]).await?;
+    wrong.expect_one_line(&["at character 8", "expected a size"])?.expect(2)?;
     let unknown = shoal(folder, &[url], &["search", "a", "--cluster", "elsewhere"]).await?;
     unknown.expect_one_line(&["elsewhere"])?.expect(3)?;
     Ok(())

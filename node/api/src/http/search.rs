@@ -14,10 +14,10 @@ use protocol_api as api;
 use protocol_base::WallTime;
 use protocol_base::limits::{SEARCH_CLUSTERS_MAX, SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
 use protocol_federation::catalog::Reachability;
-use protocol_federation::search::Query as SearchQuery;
+use protocol_federation::search::{BestQuery, Clause, Condition, QueryError, Tier};
 use protocol_federation::text::Snippet;
-use protocol_metadata::metadata::Source;
 use protocol_metadata::metadata::friends::{self, Friend};
+use protocol_metadata::metadata::{Principal, Role, Source, SourceError, home};
 
 use super::documents::time_text;
 use crate::common::Api;
@@ -31,7 +31,8 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// Searches the local objects that the caller can see, and the published objects of other clusters.
 ///
 /// `q` accepts words, `prefix*`, `"a phrase"`, `-excluded`, `tag:NAME`, `tag:NAME=VALUE`, `type:`,
-/// `size:>1MB`, `taken:2024-07`, `owner:`, `bucket:` and `cluster:`. Longer words match with one or
+/// `size:>1MB`, `taken:2024-07`, `owner:`, `bucket:` and `cluster:`. Any other text is searched for.
+/// Longer words match with one or
 /// two typos. An empty `q` matches everything. Set `cluster` to a name or id to search one cluster,
 /// or `local` to search only this one.
 ///
@@ -42,10 +43,16 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// Name matches rank first. `contents=true` also sends the query to other clusters, which search
 /// their published documents. `contents=false` searches only names and tags.
 ///
+/// By default, or with `mode=plain`, every word must match. `mode=best` ranks names, folders and text
+/// in one list, and adds word forms, typos and partial matches. It leaves out other users' homes,
+/// except for what they shared, unless an administrator sets `homes=all` or names one with `bucket:`.
+///
 /// With `fold=true`, hits with equal content become one, whose `holders` name the places that have it.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
         ("contents" = Option<bool>, Query), ("fold" = Option<bool>, Query),
+        ("homes" = Option<String>, Query, description = "`own` or `all`; needs `mode=best`"),
+        ("mode" = Option<String>, Query, description = "`plain` or `best`"),
         ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
     responses((status = 200, body = api::SearchPage)))]
 pub(super) async fn find(
@@ -69,7 +76,10 @@ pub(super) async fn find(
     if limit == 0 {
         return Err(Failure::invalid("limit must be at least 1"));
     }
-    let parsed = SearchQuery::parse(&text).map_err(|error| Failure::invalid(error.to_string()))?;
+    let mode = Mode::parse(&mut params)?;
+    let invalid = |error: QueryError| Failure::invalid(error.to_string());
+    let query = BestQuery::parse(&text).map_err(invalid)?;
+    let operators = query.strict().clauses;
     let scope = match (local, cluster) {
         (false, None) => Scope::All,
         (true, None) => Scope::Local,
@@ -82,27 +92,93 @@ pub(super) async fn find(
     let begun = api.node.env().now();
     let read = move |state: &dyn Source| {
         let friends = if fold { friends::query::friends(state)? } else { Vec::new() };
-        Ok((Visible::to(state, &caller.principal)?, friends))
+        if mode == Mode::Best {
+            return Ok((own_shared_and_named(state, &caller.principal, &operators)?, friends));
+        }
+        Ok(((Visible::to(state, &caller.principal)?, 0), friends))
     };
-    let (visible, friends) = api.node.meta().read(GUARDED, read).await?;
-    let search = ContentSearch { query: parsed, scope, contents, page, fold };
-    let results = Box::pin(api.node.search_contents(visible, search)).await?;
-    let took = api.node.env().now().since(begun);
-    Ok(Json(document(results, &friends, page, millis(took))))
+    let ((visible, other_homes), friends) = api.node.meta().read(GUARDED, read).await?;
+    let notice = query.notice.clone();
+    let results = if mode == Mode::Plain {
+        let query = BestQuery::parse_plain(&text).map_err(invalid)?;
+        let search = ContentSearch { query, scope, contents, page, fold };
+        Box::pin(api.node.search_contents(visible, search)).await?
+    } else {
+        let search = ContentSearch { query, scope, contents, page, fold };
+        Box::pin(api.node.search_best(visible, search)).await?
+    };
+    let took_ms = millis(api.node.env().now().since(begun));
+    Ok(Json(api::SearchPage { took_ms, notice, other_homes, ..document(results, &friends, page) }))
 }
 
-fn document(
-    results: ContentResults,
-    friends: &[Friend],
-    page: Page,
-    took_ms: u64,
-) -> api::SearchPage {
+/// The valid combinations of the parameters `mode` and `homes`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Plain,
+    Best,
+    BestInAllHomes,
+}
+
+impl Mode {
+    fn parse(params: &mut Params) -> Result<Self, Failure> {
+        match (params.take("mode")?.as_deref(), params.take("homes")?.as_deref()) {
+            (None | Some("plain"), None) => Ok(Self::Plain),
+            (Some("best"), None | Some("own")) => Ok(Self::Best),
+            (Some("best"), Some("all")) => Ok(Self::BestInAllHomes),
+            (Some("best"), Some(_)) => Err(Failure::invalid("homes must be own or all")),
+            (None | Some("plain"), Some(_)) => Err(Failure::invalid("homes needs mode=best")),
+            (Some(_), _) => Err(Failure::invalid("mode must be plain or best")),
+        }
+    }
+}
+
+/// Like [`Visible::to`], but an administrator finds in other users' homes only what was shared with
+/// them. Also returns the number of homes that are not searched in full for that reason.
+pub(super) fn own_and_shared(
+    state: &dyn Source,
+    principal: &Principal,
+) -> Result<(Option<Visible>, u64), SourceError> {
+    own_shared_and_named(state, principal, &[])
+}
+
+/// Like [`own_and_shared`], and includes the homes that `clauses` ask for by name.
+fn own_shared_and_named(
+    state: &dyn Source,
+    principal: &Principal,
+    clauses: &[Clause],
+) -> Result<(Option<Visible>, u64), SourceError> {
+    if principal.user().role != Role::Admin {
+        return Ok((Visible::to(state, principal)?, 0));
+    }
+    let ordinary = principal.clone().without_privileges();
+    let mut buckets = Vec::new();
+    let mut left_out = 0;
+    for rights in principal.searchable_buckets(state)? {
+        let name = &rights.bucket().name;
+        let named = Clause { excludes: false, wanted: Condition::Bucket(name.to_string()) };
+        if home::is_private(state, name)?
+            && !clauses.contains(&named)
+            && let Some(given) = ordinary.rights(state, name)?
+            && given.base_access().is_none()
+        {
+            left_out += 1;
+            buckets.extend(given.is_searchable().then_some(given));
+        } else {
+            buckets.push(rights);
+        }
+    }
+    let finds_all = left_out == 0 && principal.may_find_all(state)?;
+    Ok(((!finds_all).then(|| Visible::of(buckets)), left_out))
+}
+
+fn document(results: ContentResults, friends: &[Friend], page: Page) -> api::SearchPage {
     let Searched { hits, total, clusters } = results.searched;
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
     let named = named(&clusters, hits.iter().map(|hit| hit.part).collect());
     let mut snippets = results.snippets.into_iter();
     let mut copies = results.copies.into_iter();
+    let mut matches = results.matches.into_iter();
     let holder = |found: &FoundHit| {
         let part = clusters.get(found.part)?;
         let friend = friends.iter().find(|friend| friend.cluster == part.cluster);
@@ -122,7 +198,12 @@ fn document(
         };
         let FoundHit { document, score, part, marks } = found;
         let part = clusters.get(part);
+        let ranked = matches.next();
         api::Hit {
+            folder: ranked.is_some() && document.size == 0 && document.key.ends_with('/'),
+            matched: ranked.as_ref().map(|ranked| match_of(ranked.tier)),
+            file_time: ranked.as_ref().and_then(|ranked| ranked.file_time).map(time_text),
+            missing: ranked.map(|ranked| ranked.missing).unwrap_or_default(),
             cluster: part.map(|part| part.name.clone()).unwrap_or_default(),
             cluster_id: part.map(|part| part.cluster.to_string()).unwrap_or_default(),
             bucket: document.bucket,
@@ -146,7 +227,6 @@ fn document(
         hits: hits.into_iter().map(hit).collect(),
         clusters: named.into_iter().map(searched_of).collect(),
         clusters_total: clusters.len() as u64,
-        took_ms,
         contents: results.coverage.map(|coverage| api::ContentCoverage {
             pending: coverage.pending,
             indexed_buckets: coverage.indexed_buckets,
@@ -155,6 +235,18 @@ fn document(
             unasked_clusters: coverage.unasked_clusters,
             skipped: coverage.skipped,
         }),
+        ..api::SearchPage::default()
+    }
+}
+
+const fn match_of(tier: Tier) -> api::Match {
+    match tier {
+        Tier::Name => api::Match::Name,
+        Tier::Text => api::Match::Text,
+        Tier::Forms => api::Match::Forms,
+        Tier::Typo => api::Match::Typo,
+        Tier::Partial => api::Match::Partial,
+        Tier::Type => api::Match::Type,
     }
 }
 

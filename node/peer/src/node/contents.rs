@@ -3,11 +3,14 @@
 use node_runtime::env::Env;
 use node_services::index::Visible;
 use protocol_base::Fault;
+use protocol_federation::search::BestQuery;
 use protocol_federation::text::Text;
 use protocol_metadata::metadata::{BucketName, ObjectName, ObjectVersion};
 
 use super::Node;
-use crate::search::{ContentResults, ContentSearch, IndexingStatus, TextStatus};
+use crate::search::{
+    ContentResults, ContentSearch, IndexingStatus, TextStatus, UnreadablePage, UnreadableQuery,
+};
 
 impl<E: Env> Node<E> {
     /// Like [`Self::search_within`]. Hits inside documents follow the hits in names.
@@ -23,6 +26,16 @@ impl<E: Env> Node<E> {
         self.search.search(&self.subsystems.search, &self.catalogs, visible, search).await
     }
 
+    /// Like [`Self::search_contents`], as one ranked list that includes approximate matches.
+    #[doc(hidden)]
+    pub async fn search_best(
+        &self,
+        visible: Option<Visible>,
+        search: ContentSearch<BestQuery>,
+    ) -> Result<ContentResults, Fault> {
+        self.search.search_best(&self.subsystems.search, &self.catalogs, visible, search).await
+    }
+
     /// Returns how far this peer has indexed the contents of the `visible` objects.
     ///
     /// # Errors
@@ -34,6 +47,12 @@ impl<E: Env> Node<E> {
         bucket: Option<BucketName>,
     ) -> Result<IndexingStatus, Fault> {
         self.search.indexing_status(&self.subsystems.search, visible, bucket).await
+    }
+
+    /// Returns one page of the files whose text could not be read.
+    #[doc(hidden)]
+    pub async fn unreadable(&self, query: UnreadableQuery) -> Result<UnreadablePage, Fault> {
+        self.search.unreadable(&self.subsystems.search, query).await
     }
 
     /// Returns whether a version's contents are searchable. The caller checks the right to read it.

@@ -15,13 +15,13 @@ use tokio::sync::SemaphorePermit;
 
 use super::names::without_removed;
 use super::run::SearchRun;
-use super::{ContentResults, FoundHit, admit};
+use super::{ContentResults, FoundHit, HitMatch, admit};
 
 /// Copies listed per hit.
 const COPIES_MAX: usize = 16;
 
 /// Hits with equal content, best first.
-type Group = Vec<(FoundHit, Option<Snippet>)>;
+type Group = Vec<(FoundHit, Option<Snippet>, Option<HitMatch>)>;
 
 impl<E: Env> SearchRun<'_, E> {
     pub(super) async fn find_folded(
@@ -46,17 +46,18 @@ impl<E: Env> SearchRun<'_, E> {
         };
         for mut group in groups.into_iter().skip(page.after).take(page.limit) {
             let score = group[0].0.score;
-            let is_remote = |(hit, _): &(FoundHit, _)| hit.document.listed.is_some();
+            results.matches.extend(group[0].2.take());
+            let is_remote = |(hit, ..): &(FoundHit, _, _)| hit.document.listed.is_some();
             if !is_last && group.iter().all(is_remote) {
                 let local = self.local_copy(&group[0].0).await?;
-                group.extend(local.map(|hit| (hit, None)));
+                group.extend(local.map(|hit| (hit, None, None)));
             }
             // A stranger can list any CID under any name, so it must not hide a trusted holder.
-            group.sort_by_key(|(hit, _)| self.distance(hit));
-            let (hit, snippet) = group.remove(0);
+            group.sort_by_key(|(hit, ..)| self.distance(hit));
+            let (hit, snippet, _) = group.remove(0);
             results.searched.hits.push(FoundHit { score, ..hit });
             results.snippets.push(snippet);
-            results.copies.push(group.into_iter().map(|(copy, _)| copy).collect());
+            results.copies.push(group.into_iter().map(|(copy, ..)| copy).collect());
         }
         self.add_holders(&mut results).await?;
         Ok(results)
@@ -70,7 +71,9 @@ impl<E: Env> SearchRun<'_, E> {
         let _permit = self.search.running.acquire().await;
         let own = self.own.clone();
         let visible = self.visible.clone();
-        let query = self.request.query.clone();
+        // A ranked list does not require every word.
+        let strict = self.ranking.as_ref().map(|ranking| ranking.query.strict());
+        let query = strict.unwrap_or_else(|| self.request.query.clone());
         let cid = hit.document.cid.clone();
         let search = move || guarded(|| own.search_root(visible.as_ref(), &query, &cid));
         let found = self.context.env.compute(search).await?;
@@ -119,13 +122,14 @@ impl<E: Env> SearchRun<'_, E> {
 fn take_groups(results: &mut ContentResults) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     let mut positions = BTreeMap::new();
+    let mut matches = results.matches.drain(..);
     for (hit, snippet) in results.searched.hits.drain(..).zip(results.snippets.drain(..)) {
         let position = *positions.entry(hit.document.cid.clone()).or_insert(groups.len());
         if position < groups.len() && hit.document.size > 0 {
             results.searched.total = results.searched.total.saturating_sub(1);
-            groups[position].push((hit, snippet));
+            groups[position].push((hit, snippet, matches.next()));
         } else {
-            groups.push(vec![(hit, snippet)]);
+            groups.push(vec![(hit, snippet, matches.next())]);
         }
     }
     groups

@@ -2,8 +2,10 @@
 //!
 //! Results come from local indexes and report the age of each cluster's data, so a hit does not
 //! prove that an object still exists. Clusters whose catalogs are too large to store are queried in
-//! parallel (see `remote`). `contents` adds the hits inside documents.
+//! parallel (see `remote`). `contents` adds the hits inside documents, and `best` ranks all
+//! sources in one list.
 
+mod best;
 mod contents;
 mod context;
 mod fold;
@@ -15,6 +17,7 @@ mod photos;
 mod progress;
 mod public;
 mod remote;
+mod remote_best;
 mod remote_cache;
 mod remote_contents;
 mod remote_hits;
@@ -35,16 +38,17 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use self::contents::ContentState;
 use self::progress::IndexProgress;
 use self::remote::RemoteResults;
+use self::remote_best::RemoteBest;
 use self::remote_cache::RemoteCache;
 
 pub(crate) use contents::run_content_indexer;
-pub use contents::{IndexingStatus, TextStatus};
+pub use contents::{IndexingStatus, TextStatus, UnreadableFile, UnreadablePage, UnreadableQuery};
 pub(crate) use context::SearchContext;
 pub(crate) use indexer::run_indexer;
 pub(crate) use metrics::{ContentMetrics, IndexerMetrics, SearchMetrics};
 pub(crate) use public::PublicIndex;
 pub use remote::QueryOutcome;
-pub use results::{ContentResults, Coverage, FoundHit, Part, Searched};
+pub use results::{ContentResults, Coverage, FoundHit, HitMatch, Part, Searched};
 pub use run::ContentSearch;
 pub use scope::{ContentScope, Scope};
 
@@ -68,6 +72,7 @@ pub struct Search {
     running: Arc<Semaphore>,
     open: Arc<Semaphore>,
     remote_names: Arc<RemoteCache<RemoteResults>>,
+    remote_best: Arc<RemoteCache<RemoteBest>>,
     contents: Option<ContentIndex>,
     content_state: Arc<ContentState>,
 }
@@ -81,6 +86,7 @@ impl Search {
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             open: Arc::new(Semaphore::new(OPEN_MAX)),
             remote_names: Arc::default(),
+            remote_best: Arc::default(),
             contents: None,
             content_state: Arc::default(),
         }

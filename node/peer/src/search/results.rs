@@ -6,6 +6,7 @@ use node_services::index::Document;
 use protocol_api::Mark;
 use protocol_base::{ClusterId, WallTime};
 use protocol_federation::catalog::{ClusterStatus, Reachability};
+use protocol_federation::search::Tier;
 use protocol_federation::text::Snippet;
 
 use super::QueryOutcome;
@@ -74,6 +75,20 @@ pub struct ContentResults {
     pub copies: Vec<Vec<FoundHit>>,
     /// `None` if only names were asked for.
     pub coverage: Option<Coverage>,
+    /// One entry for each hit of a ranked list. Otherwise empty.
+    pub matches: Vec<HitMatch>,
+}
+
+/// What a ranked list adds to a hit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HitMatch {
+    pub tier: Tier,
+    /// The words that a partial match lacks.
+    pub missing: Vec<String>,
+    /// Whether the document's text matches.
+    pub in_body: bool,
+    /// The date that the file view shows. Only local files have one.
+    pub file_time: Option<WallTime>,
 }
 
 /// What a search of contents may have missed. It counts only what the caller may read, and honours

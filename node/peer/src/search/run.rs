@@ -7,13 +7,13 @@ use node_runtime::env::Env;
 use node_services::index::{Index, Page, SearchResults, Visible};
 use node_services::meta::Freshness;
 use protocol_base::limits::{SEARCH_DEPTH_MAX, SEARCH_HITS_MAX};
-use protocol_base::{ClusterId, Fault, Kind, WallTime};
+use protocol_base::{ClusterId, Fault, Instant, Kind, WallTime};
 use protocol_federation::search::Query;
-use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::{friends, query};
 use tokio::sync::SemaphorePermit;
 use tracing::warn;
 
+use super::best::Ranking;
 use super::contents::{BucketSelection, CoveredBuckets};
 use super::highlight::highlight;
 use super::progress::IndexStatus;
@@ -26,8 +26,8 @@ use crate::federation::Catalogs;
 
 /// A request for one page of hits.
 #[derive(Clone, Debug)]
-pub struct ContentSearch {
-    pub query: Query,
+pub struct ContentSearch<Q = Query> {
+    pub query: Q,
     pub scope: Scope,
     pub contents: ContentScope,
     pub page: Page,
@@ -48,8 +48,11 @@ pub(super) struct SearchRun<'a, E: Env> {
     pub(super) is_continued: bool,
     pub(super) own: Index,
     /// `None` if only names are searched.
-    buckets: Option<CoveredBuckets>,
+    pub(super) buckets: Option<CoveredBuckets>,
+    /// `None` for a plain search.
+    pub(super) ranking: Option<Ranking>,
     here: Part,
+    begun: Instant,
 }
 
 impl Search {
@@ -67,6 +70,19 @@ impl Search {
         visible: Option<Visible>,
         request: ContentSearch,
     ) -> Result<ContentResults, Fault> {
+        let open = admit(&self.open)?;
+        let run = self.begin(context, catalogs, visible, request).await?;
+        Box::pin(run.finish(open)).await
+    }
+
+    /// Validates a request, and selects its clusters and buckets.
+    pub(super) async fn begin<'a, E: Env>(
+        &'a self,
+        context: &'a SearchContext<E>,
+        catalogs: &'a Catalogs,
+        visible: Option<Visible>,
+        request: ContentSearch,
+    ) -> Result<SearchRun<'a, E>, Fault> {
         let page = request.page;
         let own = self.index.clone().ok_or_else(no_index)?;
         if page.after >= SEARCH_DEPTH_MAX || !(1..=SEARCH_HITS_MAX).contains(&page.limit) {
@@ -76,8 +92,7 @@ impl Search {
             );
             return Err(Fault::new(Kind::Invalid, detail));
         }
-        let open = admit(&self.open)?;
-        let now = context.env.now();
+        let begun = context.env.now();
         let wall = context.env.wall();
         self.progress.prepare_search(&context.env).await;
         let selection = (request.contents != ContentScope::Off)
@@ -93,7 +108,7 @@ impl Search {
             select_clusters(&request.query, &request.scope, &here, &catalogs.known(), &friends)?;
         let buckets = buckets.map(|all| if wanted.own { all } else { CoveredBuckets::default() });
         let is_continued = page.after > 0;
-        let mut run = SearchRun {
+        Ok(SearchRun {
             search: self,
             context,
             catalogs,
@@ -104,21 +119,10 @@ impl Search {
             is_continued,
             own,
             buckets,
+            ranking: None,
             here,
-        };
-        let mut results = if run.request.fold {
-            Box::pin(run.find_folded(open)).await?
-        } else {
-            Box::pin(run.find(open)).await?
-        };
-        if let Err(err) = Box::pin(run.add_snippets(&mut results)).await {
-            warn!(%err, "cannot make snippets for search hits");
-        }
-        let took = context.env.now().since(now).as_micros();
-        context.metrics.searches.inc();
-        context.metrics.searches_micros.inc_by(u64::try_from(took).unwrap_or(u64::MAX));
-        results.searched = highlight(&context.env, run.request.query, results.searched).await;
-        Ok(results)
+            begun,
+        })
     }
 
     fn own_part<E: Env>(&self, context: &SearchContext<E>, name: String) -> Part {
@@ -132,8 +136,37 @@ impl Search {
 }
 
 impl<E: Env> SearchRun<'_, E> {
+    /// Returns the requested page, with snippets and highlights.
+    pub(super) async fn finish(
+        mut self,
+        open: SemaphorePermit<'_>,
+    ) -> Result<ContentResults, Fault> {
+        let context = self.context;
+        let mut results = if self.request.fold {
+            Box::pin(self.find_folded(open)).await?
+        } else {
+            Box::pin(self.find(open)).await?
+        };
+        if let Err(err) = Box::pin(self.add_snippets(&mut results)).await {
+            warn!(%err, "cannot make snippets for search hits");
+        }
+        if self.ranking.is_some() {
+            self.add_file_times(&mut results).await?;
+        }
+        let took = context.env.now().since(self.begun).as_micros();
+        context.metrics.searches.inc();
+        context.metrics.searches_micros.inc_by(u64::try_from(took).unwrap_or(u64::MAX));
+        let matcher = self.ranking.map(|ranking| ranking.matcher);
+        results.searched =
+            highlight(&context.env, self.request.query, matcher, results.searched).await;
+        Ok(results)
+    }
+
     /// Returns the requested page, without folding.
     pub(super) async fn find(&self, open: SemaphorePermit<'_>) -> Result<ContentResults, Fault> {
+        if let Some(ranking) = &self.ranking {
+            return Box::pin(self.find_best(ranking, open)).await;
+        }
         let own = self.own.clone();
         if let Some(buckets) = self.buckets.clone() {
             return Box::pin(self.search_names_and_contents(own, open, buckets)).await;
@@ -142,16 +175,22 @@ impl<E: Env> SearchRun<'_, E> {
         let snippets = vec![None; names.found.hits.len()];
         let (searched, snippets) = self.describe(names.found, snippets, &names.parts);
         self.note_used(&searched, searched.hits.len());
-        Ok(ContentResults { searched, snippets, copies: Vec::new(), coverage: None })
+        Ok(ContentResults {
+            searched,
+            snippets,
+            copies: Vec::new(),
+            coverage: None,
+            matches: Vec::new(),
+        })
     }
 
-    /// Lists the searched clusters, and links each hit to its own. `snippets` has one entry per hit.
-    pub(super) fn describe(
+    /// Lists the searched clusters, and links each hit to its own. `details` has one entry per hit.
+    pub(super) fn describe<T>(
         &self,
         found: SearchResults,
-        snippets: Vec<Option<Snippet>>,
+        details: Vec<T>,
         parts: &BTreeMap<ClusterId, QueryOutcome>,
-    ) -> (Searched, Vec<Option<Snippet>>) {
+    ) -> (Searched, Vec<T>) {
         let clusters: Vec<Part> = self
             .wanted
             .own
@@ -168,16 +207,16 @@ impl<E: Env> SearchRun<'_, E> {
             .collect();
         let total = found.total;
         let own = self.here.cluster;
-        let hits = found.hits.into_iter().zip(snippets).filter_map(|(hit, snippet)| {
+        let hits = found.hits.into_iter().zip(details).filter_map(|(hit, detail)| {
             let cluster = hit.document.listed.as_ref().map_or(own, |(cluster, _)| *cluster);
             // Skip hits from a cluster that was just evicted.
             let part = clusters.iter().position(|part| part.cluster == cluster)?;
             let hit =
                 FoundHit { document: hit.document, score: hit.score, part, marks: Vec::new() };
-            Some((hit, snippet))
+            Some((hit, detail))
         });
-        let (hits, snippets) = hits.unzip();
-        (Searched { hits, total, clusters }, snippets)
+        let (hits, details) = hits.unzip();
+        (Searched { hits, total, clusters }, details)
     }
 
     /// Marks the catalogs that produced the first `name_hits` hits as used.

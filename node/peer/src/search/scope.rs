@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use node_services::index::Document;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_federation::catalog::ClusterStatus;
 use protocol_federation::search::{Clause, Condition, Query};
@@ -38,6 +39,13 @@ pub(super) struct SelectedClusters {
     pub(super) others: Vec<ClusterStatus>,
     /// Whether `others` has every known cluster.
     pub(super) has_all_others: bool,
+}
+
+impl SelectedClusters {
+    pub(super) fn includes(&self, document: &Document) -> bool {
+        let is_selected = |(id, _)| self.others.iter().any(|known| known.cluster == id);
+        document.listed.map_or(self.own, is_selected)
+    }
 }
 
 /// Selects clusters by the scope and the query's cluster filters.

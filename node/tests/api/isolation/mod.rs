@@ -55,6 +55,11 @@ fn normalized(body: &str, names: &Names) -> String {
         document.retain(|field, _| !varying.contains(&field.as_str()));
         text = Value::Object(document).to_string();
     }
+    // A partial search hit echoes the word of the query that it lacks.
+    let missing = |word: &str| format!("\"missing\":[\"{word}\"");
+    if let Some((word, _)) = fill("$key", names).split_once('-') {
+        text = text.replace(&missing(word), &missing("$key"));
+    }
     let echoed = names.iter().filter(|(_, value)| value.len() > 8);
     let text = echoed.fold(text, |text, (name, value)| text.replace(value, name));
     text.replace(|c: char| c.is_ascii_digit() && body.contains("\"detail\""), "")

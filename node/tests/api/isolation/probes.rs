@@ -48,6 +48,8 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "month" => vec!["2024-07"],
         "cluster" if route.contains("/remote") => vec!["$user"],
         "large" | "contents" | "fold" => vec!["true"],
+        "mode" => vec!["best"],
+        "homes" => vec!["all"],
         "download" => vec![""],
         // These cannot select another user's data.
         "after"
@@ -184,9 +186,9 @@ pub(super) fn probes(method: &str, path: &str, operation: &Value) -> Vec<Probe> 
     for parameter in parameters {
         let name = parameter["name"].as_str().unwrap();
         let mut extended = Vec::new();
-        // `X-Shoal-Object` matters only with a block path, so combine it with the optional
-        // parameters too.
-        let with_path = optional.iter().filter(|_| name == "X-Shoal-Object");
+        // `X-Shoal-Object` matters only with a block path, and `mode` with a query, so combine
+        // them with the optional parameters too.
+        let with_path = optional.iter().filter(|_| matches!(name, "X-Shoal-Object" | "mode"));
         for mut probe in probes.iter().chain(with_path).cloned() {
             let line = probe.line.clone();
             for value in values(&route, name) {

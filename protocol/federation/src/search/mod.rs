@@ -16,9 +16,10 @@ mod summary_query;
 pub use backlog::Backlog;
 pub use contents::{
     ContentHit, ContentRequest, ContentResponse, ContentRoutes, ContentSummary,
-    ContentSummaryBuilder, ContentTerms, Prospect, SummaryDigest,
+    ContentSummaryBuilder, ContentTerms, HitSource, Prospect, RankedHit, Strength, SummaryDigest,
+    take_turns,
 };
-pub use query::{Clause, Condition, Query, QueryError};
+pub use query::{BEST_QUERY_BYTES_MAX, BestQuery, Clause, Condition, Query, QueryError, Tier};
 pub use route::route;
 pub use summaries::{Summaries, select_clusters};
 pub use summary::{Estimate, Statistics, Summary, SummaryBuilder, part_term};

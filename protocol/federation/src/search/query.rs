@@ -4,12 +4,16 @@
 //! negates a term. The filters `tag:`, `type:`, `size:`, `taken:`, `owner:`, `bucket:` and `cluster:`
 //! each test one property. Quotes make these characters literal. Tokenisation is left to the index.
 
+mod best;
+
 use core::fmt;
 
 use protocol_base::byte_count;
 use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 
 use crate::media::TakenRange;
+
+pub use best::{BEST_QUERY_BYTES_MAX, BestQuery, Tier};
 
 /// The variants of [`Condition`] are frozen, so `taken:` is a condition on a tag of this name. No
 /// object can have the tag, because its name has a control character.
@@ -120,6 +124,9 @@ impl Query {
     /// objects can match.
     #[must_use]
     pub fn for_others(&self) -> Option<String> {
+        if Self::parse(&self.text).is_err() {
+            return best::for_strict_parser(&self.text);
+        }
         let mut reader = QueryParser { rest: &self.text, at: 0 };
         let mut shared = String::new();
         loop {
@@ -145,6 +152,7 @@ impl Query {
     }
 }
 
+#[derive(Clone)]
 struct QueryParser<'a> {
     rest: &'a str,
     /// The offset of `rest`, in characters.

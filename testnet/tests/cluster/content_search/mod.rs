@@ -3,6 +3,7 @@
 mod indexing;
 mod model;
 mod photos;
+mod rereading;
 mod searching;
 
 use std::collections::BTreeSet;

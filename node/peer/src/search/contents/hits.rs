@@ -1,4 +1,5 @@
 //! Appends the hits inside documents to the hits in names: first local ones, then remote ones.
+//! Also gives the ranked list its view of the content index, and both lists their snippets.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use node_services::index::{
     ContentIndex, Document, Hit, Index, Page, SearchResults, Visible, guarded, snippet,
 };
 use node_services::meta::Freshness;
-use protocol_base::limits::SEARCH_DEPTH_MAX;
+use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_DEPTH_MAX};
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::ClusterStatus;
 use protocol_federation::search::{Backlog, Clause, Condition, Query};
@@ -21,9 +22,11 @@ use super::coverage::{CoveredBuckets, IndexView, IndexingStatus};
 use super::object::CurrentObject;
 use super::paging::{on_page, select};
 use super::state::IndexedBuckets;
+use crate::search::best::TextScope;
 use crate::search::names::NameResults;
 use crate::search::remote_cache::RemoteQueryKey;
 use crate::search::remote_contents::{RemoteContents, search_remote_contents};
+use crate::search::remote_hits::needs_text;
 use crate::search::run::SearchRun;
 use crate::search::updater::name_of;
 use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit, remote};
@@ -31,6 +34,9 @@ use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit,
 /// The reported score of every hit inside a document. Scores from different indexes are not
 /// comparable, and no name hit on any page scores less.
 const CONTENT_SCORE: f64 = 0.0;
+
+/// Texts are read until they total this many bytes, and then passed to a compute thread together.
+const SNIPPET_BATCH_BYTES: usize = 256 << 10;
 
 /// What this peer's content index adds to a page.
 #[derive(Default)]
@@ -54,7 +60,7 @@ impl<E: Env> SearchRun<'_, E> {
         let index = self.search.contents().filter(|_| !buckets.indexed.is_empty());
         let indexed_buckets = if index.is_some() { buckets.indexed.len() as u64 } else { 0 };
         let unindexed_buckets = buckets.total.saturating_sub(indexed_buckets);
-        let can_match_remotely = has_words(query) && query.for_others().is_some();
+        let can_match_remotely = self.has_words() && query.for_others().is_some();
         let others: &[ClusterStatus] = if can_match_remotely { &self.wanted.others } else { &[] };
         let asked = match self.request.contents {
             ContentScope::Everywhere => others.to_vec(),
@@ -97,7 +103,13 @@ impl<E: Env> SearchRun<'_, E> {
             unasked_clusters: others.len().saturating_sub(remote.parts.len()) as u64,
             skipped: local.skipped,
         };
-        Ok(ContentResults { searched, snippets, copies: Vec::new(), coverage: Some(coverage) })
+        Ok(ContentResults {
+            searched,
+            snippets,
+            copies: Vec::new(),
+            coverage: Some(coverage),
+            matches: Vec::new(),
+        })
     }
 
     async fn remote_contents(&self, clusters: Vec<ClusterStatus>) -> RemoteContents {
@@ -135,7 +147,7 @@ impl<E: Env> SearchRun<'_, E> {
         let counted = index.clone();
         let (progress, view) = self.compute(move || Ok((view.pending(&counted)?, view))).await?;
         let mut local = LocalContents { progress, ..LocalContents::default() };
-        if !is_searchable || !has_words(&query) {
+        if !is_searchable || !self.has_words() {
             return Ok(local);
         }
         let (hits, total) =
@@ -149,30 +161,100 @@ impl<E: Env> SearchRun<'_, E> {
         Ok(local)
     }
 
+    /// Returns whether the query asks for anything that a body can contain.
+    pub(in crate::search) fn has_words(&self) -> bool {
+        self.request.query.clauses.iter().any(needs_text)
+    }
+
+    fn text_view(&self) -> Option<(ContentIndex, IndexView)> {
+        let buckets = self.buckets.as_ref()?.indexed.clone();
+        let index = self.search.contents().filter(|_| !buckets.is_empty())?.clone();
+        Some((index, IndexView::new(self.search, self.context, self.visible.clone(), buckets)))
+    }
+
+    /// Returns the texts that a ranked list searches, and what they lack.
+    pub(in crate::search) async fn text_scope(&self) -> (Option<TextScope>, Option<Coverage>) {
+        let Some(buckets) = &self.buckets else { return (None, None) };
+        let mut coverage = Coverage { unindexed_buckets: buckets.total, ..Coverage::default() };
+        let Some((index, view)) = self.text_view() else { return (None, Some(coverage)) };
+        coverage.indexed_buckets = buckets.indexed.len() as u64;
+        coverage.unindexed_buckets = buckets.total.saturating_sub(coverage.indexed_buckets);
+        let excluded_buckets = view.excluded_buckets().iter().map(ToString::to_string).collect();
+        let scope = (view.has_searchable_bucket() && self.has_words())
+            .then(|| TextScope { index: index.clone(), excluded_buckets });
+        let progress = self.compute(move || view.pending(&index)).await;
+        coverage.pending = progress.as_ref().map_or(0, |progress| progress.counts.pending);
+        // An index that cannot be read is being rebuilt.
+        coverage.building = !progress.is_ok_and(|progress| !progress.building);
+        (scope, Some(coverage))
+    }
+
+    /// Counts the objects that gave no text. Cost: one pass over the index.
+    pub(in crate::search) async fn skipped_count(&self) -> Result<u64, Fault> {
+        let Some((index, view)) = self.text_view() else { return Ok(0) };
+        Ok(self.compute(move || view.progress(&index)).await?.counts.skipped)
+    }
+
+    /// Returns whether a document has a text that the caller may read and that passes `test`.
+    pub(in crate::search) async fn text_satisfies(
+        &self,
+        document: &Document,
+        test: impl FnOnce(&str) -> bool + Send + 'static,
+    ) -> Result<bool, Fault> {
+        let hit = Hit { document: document.clone(), score: CONTENT_SCORE };
+        let Some(mut object) = self.recheck(&[hit]).await?.pop().flatten() else {
+            return Ok(false);
+        };
+        let _permit = self.search.content_state.running.acquire().await;
+        let Some(text) = object.text(self.context).await? else { return Ok(false) };
+        Ok(self.context.env.compute(move || test(&text.body)).await)
+    }
+
     /// Adds the snippets of the local hits on a finished page.
     pub(in crate::search) async fn add_snippets(
         &self,
         page: &mut ContentResults,
     ) -> Result<(), Fault> {
         let has_texts = page.coverage.is_some_and(|coverage| coverage.indexed_buckets > 0);
-        if !has_texts || !has_words(&self.request.query) {
+        if !has_texts || !self.has_words() {
             return Ok(());
         }
         let _open = admit(&self.search.content_state.open)?;
         let hits = page.searched.hits.iter();
         let hits: Vec<Hit> =
             hits.map(|hit| Hit { document: hit.document.clone(), score: hit.score }).collect();
-        let objects = self.recheck(&hits).await?;
-        for ((hit, object), snippet) in hits.iter().zip(objects).zip(&mut page.snippets) {
-            let Some(mut object) = object else { continue };
-            *snippet = self.snippet_of(&mut object).await?;
-            if hit.score <= CONTENT_SCORE && !object.has_cached_text() {
-                // The cache has lost the text. Indexing the object again requests it.
-                self.context
-                    .meta
-                    .changed_contents()
-                    .objects
-                    .add(Backlog::Some([object.name].into()));
+        let mut objects = self.recheck(&hits).await?.into_iter().enumerate().peekable();
+        while objects.peek().is_some() {
+            // Take the permit first, so that waiting searches hold no text in memory.
+            let permit = Arc::clone(&self.search.content_state.running).acquire_owned().await;
+            let mut texts = Vec::new();
+            let mut bytes = 0;
+            while bytes < SNIPPET_BATCH_BYTES
+                && let Some((at, object)) = objects.next()
+            {
+                // A plain search does not know whether the text of a name match matches too.
+                let in_body = page.matches.get(at).map(|found| found.in_body);
+                let Some(mut object) = object.filter(|_| in_body != Some(false)) else { continue };
+                if let Some(text) = object.text(self.context).await? {
+                    bytes += text.body.len();
+                    texts.push((at, text));
+                } else if in_body.unwrap_or(hits[at].score <= CONTENT_SCORE)
+                    && !object.has_cached_text()
+                {
+                    // The cache has lost the text. Indexing the object again requests it.
+                    let lost = Backlog::Some([object.name].into());
+                    self.context.meta.changed_contents().objects.add(lost);
+                }
+            }
+            let cut = self.snippet_cutter();
+            let cut_all = move || {
+                let _permit = permit;
+                guarded(|| {
+                    Ok(Vec::from_iter(texts.iter().map(|(at, text)| (*at, cut(&text.body)))))
+                })
+            };
+            for (at, snippet) in self.context.env.compute(cut_all).await? {
+                page.snippets[at] = snippet;
             }
         }
         Ok(())
@@ -231,19 +313,18 @@ impl<E: Env> SearchRun<'_, E> {
         read.await
     }
 
-    async fn snippet_of(&self, object: &mut CurrentObject) -> Result<Option<Snippet>, Fault> {
-        // Take the permit first, so that waiting searches hold no text in memory.
-        let permit = Arc::clone(&self.search.content_state.running).acquire_owned().await;
-        let Some(text) = object.text(self.context).await? else { return Ok(None) };
-        let query = self.request.query.clone();
-        let find = move || {
-            let _permit = permit;
-            guarded(|| Ok(snippet(&query, &text.body)))
-        };
-        self.context.env.compute(find).await
+    fn snippet_cutter(&self) -> impl Fn(&str) -> Option<Snippet> + Send + 'static + use<E> {
+        let matcher = self.ranking.as_ref().map(|ranking| ranking.matcher.clone());
+        let mut query = self.request.query.clone();
+        // Every word of a text is compared with every clause.
+        query.clauses.truncate(SEARCH_CLAUSES_MAX);
+        move |body| match &matcher {
+            Some(matcher) => matcher.snippet(body),
+            None => snippet(&query, body),
+        }
     }
 
-    async fn compute<T: Send + 'static>(
+    pub(in crate::search) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Fault> {
@@ -259,14 +340,6 @@ fn degraded(err: Fault) -> Result<LocalContents, Fault> {
     warn!(%err, "cannot search the contents of documents");
     let progress = IndexingStatus { building: true, ..IndexingStatus::default() };
     Ok(LocalContents { progress, ..LocalContents::default() })
-}
-
-/// Returns whether the query asks for anything that a body can contain.
-fn has_words(query: &Query) -> bool {
-    query.clauses.iter().any(|Clause { excludes, wanted }| {
-        !excludes
-            && matches!(wanted, Condition::Word(_) | Condition::Prefix(_) | Condition::Phrase(_))
-    })
 }
 
 /// Returns a document's object if it is local, visible, unchanged and in an indexed bucket.

@@ -1,9 +1,10 @@
 //! Tests of query parsing and its error messages.
 
 use proptest::prelude::*;
+use protocol_base::Prng;
 use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 
-use super::{Clause, Condition, Query};
+use super::{BestQuery, Clause, Condition, Query};
 
 fn read(text: &str) -> Vec<(bool, Condition)> {
     let query = Query::parse(text).unwrap_or_else(|error| panic!("{text:?}: {error}"));
@@ -144,4 +145,41 @@ fn a_date_filter_is_validated_and_never_leaves_the_cluster() {
     assert_eq!(parse("oslo taken:2024").for_others(), None);
     assert_eq!(parse("oslo tag:\0taken=2024").for_others(), None);
     assert_eq!(parse("oslo -taken:2024").for_others().as_deref(), Some("oslo"));
+}
+
+#[test]
+fn unknown_syntax_is_text_and_older_clusters_get_it_quoted() {
+    for (text, words, shared) in [
+        ("Stone & Sons", "Stone|Sons", Some("Stone Sons")),
+        ("Re: boiler -10:30", "Re:|boiler", Some("\"Re:\" boiler -\"10:30\"")),
+        ("49,90 € -owner:ann", "49,90", Some("49,90")),
+        ("\"open type:pdf", "\"open", Some("\" open\" type:pdf")),
+        ("a & owner:ann", "a", None),
+        ("a cluster: home", "a|cluster:|home", None),
+        ("?!", "?!", None),
+    ] {
+        let query = BestQuery::parse(text).unwrap();
+        assert_eq!(query.words().collect::<Vec<_>>().join("|"), words);
+        assert_eq!(query.to_query().for_others().as_deref(), shared, "{text}");
+    }
+    let long = BestQuery::parse(&format!("{}-b", "a ".repeat(900))).unwrap().to_query();
+    assert_eq!(long.for_others(), Some(format!("{}-b", "a ".repeat(SEARCH_CLAUSES_MAX - 1))));
+}
+
+#[test]
+fn the_lenient_parser_extends_the_strict_one() {
+    let pieces: Vec<_> =
+        "a|é| | |-|*|\"|“|”|:|&|size:|1|tag:|owner:| -a -b -c -d -e".split('|').collect();
+    let mut prng = Prng::new(1);
+    for length in (0..20).cycle().take(5_000) {
+        let text: String = (0..length).map(|_| pieces[prng.index(pieces.len()).unwrap()]).collect();
+        let lenient = BestQuery::parse(&text).unwrap();
+        assert!(lenient.strict().clauses.len() <= SEARCH_CLAUSES_MAX, "{text}");
+        let plain = BestQuery::parse_plain(&text);
+        assert_eq!(plain.is_err(), lenient.notice.is_some(), "{text}");
+        if let Ok(strict) = Query::parse(&text) {
+            assert_eq!(plain.unwrap().clauses, strict.clauses, "{text}");
+            assert_eq!(lenient.for_others().is_some(), strict.for_others().is_some(), "{text}");
+        }
+    }
 }
