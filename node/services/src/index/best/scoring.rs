@@ -1,7 +1,7 @@
 //! The ranking formula. A score is the number of its band, plus a relevance below 1.
 //!
 //! Relevance is BM25, divided by the total weight of the query's words. The best texts also gain for
-//! words that come early or close together. The constants were chosen on CISI and NFCorpus.
+//! words that come early or close together. The constants were tuned on public test collections.
 
 use std::ops::Range;
 
@@ -13,6 +13,8 @@ use super::word::{Quality, Word};
 /// How fast repetitions stop counting, and how much length matters.
 const BM25_K1: f32 = 1.6;
 const BM25_B: f32 = 0.65;
+/// The worth of a form in a text that lacks the word as typed.
+const FORM_WEIGHT: f32 = 0.7;
 /// The worth of a related term or a typo, relative to the word itself.
 const DISTANT_WEIGHT: f32 = 0.2;
 /// The worth of a match in a tag or a long path. A short path adds up to as much again.
@@ -167,7 +169,8 @@ impl Scorer {
         };
         let brevity = 1.0 + SHORT_PATH_TERMS / (SHORT_PATH_TERMS + path as f32);
         let name = (worth(posting.name) * brevity).max(worth(posting.tags));
-        let count = f32::from(posting.close) + DISTANT_WEIGHT * f32::from(posting.distant);
+        let form = if posting.body == Quality::Exact { 1.0 } else { FORM_WEIGHT };
+        let count = form * f32::from(posting.close) + DISTANT_WEIGHT * f32::from(posting.distant);
         let media_type = MEDIA_TYPE_WEIGHT * f32::from(posting.in_media_type);
         let [close, distant] = self.weights[number];
         let weight = if posting.quality() >= Quality::Form { close } else { distant };
