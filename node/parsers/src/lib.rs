@@ -1,9 +1,10 @@
-//! The daemon's parsers of settings, local files, media headers and router responses. They are apart from their
-//! callers so that the fuzz targets build without the storage engine or the network stack.
+//! The daemon's parsers of settings, local files, media headers, search terms and router responses. They are
+//! apart from their callers so that the fuzz targets build without the storage engine or the network stack.
 //!
 //! This crate is internal; programs depend on `node`.
 
 pub mod disk_list;
+pub mod groupings;
 pub mod log_filter;
 pub mod media;
 pub mod media_type;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 
+use node_parsers::groupings::pattern::Cursor;
 use protocol_api::{Mark, Marked};
 use protocol_federation::search::{Clause, Condition, Query, Tier};
 use protocol_federation::text::Snippet;
 
 use super::matcher::{Compiled, Matcher};
-use super::pattern::Cursor;
 use super::scoring::Band;
 use super::word::Quality;
 use crate::index::contents::{BestWindow, Normalizer, WordRanges, excerpt};
@@ -48,7 +48,7 @@ impl<'a> Scanner<'a> {
         }
         for (number, spelling) in self.query.spellings.iter().enumerate() {
             let Some(edges) = spelling.pattern.edges.get(term) else { continue };
-            let cursor = self.cursors.entry(number).or_insert_with(Cursor::new);
+            let cursor = self.cursors.entry(number).or_insert_with(Cursor::default);
             if let Some(start) = cursor.step(edges, position, bytes.start) {
                 let quality = spelling.quality;
                 let found = |&word| Match { word, quality, bytes: start..bytes.end };

@@ -5,13 +5,14 @@ use std::fmt;
 use std::ops::Range;
 
 use frostem::Algorithm;
+use node_parsers::groupings;
+use node_parsers::groupings::pattern::Pattern;
 use node_runtime::env::Opaque;
 use protocol_federation::search::{BestQuery, Condition, Query};
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::pattern::Pattern;
+use super::language;
 use super::word::{Quality, Word};
-use super::{groupings, language};
 use crate::index::contents::WordRanges;
 use crate::index::parts::is_unspaced;
 use crate::index::{Words, body_terms};
@@ -175,7 +176,7 @@ impl Compiled {
         let has_digit = |(range, _): &Placed| text[range.clone()].contains(char::is_numeric);
         for run in (1..=DATE_WORDS_MAX).flat_map(|length| placed.windows(length)) {
             if run.iter().any(has_digit) {
-                self.add_grouping(run, || groupings::date(text_of(run)));
+                self.add_grouping(run, || groupings::date(text_of(run), body_terms));
             }
         }
         for run in placed.chunk_by(|a, b| has_digit(a) && has_digit(b)) {
@@ -183,7 +184,7 @@ impl Compiled {
             let parts = [run, &run[1..], &run[..run.len() - 1]].into_iter().chain(run.chunks(1));
             for part in parts.filter(|part| part.first().is_some_and(has_digit)) {
                 let has_plus = text[..part[0].0.start].ends_with('+');
-                self.add_grouping(part, || groupings::number(text_of(part), has_plus));
+                self.add_grouping(part, || groupings::number(text_of(part), has_plus, body_terms));
             }
         }
         // An IBAN may have groups without a digit.
@@ -191,7 +192,7 @@ impl Compiled {
         for run in placed.chunk_by(|a, b| is_group(a) && is_group(b)) {
             let run = &run[run.iter().position(has_digit).unwrap_or(run.len())..];
             if run.len() >= 4 {
-                self.add_grouping(run, || groupings::number(text_of(run), false));
+                self.add_grouping(run, || groupings::number(text_of(run), false, body_terms));
             }
         }
         for run in placed.chunk_by(|a, b| matches!(&text[a.0.end..b.0.start], "-" | "'" | "’")) {
@@ -200,7 +201,7 @@ impl Compiled {
             self.add_grouping(run, || (run.len() > 1).then_some(joined));
         }
         for word in placed.chunks(1).filter(|_| placed.len() <= KEYWORDS_MAX) {
-            self.add_grouping(word, || groupings::halves(text_of(word)));
+            self.add_grouping(word, || groupings::halves(text_of(word), body_terms));
         }
     }
 

@@ -11,11 +11,9 @@
 //!    query. The layout of segments therefore cannot change the rounding.
 
 mod filters;
-mod groupings;
 mod highlight;
 mod language;
 mod matcher;
-mod pattern;
 mod postings;
 mod ranking;
 mod run;

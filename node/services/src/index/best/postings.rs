@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use node_parsers::groupings::pattern::{Cursor, END, Pattern, START, STATES};
 use tantivy::postings::{Postings, TermInfo};
 use tantivy::schema::IndexRecordOption::{Basic, WithFreqs, WithFreqsAndPositions};
 use tantivy::{BitSet, DocId, InvertedIndexReader};
 
-use super::pattern::{Cursor, END, Pattern, START, STATES};
 use super::word::Word;
 use crate::index::contents::reaches;
 
@@ -95,7 +95,7 @@ pub(super) fn count_pattern(
             }
         }
         found.sort_by_key(|(position, _)| *position);
-        let mut cursor = Cursor::new();
+        let mut cursor = Cursor::default();
         let ends = found.iter().map(|(at, edges)| u32::from(cursor.step(edges, *at, 0).is_some()));
         counts.push((doc, ends.sum()));
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::rc::Rc;
 
+use node_parsers::groupings::pattern::Cursor;
 use tantivy::fieldnorm::FieldNormReader;
 use tantivy::postings::TermInfo;
 use tantivy::query::Weight;
@@ -13,7 +14,6 @@ use tantivy::{BitSet, DocId, SegmentReader};
 
 use super::filters::matching;
 use super::matcher::Compiled;
-use super::pattern::Cursor;
 use super::postings::{Counts, count_pattern, count_term, for_each_candidate};
 use super::vocabulary::Infixes;
 use super::word::Quality;
@@ -170,7 +170,7 @@ impl Pass<'_> {
                 None => count_pattern(&index, &spelling.pattern, &self.segment.visible)?,
             };
             let count_in = |tokens: &[Token]| {
-                let mut cursor = Cursor::new();
+                let mut cursor = Cursor::default();
                 let edges = &spelling.pattern.edges;
                 let step = |it: &Token| cursor.step(edges.get(&it.text)?, it.position, 0);
                 tokens.iter().filter_map(step).count()

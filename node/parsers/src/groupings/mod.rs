@@ -1,9 +1,13 @@
 //! The other ways to write a date, an amount, a phone number, an identifier or a compound.
 
+pub mod pattern;
+
 use std::ops::RangeInclusive;
 
-use super::pattern::Pattern;
-use crate::index::body_terms;
+use self::pattern::Pattern;
+
+/// Splits a text into the terms of the index.
+pub type Tokenizer = fn(&str) -> Vec<String>;
 
 /// The length of an identifier that matches in any grouping. An IBAN has up to 34 characters.
 const IDENTIFIER_BYTES: RangeInclusive<usize> = 5..=40;
@@ -37,9 +41,9 @@ fn is_digits(text: &str) -> bool {
 }
 
 /// Returns the spellings of a date, if all of `text` is one.
-pub(super) fn date(text: &str) -> Option<Pattern> {
+pub fn date(text: &str, tokenize: Tokenizer) -> Option<Pattern> {
     let fillers = list(DATE_FILLERS);
-    let terms = body_terms(text);
+    let terms = tokenize(text);
     if fillers.contains(terms.first()?) {
         return None;
     }
@@ -107,8 +111,8 @@ fn parse_date((year, month, day): (&str, &str, &str)) -> Option<(usize, usize, u
 }
 
 /// Returns the other groupings of a text with digits. `has_plus` says that a `+` precedes it.
-pub(super) fn number(text: &str, has_plus: bool) -> Vec<Pattern> {
-    let groups = body_terms(&text.replace("(0)", " "));
+pub fn number(text: &str, has_plus: bool, tokenize: Tokenizer) -> Vec<Pattern> {
+    let groups = tokenize(&text.replace("(0)", " "));
     let joined = groups.concat();
     if !joined.is_ascii() || joined.len() > *IDENTIFIER_BYTES.end() {
         return Vec::new();
@@ -153,8 +157,8 @@ pub(super) fn number(text: &str, has_plus: bool) -> Vec<Pattern> {
 }
 
 /// Returns the ways to write a word as two, such as `e-mail` and `tax payer`.
-pub(super) fn halves(text: &str) -> Option<Pattern> {
-    let word = body_terms(text).concat();
+pub fn halves(text: &str, tokenize: Tokenizer) -> Option<Pattern> {
+    let word = tokenize(text).concat();
     if !IDENTIFIER_BYTES.contains(&word.len()) || !word.bytes().all(|it| it.is_ascii_lowercase()) {
         return None;
     }

@@ -4,22 +4,22 @@
 
 use std::collections::BTreeMap;
 
-pub(super) const STATES: usize = 64;
-pub(super) const START: usize = 0;
-pub(super) const END: usize = STATES - 1;
+pub const STATES: usize = 64;
+pub const START: usize = 0;
+pub const END: usize = STATES - 1;
 
 /// A transition from one state to a greater one.
-pub(super) type Edge = (usize, usize);
+pub type Edge = (usize, usize);
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Pattern {
-    pub(super) edges: BTreeMap<String, Vec<Edge>>,
+pub struct Pattern {
+    pub edges: BTreeMap<String, Vec<Edge>>,
     last_state: usize,
 }
 
 impl Pattern {
     /// Accepts every way to split ASCII text of fewer than [`STATES`] bytes into terms.
-    pub(super) fn any_grouping(text: &str) -> Self {
+    pub fn any_grouping(text: &str) -> Self {
         let mut pattern = Self { last_state: text.len(), ..Self::default() };
         for from in 0..text.len() {
             for to in from + 1..=text.len() {
@@ -30,7 +30,7 @@ impl Pattern {
     }
 
     /// Also accepts one term from each of `choices` in turn, if enough states are left.
-    pub(super) fn add(&mut self, choices: &[impl AsRef<[String]>]) {
+    pub fn add(&mut self, choices: &[impl AsRef<[String]>]) {
         let Some((last, leading)) = choices.split_last() else { return };
         if self.last_state + leading.len() >= END {
             return;
@@ -46,7 +46,7 @@ impl Pattern {
     }
 
     /// Also accepts exactly these terms.
-    pub(super) fn add_phrase(&mut self, terms: &[String]) {
+    pub fn add_phrase(&mut self, terms: &[String]) {
         self.add(&terms.chunks(1).collect::<Vec<_>>());
     }
 
@@ -56,7 +56,8 @@ impl Pattern {
 }
 
 /// The progress of a pattern through one text.
-pub(super) struct Cursor {
+#[derive(Debug)]
+pub struct Cursor {
     position: usize,
     /// The active states before and after the terms at `position`.
     before: u64,
@@ -65,14 +66,17 @@ pub(super) struct Cursor {
     starts: [[usize; STATES]; 2],
 }
 
-impl Cursor {
-    pub(super) fn new() -> Self {
+impl Default for Cursor {
+    fn default() -> Self {
         Self { position: 0, before: 0, after: 0, starts: [[0; STATES]; 2] }
     }
+}
 
+impl Cursor {
     /// Follows the edges of a term, and returns the offset of a match that the term completes.
     /// Positions must not decrease. Terms without edges may be left out.
-    pub(super) fn step(&mut self, edges: &[Edge], position: usize, offset: usize) -> Option<usize> {
+    #[inline]
+    pub fn step(&mut self, edges: &[Edge], position: usize, offset: usize) -> Option<usize> {
         if position != self.position {
             self.before = if position == self.position + 1 { self.after } else { 0 };
             self.after = 0;
