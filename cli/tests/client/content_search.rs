@@ -272,3 +272,22 @@ fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
     assert!(on_terminal(&f, &line).contains("shoal bucket set b --index-contents true"));
     assert!(!String::from_utf8_lossy(&f.run(&line).stderr).contains("not searched"));
 }
+
+#[test]
+fn unreadable_lists_and_retries_every_page() {
+    let f = Fixture::new();
+    let pages = [("one\u{1b}[2J", Some("cursor")), ("two", None)].map(|(key, next)| {
+        let file = json!({
+            "bucket": "b", "key": key, "reason": "damaged", "message": "it is damaged", "can_retry": true,
+        });
+        json!({ "files": [file], "retried": 2, "next": next, "building": false }).to_string()
+    });
+    let responses = [(200, pages[0].as_str()), (200, pages[1].as_str())];
+    f.peer.script("GET /api/v1/text-failures", &responses);
+    f.peer.script("POST /api/v1/text-failures/retry", &responses);
+    let listed = text(&f.run("unreadable b"));
+    assert!(listed.starts_with("b/one") && listed.ends_with("b/two: it is damaged\n"), "{listed}");
+    assert!(!listed.contains('\u{1b}'));
+    assert_eq!(json_of(&f.run("unreadable b --retry --json"))["retried"], 4);
+    assert_eq!(f.peer.requests_with("after=cursor"), 2);
+}

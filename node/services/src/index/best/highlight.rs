@@ -48,7 +48,7 @@ impl<'a> Scanner<'a> {
         }
         for (number, spelling) in self.query.spellings.iter().enumerate() {
             let Some(edges) = spelling.pattern.edges.get(term) else { continue };
-            let cursor = self.cursors.entry(number).or_insert_with(Cursor::default);
+            let cursor = self.cursors.entry(number).or_default();
             if let Some(start) = cursor.step(edges, position, bytes.start) {
                 let quality = spelling.quality;
                 let found = |&word| Match { word, quality, bytes: start..bytes.end };
