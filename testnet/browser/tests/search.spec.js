@@ -88,7 +88,15 @@ test("folders open as folders, and other homes take a choice", async ({
   await olaf.put(olaf.home, "Hush/Regatta Photos/start.txt", "Ready");
   await shareFromHome(olaf, "Hush/Regatta Photos/", runa, "read");
   await remote.put("club", "Regatta Photos/finish.txt", "Done", { publish: true });
-  await expect.poll(() => cluster.hitCount("regatta")).toBe(2);
+  // Sharing a folder gives it a marker.
+  const keys = async () => (await cluster.api("GET", "search?q=regatta")).hits.map((it) => it.key);
+  await expect
+    .poll(async () => (await keys()).sort())
+    .toEqual([
+      "Hush/Regatta Photos/",
+      "Hush/Regatta Photos/start.txt",
+      "Regatta Photos/finish.txt",
+    ]);
   const query = { q: "Regatta Photos" };
 
   await visitor.signIn("search", query, runa.token);
