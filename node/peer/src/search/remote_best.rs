@@ -69,7 +69,7 @@ impl RemoteBest {
     fn source(&self, document: &Document) -> HitSource {
         match document.listed {
             Some((cluster, _)) if self.friends.contains(&cluster) => HitSource::Friend(cluster),
-            Some((cluster, _)) => HitSource::Stranger(cluster),
+            Some((cluster, _)) => HitSource::NonFriend(cluster),
             None => HitSource::Local,
         }
     }

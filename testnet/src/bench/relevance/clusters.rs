@@ -79,7 +79,7 @@ impl Clusters {
                 let positions = found.hits.iter().map(|hit| position(&hit.key));
                 return positions.collect::<Option<_>>().context("a hit is not in the collection");
             }
-            // A cluster limits the time that it spends on strangers.
+            // A cluster limits the time that it spends on non-friends.
             ensure!(watch.elapsed() < STALL_TIMEOUT, "a cluster does not respond to {query:?}");
             progress("a cluster was busy or slow; repeating the search");
             pause(RETRY_PAUSE).await;

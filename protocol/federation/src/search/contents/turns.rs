@@ -19,7 +19,7 @@ pub enum HitSource {
     Local,
     /// A friend gives way only to hits that have every word.
     Friend(ClusterId),
-    Stranger(ClusterId),
+    NonFriend(ClusterId),
 }
 
 /// Reorders hits that are sorted by score. Each source's hits stay in order, and appending local hits
@@ -38,7 +38,7 @@ pub fn take_turns<T>(hits: Vec<(HitSource, T)>, tier: impl Fn(&T) -> Tier) -> Ve
         }
         if next.is_none() && first != HitSource::Local && leads(held(first)) {
             let other = waiting.iter().position(|(it, _)| *it != first);
-            next = other.filter(|at| matches!(first, HitSource::Stranger(_)) || is_complete(at));
+            next = other.filter(|at| matches!(first, HitSource::NonFriend(_)) || is_complete(at));
         }
         let Some((source, hit)) = waiting.remove(next.unwrap_or(0)) else { break };
         *places.entry(source).or_default() += 1;
@@ -51,13 +51,13 @@ pub fn take_turns<T>(hits: Vec<(HitSource, T)>, tier: impl Fn(&T) -> Tier) -> Ve
 mod tests {
     use super::{ClusterId, HitSource, Tier, take_turns};
 
-    /// `L` is local, `F` a friend and any other letter a stranger. Partial hits are in lower case.
+    /// `L` is local, `F` a friend and other letters are non-friends. Partial hits are in lower case.
     #[test]
     fn no_cluster_takes_over_the_list() {
         let source = |hit: u8| match hit.to_ascii_uppercase() {
             b'L' => HitSource::Local,
             b'F' => HitSource::Friend(ClusterId::from_bytes([0; 16])),
-            other => HitSource::Stranger(ClusterId::from_bytes([other; 16])),
+            other => HitSource::NonFriend(ClusterId::from_bytes([other; 16])),
         };
         let tier = |hit: &u8| if hit.is_ascii_lowercase() { Tier::Partial } else { Tier::Text };
         for (claimed, expected) in [
