@@ -12,6 +12,8 @@ pub struct Pattern {
     text: String,
     glob: GlobMatcher,
     directories_only: bool,
+    /// The subdirectory that matched paths are relative to.
+    base: Option<PathBuf>,
 }
 
 impl Pattern {
@@ -20,6 +22,12 @@ impl Pattern {
     pub fn for_tree(patterns: &[Self], root: &Path) -> Vec<Self> {
         let relative = patterns.iter().filter_map(|pattern| pattern.relative_to(root));
         patterns.iter().cloned().chain(relative).collect()
+    }
+
+    /// Returns the pattern for paths that are relative to a subdirectory of the tree.
+    #[must_use]
+    pub fn below(&self, directory: &str) -> Self {
+        Self { base: Some(directory.into()), ..self.clone() }
     }
 
     fn relative_to(&self, root: &Path) -> Option<Self> {
@@ -38,7 +46,9 @@ impl Pattern {
 
     /// Whether it matches this path, which is relative to the top of the tree.
     pub fn matches(&self, path: &Path, is_directory: bool) -> bool {
-        (is_directory || !self.directories_only) && self.glob.is_match(path)
+        let full = self.base.as_ref().map(|base| base.join(path));
+        (is_directory || !self.directories_only)
+            && self.glob.is_match(full.as_deref().unwrap_or(path))
     }
 }
 
@@ -60,6 +70,6 @@ impl FromStr for Pattern {
         };
         let glob = GlobBuilder::new(&glob).literal_separator(true).build();
         let glob = glob.map_err(|error| error.kind().to_string())?.compile_matcher();
-        Ok(Self { text: text.to_owned(), glob, directories_only: text.ends_with('/') })
+        Ok(Self { text: text.to_owned(), glob, directories_only: text.ends_with('/'), base: None })
     }
 }

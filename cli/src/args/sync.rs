@@ -25,6 +25,9 @@ pub(crate) struct SyncArgs {
     /// Copy changes, renames and deletions in both directions. A conflict keeps both files
     #[arg(long, conflicts_with_all = ["trust_source", "follow_symlinks", "preserve"])]
     pub(crate) two_way: bool,
+    /// With shoal:// as SRC, copy every bucket, share and pin that you can read into the directory DST
+    #[arg(long, conflicts_with_all = ["two_way", "watch"])]
+    pub(crate) all_buckets: bool,
     /// Profile for a remote SRC. That side then ignores `SHOAL_ENDPOINT`, `SHOAL_TOKEN` and the global options
     #[arg(long, value_name = "NAME")]
     pub(crate) from_profile: Option<String>,
@@ -91,11 +94,16 @@ pub(crate) fn rate(text: &str) -> Result<u64, String> {
 pub(crate) enum Location {
     Local(PathBuf),
     Remote(BucketPrefix),
+    /// A bare `shoal://`. An unset variable also produces it, so it needs `--all-buckets`.
+    Cluster,
 }
 
 impl Location {
     fn parse(argument: OsString) -> Result<Self, String> {
         let text = argument.to_string_lossy();
+        if text == SCHEME {
+            return Ok(Self::Cluster);
+        }
         if text.starts_with(SCHEME) {
             return argument.to_str().ok_or("the prefix is not UTF-8")?.parse().map(Self::Remote);
         }

@@ -8,7 +8,7 @@ use cli_base::output;
 use cli_base::pattern::Pattern;
 use cli_base::target::SCHEME;
 use cli_client::endpoint::Endpoints;
-use cli_sync::one_way::{Mirror, Route, SyncContext, SyncOptions, continuous};
+use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, continuous};
 use cli_sync::two_way::TwoWay;
 use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
@@ -28,13 +28,16 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
     let (remotes, patterns) = match &sides {
         Sides::Push { directory, to: remote } | Sides::Pull { from: remote, directory } => {
-            (vec![remote], Pattern::for_tree(&args.exclude, directory))
+            (vec![&remote.endpoints], Pattern::for_tree(&args.exclude, directory))
         }
-        Sides::Mirror { from, to } => (vec![from, to], args.exclude.clone()),
+        Sides::Mirror { from, to } => (vec![&from.endpoints, &to.endpoints], args.exclude.clone()),
+        Sides::AllBuckets { endpoints, root } => {
+            (vec![endpoints], Pattern::for_tree(&args.exclude, root))
+        }
     };
     let filter = &Filter { patterns, no_hidden: args.no_hidden };
-    for remote in remotes {
-        remote.endpoints.limit_bandwidth(args.limit_upload, args.limit_download);
+    for endpoints in remotes {
+        endpoints.limit_bandwidth(args.limit_upload, args.limit_download);
     }
     if args.two_way {
         return Box::pin(two_way(&sides, args, filter.clone(), report, options.json)).await;
@@ -77,6 +80,14 @@ async fn one_way(
     let report = shared.report;
     let (source, destination);
     let route = match sides {
+        Sides::AllBuckets { endpoints, root } => {
+            if args.preserve {
+                preserve::check_supported(endpoints).await?;
+            }
+            let sync = AllBuckets { endpoints, root, preserve: args.preserve, options: shared };
+            Box::pin(sync.run()).await?;
+            return report.summarize(json).map(ControlFlow::Break);
+        }
         Sides::Push { directory, to } => {
             destination = bind(to, directory, args).await?;
             let sync = context(args, &to.endpoints, directory, &destination, shared).await?;

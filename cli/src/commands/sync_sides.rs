@@ -26,6 +26,7 @@ pub(crate) enum Sides<'a> {
     Push { directory: &'a Path, to: Remote },
     Pull { from: Remote, directory: &'a Path },
     Mirror { from: Remote, to: Remote },
+    AllBuckets { endpoints: Endpoints, root: &'a Path },
 }
 
 impl<'a> Sides<'a> {
@@ -47,14 +48,23 @@ impl<'a> Sides<'a> {
                 "each remote side has a profile, so --endpoint, --token, --profile and --ca-cert apply to nothing; remove them",
             ));
         }
+        let endpoints = |profile: Option<&str>| match profile {
+            Some(name) => profile::endpoints(&ConnectionOptions::of_profile(name)),
+            None => profile::endpoints(options),
+        };
         let remote = |location: &BucketPrefix, profile: Option<&str>| {
-            let endpoints = match profile {
-                Some(name) => profile::endpoints(&ConnectionOptions::of_profile(name))?,
-                None => profile::endpoints(options)?,
-            };
-            Ok::<_, Fault>(Remote { endpoints, location: location.clone() })
+            Ok::<_, Fault>(Remote { endpoints: endpoints(profile)?, location: location.clone() })
         };
         match (&args.source, &args.destination) {
+            (Location::Cluster, Location::Local(root)) if args.all_buckets => {
+                Ok(Self::AllBuckets { endpoints: endpoints(from)?, root })
+            }
+            _ if args.all_buckets => {
+                Err(invalid("--all-buckets copies shoal:// to a local directory"))
+            }
+            (Location::Cluster, _) | (_, Location::Cluster) => Err(invalid(
+                "expected the name of a bucket after shoal://; to download every bucket, use --all-buckets",
+            )),
             (Location::Local(_), Location::Local(_)) => {
                 Err(invalid("both sides are local; write the remote one as shoal://BUCKET/PREFIX"))
             }

@@ -10,6 +10,7 @@ use cli_base::output::{self, Progress};
 use cli_base::pattern::Pattern;
 use cli_base::target::{BucketPrefix, Destination, Name};
 use cli_client::endpoint::Endpoints;
+use cli_client::home;
 use cli_client::metadata::{cid_of, read_for_update};
 use cli_client::request::Preconditions;
 use cli_transfer::filter::Filter;
@@ -45,6 +46,13 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Res
         None => {
             for path in args.paths.iter().take_while(|_| !report.is_stopped()) {
                 command.content(path).await.unwrap_or_else(|fault| report.fail(fault));
+            }
+            if output::is_terminal() && !json && report.status().is_ok() {
+                let home = home::fetch(endpoints, false).await.ok().and_then(|home| home.bucket);
+                report.warn(&format!(
+                    "stored without a name, so it is in no folder and search cannot find it; `shoal ls --pinned` lists it; to name it, upload it with `--to {}/`",
+                    home.as_deref().unwrap_or("BUCKET")
+                ));
             }
         }
     }

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod accounts;
+mod all_buckets;
 mod bucket_settings;
 mod car;
 mod changes;

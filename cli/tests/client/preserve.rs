@@ -76,3 +76,10 @@ fn malformed_attributes_and_level_1_fail_without_writing() {
         assert_exit(&f.run(&format!("{line} --preserve")), 4, "shoal cluster upgrade");
     }
 }
+
+#[test]
+fn a_restore_without_the_option_says_that_it_drops_the_dates() {
+    let f = fixture(2, &json!({ "mtime": "1000" }));
+    assert_exit(&f.run("sync shoal://b/p out"), 0, "--preserve restores");
+    assert!(f.run("sync shoal://b/p out").stderr.is_empty());
+}

@@ -8,7 +8,7 @@ use crate::{assert_exit, json as json_of, text};
 
 const PULL: &str = "sync --delete shoal://Shared/Trip in";
 
-fn share(id: &str, name: &str, key: &str) -> Value {
+pub(crate) fn share(id: &str, name: &str, key: &str) -> Value {
     json!({
         "id": id, "name": name, "bucket": "b", "key": key, "access": "write", "owner": "ann",
         "kind": if key.ends_with('/') { "folder" } else { "file" }, "moving": false,
@@ -20,7 +20,7 @@ fn receive(f: &Fixture, shares: &[Value]) {
 }
 
 /// Returns a peer that shares `b/p/` as `Trip`.
-fn trip() -> Fixture {
+pub(crate) fn trip() -> Fixture {
     let f = Fixture::new();
     f.remote(&["one", "two"]);
     receive(&f, &[share("7", "Trip", "p/"), share("8", "memo", "p/one")]);
@@ -32,11 +32,12 @@ fn a_share_is_given_listed_and_revoked() {
     let f = Fixture::new();
     let grant = json!({
         "id": "7", "bucket": "b", "key": "p/", "kind": "folder", "user": null, "group": "crew",
-        "access": "write", "creator": "ann", "created": "2026", "state": "active",
+        "access": "write", "creator": "ann", "created": "2026", "state": "active", "no_trash": true,
     });
     f.peer.script("POST /api/v1/file-grants", &[(200, &grant.to_string())]);
     let output = f.run("share create b/p/ --group crew --write");
     assert_eq!(text(&output), "gave @crew write access to b/p/ (share 7)\n");
+    assert_exit(&output, 0, "shoal bucket versioning enable b");
     let sent: Value = serde_json::from_str(&f.peer.recorded("POST")[0].body).unwrap();
     assert_eq!(sent, json!({ "bucket": "b", "key": "p/", "group": "crew", "access": "write" }));
 
@@ -184,4 +185,14 @@ fn hints_name_options_that_any_user_can_use() {
     let (status, body) = refused(404, "not_found", "user crew does not exist");
     f.peer.script("POST /api/v1/file-grants", &[(status, &body)]);
     assert_exit(&f.run("share create b/p/ --user crew"), 3, "for a group, use --group");
+}
+
+#[test]
+fn removing_a_user_names_the_shares_that_end() {
+    let f = Fixture::new();
+    let given = json!({ "shares": [{ "id": "7", "kind": "share", "bucket": "b", "key": "p/",
+        "recipient": "@crew", "giver": "ann", "active": true }] });
+    f.peer.script("GET /api/v1/users/ann/shares", &[(200, &given.to_string())]);
+    f.peer.script("DELETE /api/v1/users/ann", &[(200, "")]);
+    assert_exit(&f.run("user rm ann"), 0, "ended share 7 of b/p/ with @crew");
 }

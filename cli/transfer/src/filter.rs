@@ -14,6 +14,12 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// Returns the filter for paths that are relative to a subdirectory of the tree.
+    pub fn below(&self, directory: &str) -> Self {
+        let patterns = self.patterns.iter().map(|pattern| pattern.below(directory)).collect();
+        Self { patterns, no_hidden: self.no_hidden }
+    }
+
     /// Returns a filter that also excludes the state directory of `root`, if it has one.
     pub fn excluding_state(&self, root: &Path) -> Self {
         let mut filter = self.clone();

@@ -12,7 +12,7 @@ use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_client::shared::SharedPath;
-use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object, Versions};
+use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object, SharedItem, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -28,6 +28,8 @@ pub struct Folder {
     location: BucketPrefix,
     /// The share through which a sync reaches the folder, if the user named it as `Shared/NAME`.
     share: Option<Box<ShareBinding>>,
+    /// The relative keys of the objects that have another path locally, by that path.
+    aliases: BTreeMap<String, String>,
 }
 
 /// The part of an object's metadata that a sync holds in memory.
@@ -70,7 +72,20 @@ impl Folder {
         if !location.prefix.is_empty() && !location.prefix.ends_with('/') {
             location.prefix.push('/');
         }
-        Self { location, share: None }
+        Self { location, share: None, aliases: BTreeMap::new() }
+    }
+
+    /// Returns the folder of exactly this share. In that of a shared file, the file's key is empty.
+    pub fn of_share(share: SharedItem) -> Self {
+        Self::bound(ShareBinding::unrecorded(share))
+    }
+
+    fn bound(share: ShareBinding) -> Self {
+        Self { location: share.location(), share: Some(Box::new(share)), aliases: BTreeMap::new() }
+    }
+
+    pub fn with_aliases(self, aliases: BTreeMap<String, String>) -> Self {
+        Self { aliases, ..self }
     }
 
     /// Returns the real folder behind one in `Shared`, and any other folder as it is.
@@ -82,7 +97,7 @@ impl Folder {
         Box::pin(check_spelling(endpoints, &self.location.bucket)).await?;
         let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
         let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
-        Ok(Self { location: share.location(), share: Some(Box::new(share)) })
+        Ok(Self::bound(share))
     }
 
     pub fn share(&self) -> Option<&ShareBinding> {
@@ -128,6 +143,7 @@ impl Folder {
     /// Returns the full name of a listed object. Unlike [`Self::name`], this accepts a key that
     /// cannot be represented in a URL.
     pub fn listed_name(&self, relative: &str) -> Name {
+        let relative = self.aliases.get(relative).map_or(relative, String::as_str);
         Name {
             bucket: self.location.bucket.clone(),
             key: format!("{}{relative}", self.location.prefix),

@@ -1,6 +1,7 @@
 //! Counts and prints the outcomes of a command that handles many files.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use cli_base::failure::Failure;
@@ -37,6 +38,9 @@ struct Summary {
     omitted: Vec<String>,
     /// What a dry run would do.
     planned: Vec<PlannedAction>,
+    /// The subdirectory that is being synced, with a trailing slash, or empty.
+    #[serde(skip)]
+    prefix: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -59,6 +63,8 @@ pub struct Report {
     is_stopped: Cell<bool>,
     one_site_writes_before: u64,
     progress: RefCell<Option<Progress>>,
+    deleted_elsewhere: Cell<u64>,
+    warned: RefCell<BTreeSet<&'static str>>,
 }
 
 impl Report {
@@ -118,6 +124,24 @@ impl Report {
 
     pub fn warn(&self, text: &str) {
         self.print(|| output::warning(&self.summary.borrow().labelled(text)));
+    }
+
+    pub fn warn_once(&self, text: &'static str) {
+        if self.warned.borrow_mut().insert(text) {
+            self.warn(text);
+        }
+    }
+
+    /// Starts on the next subdirectory, in a command that syncs several.
+    pub fn enter(&self, directory: &str) {
+        let mut summary = self.summary.borrow_mut();
+        summary.prefix = format!("{directory}/");
+        self.deleted_elsewhere.set(summary.deleted);
+    }
+
+    /// Returns the number of deletions before the last [`Self::enter`].
+    pub fn deleted_elsewhere(&self) -> usize {
+        self.deleted_elsewhere.get().try_into().unwrap_or(usize::MAX)
     }
 
     pub fn skip(&self, what: &dyn Display, reason: &str) {
@@ -276,7 +300,8 @@ impl Summary {
 
     fn plan(&mut self, action: &'static str, path: &str) {
         if self.dry_run {
-            self.planned.push(PlannedAction { action, path: path.to_owned(), from: None });
+            let path = format!("{}{path}", self.prefix);
+            self.planned.push(PlannedAction { action, path, from: None });
         }
     }
 

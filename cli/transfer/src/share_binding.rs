@@ -49,6 +49,11 @@ pub struct ShareBinding {
 }
 
 impl ShareBinding {
+    pub(crate) fn unrecorded(share: SharedItem) -> Self {
+        let path = SharedPath { name: share.name.clone(), relative: String::new() };
+        Self { path, share, record: None, on_replacement: OnReplacement::Refuse }
+    }
+
     pub async fn open(
         endpoints: &Endpoints,
         path: SharedPath,

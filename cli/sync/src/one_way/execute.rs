@@ -138,8 +138,9 @@ impl<T: Transport> Execution<'_, T> {
 
     async fn review<'a>(&self, state: &SyncState<'a>) -> Result<Review<'a>, Fault> {
         let missing = self.transport.missing(state).await?;
-        let mut review =
-            Review { missing, deletions_max: self.options.max_delete, ..Review::default() };
+        let SyncOptions { report, max_delete, .. } = self.options;
+        let deletions_max = max_delete.map(|max| max.saturating_sub(report.deleted_elsewhere()));
+        let mut review = Review { missing, deletions_max, ..Review::default() };
         let Some(pass) = self.options.pass else { return Ok(review) };
         if state.delete && state.extraneous().next().is_some() {
             review.is_side_replaced = pass.is_side_replaced().await?;
@@ -244,12 +245,16 @@ impl<T: Transport> Execution<'_, T> {
                 (Veto::SideReplaced, Some(pass)) => distrust(pass.describe_replacement()),
                 (_, Some(pass)) => pass.describe_limit(count),
                 (_, None) => format!(
-                    "the number of deletions, {count}, exceeds --max-delete {}; list them with --dry-run and a higher limit",
+                    "the number of deletions, {}, exceeds --max-delete {}; list them with --dry-run and a higher limit",
+                    count + report.deleted_elsewhere(),
                     max_delete.unwrap_or_default()
                 ),
             };
             let spared = if deletions == count { "deleted" } else { "deleted or overwritten" };
-            report.fail(Fault::new(Kind::Conflict, format!("nothing was {spared}: {reason}")));
+            let place = self.lineage.required_identity.map(|_| self.lineage.destination);
+            let place = place.map(|place| format!(" in {place}")).unwrap_or_default();
+            report
+                .fail(Fault::new(Kind::Conflict, format!("nothing was {spared}{place}: {reason}")));
             // A full pass sees all held deletions at once, so they cannot slip through in batches.
             self.options.request_rescan();
         }

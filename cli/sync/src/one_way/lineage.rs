@@ -46,6 +46,8 @@ pub(crate) struct Lineage<'a> {
     options: SyncOptions<'a>,
     /// A bucket that another record shows to have had the destination's files.
     pub(crate) known_bucket: Option<String>,
+    /// The only source to accept, if the destination itself records where it came from.
+    pub(crate) required_identity: Option<&'a str>,
     /// False for a command that has no `--trust-source` and overwrites only with `--force`.
     pub(crate) checks_source: bool,
     stale_reads_before: u64,
@@ -61,6 +63,7 @@ impl<'a> Lineage<'a> {
             destination,
             options,
             known_bucket: None,
+            required_identity: None,
             checks_source: true,
             stale_reads_before: source.side().map_or(0, |side| side.endpoints.stale_reads()),
             is_accepted: Cell::new(false),
@@ -74,7 +77,9 @@ impl<'a> Lineage<'a> {
 
     /// Whether an earlier sync found objects in a source of this name.
     pub(crate) fn has_record(&self) -> bool {
-        self.known_bucket.is_some() || load(self.source, self.destination).bucket.is_some()
+        self.required_identity.is_some()
+            || self.known_bucket.is_some()
+            || load(self.source, self.destination).bucket.is_some()
     }
 
     /// Whether [`Self::inspect`] recorded the source as the one to expect from now on.
@@ -102,8 +107,15 @@ impl<'a> Lineage<'a> {
             }
             let recoveries = settings.map_or(0, |settings| settings.recoveries);
             let record = load(self.source, self.destination);
-            let is_known =
-                bucket.is_some() && (bucket == record.bucket || bucket == self.known_bucket);
+            let is_known = match self.required_identity {
+                // `Folder::check_share` has verified a share since the listing.
+                Some(required) => {
+                    side.folder.share().is_some() || bucket.as_deref() == Some(required)
+                }
+                None => {
+                    bucket.is_some() && (bucket == record.bucket || bucket == self.known_bucket)
+                }
+            };
             let is_listed = |it: &PathState<'_>| it.source.file().is_some() && is_file(it.path);
             let is_present = is_known
                 || state.paths.iter().any(is_listed)

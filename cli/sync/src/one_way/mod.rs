@@ -2,6 +2,7 @@
 //!
 //! `push`, `pull` and `mirror` list both sides and move the bytes, and `execute` connects them to the planner.
 
+mod all_buckets;
 mod baseline;
 mod compare;
 pub mod continuous;
@@ -29,6 +30,7 @@ use cli_transfer::scan::Scan;
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
 
+pub use self::all_buckets::AllBuckets;
 pub use self::mirror::Mirror;
 pub use self::pass::Pass;
 pub use self::route::Route;

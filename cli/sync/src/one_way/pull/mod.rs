@@ -13,7 +13,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use cli_base::failure::io_fault;
-use cli_base::output::Progress;
+use cli_base::output::{self, Progress};
 use cli_base::platform;
 use cli_base::target::{parents, split_cluster};
 use cli_client::metadata::customer_key_fault;
@@ -54,14 +54,7 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     let sync = SyncContext { options: SyncOptions { filter, ..sync.options }, ..sync };
     let mut lineage = lineage(sync);
     lineage.known_bucket = Baseline::load(sync).bucket_created;
-    let remote = Box::pin(pull(sync, &lineage, PullMode::Sync)).await?;
-    if sync.options.scope().is_none() && !sync.options.dry_run {
-        let trash = Trash::new(sync.directory);
-        let prune = move || {
-            trash.prune().map_err(|error| io_fault("cannot prune", &trash.directory(), &error))
-        };
-        blocking(prune).await.unwrap_or_else(|fault| sync.options.report.warn(&fault.detail));
-    }
+    let remote = run_listed(sync, &lineage, list(sync).await?).await?;
     let is_complete = lineage.is_accepted() && sync.options.report.status().is_ok();
     if sync.options.scope().is_none() && has_files(&remote) && is_complete {
         let directories: BTreeSet<&str> = remote.keys().flat_map(|key| parents(key)).collect();
@@ -72,27 +65,38 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Syncs the objects of a listing that was made after `lineage`, and returns the writable ones.
+pub(super) async fn run_listed(
+    sync: SyncContext<'_>,
+    lineage: &Lineage<'_>,
+    remote: RemoteFiles,
+) -> Result<RemoteFiles, Fault> {
+    let remote = Box::pin(pull(sync, lineage, remote, PullMode::Sync)).await?;
+    if sync.options.scope().is_none() && !sync.options.dry_run {
+        let trash = Trash::new(sync.directory);
+        let prune = move || {
+            trash.prune().map_err(|error| io_fault("cannot prune", &trash.directory(), &error))
+        };
+        blocking(prune).await.unwrap_or_else(|fault| sync.options.report.warn(&fault.detail));
+    }
+    Ok(remote)
+}
+
 /// Runs `download -r`. Without `replace`, a local file with different content is reported as a failure.
 pub async fn download(sync: SyncContext<'_>, replace: bool) -> Result<(), Fault> {
     let mut lineage = lineage(sync);
     lineage.checks_source = false;
-    Box::pin(pull(sync, &lineage, PullMode::Download { replace })).await.map(drop)
+    let remote = list(sync).await?;
+    Box::pin(pull(sync, &lineage, remote, PullMode::Download { replace })).await.map(drop)
 }
 
-fn lineage(sync: SyncContext<'_>) -> Lineage<'_> {
+pub(super) fn lineage(sync: SyncContext<'_>) -> Lineage<'_> {
     let source = Place::Remote { side: sync.side(), cluster: None };
     Lineage::new(source, Place::Local(sync.directory), sync.options)
 }
 
-/// Downloads the folder and returns its listing. Fails only if the folder or the local directory
-/// cannot be listed at all; other failures go to the report.
-async fn pull(
-    sync: SyncContext<'_>,
-    lineage: &Lineage<'_>,
-    mode: PullMode,
-) -> Result<RemoteFiles, Fault> {
-    let SyncContext { directory, folder, options, .. } = sync;
-    let report = options.report;
+async fn list(sync: SyncContext<'_>) -> Result<RemoteFiles, Fault> {
+    let SyncContext { folder, options: SyncOptions { report, .. }, .. } = sync;
     let mut remote = match sync.list_remote().await? {
         Some(remote) => remote,
         None if folder.is_bucket() => RemoteFiles::new(),
@@ -110,6 +114,19 @@ async fn pull(
     if let Some(scope) = sync.options.scope().filter(|_| sync.options.delete) {
         remote.extend(scoped_listing::list_markers(scope, sync).await?);
     }
+    Ok(remote)
+}
+
+/// Downloads the listed objects. Fails only if a side cannot be examined; other failures go to the
+/// report.
+async fn pull(
+    sync: SyncContext<'_>,
+    lineage: &Lineage<'_>,
+    mut remote: RemoteFiles,
+    mode: PullMode,
+) -> Result<RemoteFiles, Fault> {
+    let SyncContext { directory, folder, options, .. } = sync;
+    let report = options.report;
     let unwritable = listing::remove_unwritable(&mut remote);
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
@@ -160,12 +177,41 @@ async fn pull(
         }
     }
     report_case_collisions(sync, &remote);
+    Box::pin(note_unrestored_times(sync, &state.paths)).await;
     let is_refused =
         |path: &PathState<'_>| path.is_extraneous() && path.outcome == Some(PathOutcome::Failed);
     if !report.is_stopped() && !state.paths.iter().any(is_refused) {
         puller.tidy(local.entries.iter());
     }
     Ok(remote)
+}
+
+/// Says that new files lack their stored times. A scheduled sync says so only on its first run.
+async fn note_unrestored_times(sync: SyncContext<'_>, paths: &[PathState<'_>]) {
+    /// The listing has no times, so each sample costs a request.
+    const SAMPLES_MAX: usize = 3;
+    let SyncContext { endpoints, folder, options, .. } = sync;
+    let is_new = |path: &PathState<'_>| path.destination.file().is_none();
+    let is_wanted = options.pass.is_none() && (output::is_terminal() || paths.iter().all(is_new));
+    let is_other_cluster = split_cluster(&folder.location().bucket).is_some();
+    if !is_wanted
+        || is_other_cluster
+        || sync.preserve
+        || options.dry_run
+        || options.report.is_stopped()
+    {
+        return;
+    }
+    let restored = paths.iter().filter(|it| is_new(it) && it.outcome == Some(PathOutcome::Done));
+    for path in restored.take(SAMPLES_MAX) {
+        let stored = preserve::of_object(endpoints, &folder.listed_name(path.path), None).await;
+        if stored.is_ok_and(|stored| stored.mtime().is_some()) {
+            options
+                .report
+                .warn_once("the new files are dated today; --preserve restores their dates");
+            return;
+        }
+    }
 }
 
 fn is_new_and_large(path: &PathState<'_>) -> bool {

@@ -1,0 +1,124 @@
+# What the guides assume: files, buckets and the values of placeholders. Patterns match `PAGE: COMMAND`.
+# Machines 1 to 3 are the cluster `home`, 4 is `offsite`, 5 is `spare`, and the others join or start later.
+# shellcheck shell=bash disable=SC2034,SC2154
+
+first_pages=(s3-clients applications websites folders two-way-sync webdav accounts encryption erasure-coding)
+last_pages=(witness disks system-disk disaster-recovery outside-access leaving)
+
+# Prints why a command cannot run here, if it cannot.
+obstacle() {
+    case $1 in
+        *': ./testnet/'* | *': node/deploy/package' | *': cargo install '*) echo 'builds Shoal' ;;
+        *': sudo apt '* | *': sudo tar '* | *': sudo useradd '*) echo 'changes the installed system' ;;
+        *systemctl* | *journalctl*) echo 'needs systemd' ;;
+        *'sudo -u shoal-sync '* | *'chown -R shoal:'* | *'--data-dir /var/lib/shoal '*) echo "needs the package's users" ;;
+        installation:*docker* | kubernetes:*) echo 'needs Docker or Kubernetes' ;;
+        *'mount -t davfs '* | *'rclone mount '*) echo 'needs FUSE' ;;
+        *'shoal oidc configure '*) echo 'needs a provider; see the oidc suite' ;;
+        off-site-copy:*@(restic |rclone |restored/)*) echo 'needs an SFTP server; the off-site suite runs it' ;;
+        *'shoal cluster replace '*) echo 'waits for new hardware' ;;
+        *': mc '*) command -v mc >/dev/null || echo 'mc is not installed; the s3-applications suite runs it' ;;
+    esac
+}
+
+log_in() { # MACHINE PROFILE
+    on "$1" shoal key create | shoal login "https://127.0.0.$1:4780/#ca=$(fingerprint "$1")" --profile "$2" &&
+        on "$1" shoal cluster ca >"$2.pem"
+}
+
+fingerprint() { on "$1" shoal cluster ca --link | sed 's/.*#ca=//'; }
+
+fill() { command=${command//"$1"/"$2"}; }
+
+has_stopped() { ! grep -qs shoald "/proc/$1/cmdline"; }
+
+stop() { # MACHINE
+    local pid
+    machine=$1
+    pid=$(<"machine$1/.local/state/shoal/shoald.pid")
+    has_stopped "$pid" || kill "$pid"
+    eventually has_stopped "$pid"
+}
+
+# Passes if a command that never ends prints the text.
+prints() { # TEXT COMMAND
+    script -qefc "stty cols 120 rows 30; $2" "$HOME/screen" >/dev/null &
+    eventually grep -qs "$1" "$HOME/screen" && kill $! && rm "$HOME/screen"
+}
+
+create_clusters() {
+    mkdir -p album docs public Documents /etc/wireguard /mnt/{usb,offsite,one,two,old,new,hdd}
+    echo 'The notice period' | tee README.md {docs,Documents}/a.txt album/oslo.jpg public/index.html {report,scan}.pdf restic-password
+    sed -n '/^```json/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >media.json
+    sed -n '/^```xml/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >cors.xml
+    PASSWORD='a long walk by the sea'
+    on 4 shoald setup --cluster offsite --tls-name offsite.example.net --blocks-dir /mnt/one --blocks-dir /mnt/two
+}
+
+# Runs before each command. It may fill in `command`, and choose the `machine` for `sudo` and `shoald`.
+prepare() {
+    case $1 in
+        'README: sudo shoald setup') command+=' --cluster home --tls-name home.example.net' ;;
+        README:*--join*) machine=3 && on 2 shoald setup --join "$(on 1 shoal cluster invite)" --blocks-dir /mnt/old ;;
+        README:*upload*) log_in 1 default && log_in 1 home && log_in 4 offsite ;;
+        applications:*'alias set shoal'*) export AWS_CA_BUNDLE=$HOME/shoal.crt SSL_CERT_FILE=$HOME/shoal.crt ;;
+        applications:*'alias set old'*)
+            OLD_ENDPOINT=https://offsite.example.net:4781
+            cat offsite.pem >>shoal.crt
+            read -r OLD_ACCESS_KEY OLD_SECRET_KEY < <(on 4 shoal key create --s3 | cut -d= -f2 | xargs)
+            on 4 shoal upload report.pdf --to archive/
+            ;;
+        applications:*get-json*) mc anonymous set download old/archive && mc ilm rule add --expire-days 9 old/archive ;;
+        websites:*' mb '*) export AWS_CA_BUNDLE=$HOME/shoal.crt ;;
+        folders:*--watch) command="prints transferred ${command@Q}" ;;
+        'monitoring: shoal top') command="prints home ${command@Q}" ;;
+        *'shoal login '*'--user ann')
+            fill FINGERPRINT "$(fingerprint 1)"
+            sudo shoal user passwd ann <<<"$PASSWORD"
+            command+=" <<<${PASSWORD@Q}"
+            export XDG_CONFIG_HOME=$HOME/ann
+            ;;
+        webdav:*TOKEN | accounts:*disable*)
+            unset XDG_CONFIG_HOME
+            fill TOKEN "$(shoal key create --user ann)"
+            shoal grant backup --user ann --write
+            ;;
+        accounts:*'user create'*) shoal user rm ann --to admin ;;
+        encryption:*setup*) machine=5 ;;
+        encryption:*rotate-key*)
+            log_in 5 spare && stop 5 && cp -p /etc/shoal/encryption.key old.key && cp -p old.key new.key
+            openssl rand -hex 32 >new.key
+            ;;
+        off-site-copy:*fsck) cp new.key /etc/shoal/encryption.key && on 5 shoald setup ;;
+        friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && command="on 4 $command" ;;
+        friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:photos/2024/oslo.jpg && command="on 4 $command" ;;
+        search:*holiday*)
+            shoal upload album/oslo.jpg --to photos/
+            shoal upload report.pdf --to papers/lease.pdf --content-type text/plain
+            ;;
+        search:*--text*) command="eventually $command" ;;
+        sharing:*PASSWORD*) rm readme.md && URL=$(shoal share create notes/readme.md --password <<<"$PASSWORD") ;;
+        sharing:*download*) URL=$(shoal share create notes/readme.md) ;;
+        sharing:*-T*) URL=$(shoal share create notes/inbox/ --upload) ;;
+        trash:*'ls --deleted'*)
+            for key in reports/a home/a budget.ods budget.ods; do date +%N | shoal upload - --to docs/$key; done
+            shoal rm docs/reports/a && shoal user create laptop --restricted && shoal grant docs --user laptop --write
+            ;;
+        trash:*' 17') fill 17 "$(shoal versions docs/budget.ods | awk 'END { print $1 }')" ;;
+        configuration:*'shoald config'*) machine=6 ;;
+        configuration:*--config*)
+            command="HOME=$HOME/machine6 SHOAL_HTTP=127.0.0.6:4780 SHOAL_S3=off SHOAL_LISTEN=/ip4/127.0.0.6/tcp/0 $command"
+            command="prints 'daemon started' ${command@Q}"
+            ;;
+        installation:*recover) stop 5 ;;
+        networks:*setup*) machine=7 ;;
+        operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
+        recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
+        witness:*setup*) machine=8 ;;
+        disks:*) machine=2 ;;
+        system-disk:*export*) stop 4 && rm -r restored ;;
+        system-disk:*setup*) machine=9 ;;
+        disaster-recovery:*'recover --from'*) stop 9 && cp /mnt/offsite/metadata.backup . ;;
+    esac || return
+    [[ $command != *TICKET* ]] || fill TICKET "$(on 1 shoal cluster invite)"
+}
