@@ -1,6 +1,6 @@
 //! Learns the other peers' endpoints from one peer, and decides which may receive credentials.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, UdpSocket};
 
 use cli_base::address;
 use protocol_api::ClusterOptions;
@@ -10,6 +10,7 @@ use reqwest::Url;
 use crate::endpoint::Endpoints;
 use crate::profile::Profile;
 use crate::request::ApiRequest;
+use crate::status::{self, Snapshot};
 use crate::token::Token;
 use crate::trust::Trust;
 
@@ -21,6 +22,8 @@ const LEARNED_MAX: usize = 16;
 pub struct Discovery {
     /// The endpoints that may receive credentials, including the responding peer's own.
     pub urls: Vec<String>,
+    /// The endpoints that outlast a change of addresses, such as the cluster's local name.
+    pub names: Vec<String>,
     /// The names of the peers that reported no endpoint.
     pub missing: Vec<String>,
     /// The client's roots, with the cluster's current one.
@@ -35,7 +38,10 @@ impl Discovery {
         }
         profile.cluster_ca.clone_from(&self.trust.cluster_ca);
         let mut unlisted = std::mem::replace(&mut profile.learned_endpoints, self.urls.clone());
-        unlisted.retain(|url| !self.urls.contains(url));
+        unlisted.retain(|url| !self.urls.contains(url) && !self.names.contains(url));
+        // A given name is not recorded as learned, so a later refresh never drops it.
+        let is_new = |url: &&String| !profile.endpoints.contains(url) && !self.urls.contains(url);
+        profile.learned_endpoints.splice(..0, self.names.iter().filter(is_new).cloned());
         if self.missing.is_empty() {
             profile.endpoints.retain(|url| !unlisted.contains(url));
         } else {
@@ -58,6 +64,7 @@ pub async fn discover(endpoints: &Endpoints) -> Result<Discovery, Fault> {
         listing => listing?,
     };
     let source = endpoints.last_used().url_of("");
+    found.names = lasting_names(&source, &listing, is_this_machine(&source));
     if let Some(fingerprint) = listing.ca_fingerprint.filter(|_| source.scheme() == "https")
         && found.trust.cluster_ca.as_ref().is_none_or(|root| root.fingerprint() != fingerprint)
     {
@@ -78,6 +85,30 @@ pub async fn discover(endpoints: &Endpoints) -> Result<Discovery, Fault> {
     }
     found.urls = eligible(&source, &advertised);
     Ok(found)
+}
+
+/// Returns the cluster's names. Only TLS can show that a name leads to the cluster.
+fn lasting_names(source: &Url, listing: &protocol_api::Endpoints, is_member: bool) -> Vec<String> {
+    let Some(port) = source.port_or_known_default().filter(|_| source.scheme() == "https") else {
+        return Vec::new();
+    };
+    let url_of = |host: &str| format!("https://{host}:{port}");
+    let names = listing.local_name.as_deref().map(url_of).into_iter().chain(listing.url.clone());
+    let mut urls = address::parse_all(&names.collect::<Vec<_>>()).unwrap_or_default();
+    urls.retain(|url| url.scheme() == "https" && url.domain().is_some() && !may_be_local(url));
+    urls.dedup();
+    // A server often has no resolver for `.local` names. The cluster's CA covers `localhost`.
+    if is_member && listing.ca_fingerprint.is_some() {
+        urls.splice(..0, Url::parse(&url_of("localhost")));
+    }
+    urls.iter().map(base_text).collect()
+}
+
+/// Returns whether `url` has `localhost` or one of this machine's network addresses.
+fn is_this_machine(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_own = |ip: IpAddr| !ip.is_loopback() && UdpSocket::bind((ip, 0)).is_ok();
+    host == "localhost" || host.parse().is_ok_and(is_own)
 }
 
 /// Returns the `advertised` endpoints that are as trustworthy as `source`, which listed them.
@@ -125,14 +156,20 @@ pub async fn options(endpoints: &Endpoints) -> Result<Option<ClusterOptions>, Fa
 
 /// Returns the base of links for other people: the cluster's URL, or else the endpoint in use.
 pub async fn link_base(endpoints: &Endpoints) -> Url {
-    let configured = options(endpoints).await.ok().flatten().and_then(|options| options.url);
+    let mut configured = options(endpoints).await.ok().flatten().and_then(|options| options.url);
+    if configured.is_none()
+        && endpoints.uses_socket()
+        && let Ok(Snapshot { status, .. }) = status::fetch(endpoints).await
+    {
+        configured = status.peer_details.get(&status.peer_id).and_then(|own| own.endpoint.clone());
+    }
     let parsed = configured.and_then(|url| address::parse_all(&[url]).ok()?.pop());
     parsed.unwrap_or_else(|| endpoints.last_used().url_of(""))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Discovery, Profile, address, eligible};
+    use super::{Discovery, Profile, address, eligible, lasting_names};
 
     fn words(text: &str) -> Vec<String> {
         text.split_whitespace().map(str::to_owned).collect()
@@ -156,6 +193,30 @@ mod tests {
                 words(expected),
                 "{source}"
             );
+        }
+    }
+
+    #[test]
+    fn a_profile_learns_the_names_of_the_cluster_over_https() {
+        let mut listing = protocol_api::Endpoints::default();
+        listing.local_name = Some("h.local".into());
+        listing.ca_fingerprint = Some(String::new());
+        for (given, url, is_member, expected) in [
+            ("https://a:1", "https://h.local:1", false, "https://h.local:1 b"),
+            ("https://a", "https://h.example", false, "https://h.local https://h.example b"),
+            ("https://a", "http://h.example", true, "https://localhost https://h.local b"),
+            ("https://h.local", "https://localhost", false, "b"),
+            ("http://a", "https://h.example", true, "b"),
+        ] {
+            listing.url = Some(url.into());
+            let names = lasting_names(&given.parse().unwrap(), &listing, is_member);
+            let mut profile = Profile {
+                endpoints: words(given),
+                learned_endpoints: words("b"),
+                ..Profile::default()
+            };
+            Discovery { urls: words("b"), names, ..Discovery::default() }.refresh(&mut profile);
+            assert_eq!(profile.learned_endpoints, words(expected), "{given} {url}");
         }
     }
 

@@ -12,6 +12,7 @@ pub mod error;
 pub mod home;
 pub mod learned;
 pub mod listing;
+mod local_peer;
 pub mod metadata;
 pub mod moves;
 pub mod origin;

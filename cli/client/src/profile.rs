@@ -239,6 +239,11 @@ pub fn endpoints(options: &ConnectionOptions) -> Result<Endpoints, Fault> {
         }
     }
     if urls.is_empty() {
+        if options.token.is_none()
+            && let Some(socket) = crate::local_peer::find(&token)?
+        {
+            return Endpoints::open_socket(socket, &trust);
+        }
         urls.push(address::DEFAULT.to_owned());
     }
     let mut endpoints = Endpoints::open(&urls, &learned, &token, &trust)?;

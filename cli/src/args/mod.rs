@@ -2,6 +2,7 @@
 
 mod access;
 mod admin;
+pub(crate) mod alert;
 pub(crate) mod bucket_settings;
 mod car;
 pub(crate) mod changes;
@@ -60,7 +61,7 @@ pub(crate) struct Cli {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Common {
-    /// HTTP or HTTPS address of a peer; repeat for failover [default: from the profile, or `http://127.0.0.1:4780`]
+    /// HTTP or HTTPS address of a peer; repeat for failover [default: from the profile, the local peer's socket, or `http://127.0.0.1:4780`]
     #[arg(
         long = "endpoint",
         value_name = "URL",
@@ -366,6 +367,9 @@ pub(crate) enum Command {
         The bucket's owner and administrators manage its grants. A new grant replaces the user's earlier one."
     )]
     Grant(GrantArgs),
+    /// Get a message when a machine, a disk or your files need attention
+    #[command(subcommand, after_help = "Example: shoal alert ls")]
+    Alert(alert::AlertCommand),
     /// Manage the webhooks that receive bucket notifications
     #[command(subcommand, after_help = "Example: shoal webhook ls")]
     Webhook(webhook::WebhookCommand),

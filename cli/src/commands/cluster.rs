@@ -22,7 +22,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::args::{ClusterCommand, Invite, PeerChange};
-use crate::commands::{backup, ca, contents, replace, settings, setup_line};
+use crate::commands::{backup, ca, contents, member_removal, replace, settings, setup_line};
 use crate::render;
 
 /// How long one drain request waits. It must be well below the request timeout.
@@ -105,9 +105,7 @@ pub(crate) async fn run(
         }
         ClusterCommand::Remove { peer, force } => {
             let peer = find(endpoints, peer).await?;
-            let operation = format!("remove peer {}", peer.peer_id);
-            let request = ApiRequest::write(Method::DELETE, path_of(&peer), operation);
-            request.parameter("force", force).execute(endpoints).await?;
+            Box::pin(member_removal::remove(endpoints, &peer.peer_id, &peer.name, *force)).await?;
             if json {
                 return output::json(&json!({ "peer_id": peer.peer_id, "name": peer.name }));
             }

@@ -95,7 +95,8 @@ export function signInPage(_params, signal) {
     usesToken
       ? html`On a new cluster, use the <code>admin-token</code> file in the first peer's data
           directory.`
-      : "No password, or forgot it? Ask an administrator for an invitation link.";
+      : html`No password, or forgot it? Ask an administrator for an invitation link. If that is you,
+          run <code>sudo shoal user invite admin</code> on one of the cluster's machines.`;
 
   return () =>
     html`<main class="sign-in">

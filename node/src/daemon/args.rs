@@ -1,7 +1,7 @@
 //! The command line of `shoald`. The flags are generated from the settings table.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
@@ -23,7 +23,8 @@ const AFTER_HELP: &str =
     "Each setting can also be given in the configuration file (data-dir = \"...\") \
 or the environment (SHOAL_DATA_DIR). Flags override the environment, which overrides the file.
 
-To install a peer as a service with HTTPS, run `sudo shoald setup`.
+To install a peer as a service with HTTPS, run `sudo shoald setup`. Commands then apply to that peer, \
+unless --config or --data-dir selects another.
 
 To add a peer, run `shoal cluster invite` to get a ticket, then on the new machine:
   shoald --join TICKET --zone rack2 --capacity 500GB";
@@ -125,7 +126,7 @@ fn command() -> Command {
         .args(settings)
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .mut_arg("upnp", |flag| flag.num_args(0..=1).default_missing_value("true"))
-        .subcommand(setup::command())
+        .subcommands([setup::command(), setup::uninstall::command()])
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
         .subcommands([export_command(), rotate_key_command(), extract_text])
         .subcommands(documentation_commands())
@@ -285,14 +286,39 @@ impl Args {
     pub(crate) fn parse() -> Result<Self, clap::Error> {
         let matches = hide_unrelated_options(command())
             .try_get_matches_from(attach_negative_values(std::env::args_os()))?;
-        let has_start_flag = matches.get_flag("moved")
-            || matches.get_flag("reset-admin-token")
-            || matches.contains_id("rejoin");
-        if has_start_flag && matches.subcommand_name() == Some("setup") {
-            let message = "--moved, --rejoin and --reset-admin-token do not apply to `setup`";
-            return Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message));
-        }
-        Ok(Self(matches))
+        let args = Self(matches);
+        let has_settings = args.file().is_some() || !args.flags().is_empty();
+        let message = match args.0.subcommand_name() {
+            Some(name @ ("setup" | "uninstall")) if args.has_start_flag() => {
+                format!("--moved, --rejoin and --reset-admin-token do not apply to `{name}`")
+            }
+            Some("uninstall") if has_settings => {
+                "`uninstall` applies to the peer that setup made; omit settings, --config and SHOAL_CONFIG".to_owned()
+            }
+            Some(_) | None => return Ok(args),
+        };
+        Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message))
+    }
+
+    fn has_start_flag(&self) -> bool {
+        self.0.get_flag("moved")
+            || self.0.get_flag("reset-admin-token")
+            || self.0.contains_id("rejoin")
+    }
+
+    /// The flags of `shoald uninstall`, if that is the command.
+    pub(crate) fn uninstall(&self) -> Option<&ArgMatches> {
+        self.0.subcommand_matches("uninstall")
+    }
+
+    /// The configuration file of the installed peer, unless the command selects or starts another peer.
+    pub(crate) fn installed_file(&self) -> Option<PathBuf> {
+        let mut given = environment();
+        given.extend(self.flags());
+        let is_maintenance = self.0.subcommand_name().is_some() || self.has_start_flag();
+        let is_other = self.file().is_some() || given.contains_key("data-dir");
+        let applies = !is_other && (is_maintenance || given.is_empty());
+        applies.then(setup::installed::config_file).flatten()
     }
 
     /// The arguments of `shoald setup`, if that is the command.
@@ -373,13 +399,12 @@ impl Args {
     ///
     /// # Errors
     /// One line for each invalid setting.
-    pub(crate) fn config(&self) -> Result<Config, Vec<String>> {
+    pub(crate) fn config(&self, file: Option<&Path>) -> Result<Config, Vec<String>> {
         let mut layers = Vec::new();
-        if let Some(path) = self.file() {
+        if let Some(path) = file {
             layers.push(config::file(path).map_err(|error| vec![error])?);
         }
-        let variables = std::env::vars_os().map(|(name, value)| (lossy(&name), lossy(&value)));
-        layers.extend([config::environment(variables), self.flags()]);
+        layers.extend([environment(), self.flags()]);
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let home = etcetera::choose_base_strategy().ok().map(|dirs| dirs.data_dir().join("shoal"));
         let needs_no_data_dir = matches!(self.0.subcommand_name(), Some("extract-text" | "export"));
@@ -413,6 +438,10 @@ impl Args {
         });
         given.collect()
     }
+}
+
+fn environment() -> Layer {
+    config::environment(std::env::vars_os().map(|(name, value)| (lossy(&name), lossy(&value))))
 }
 
 /// Invalid UTF-8 becomes U+FFFD, which every setting refuses by name.

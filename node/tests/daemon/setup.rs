@@ -1,5 +1,6 @@
 //! `shoald setup --user`: creating and joining a cluster, repeated and interrupted runs, and bad input.
 
+mod administration;
 mod home;
 mod replace_disk;
 

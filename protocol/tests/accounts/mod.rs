@@ -4,6 +4,8 @@ mod golden;
 mod groups;
 mod logins;
 mod oidc;
+mod states;
+mod token_file;
 
 use protocol_metadata::metadata::accounts::{GroupGrant, GroupOp, LoginOp, PasswordHash};
 use protocol_metadata::metadata::{Access, Actor, Label, Op};

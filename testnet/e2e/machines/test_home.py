@@ -178,6 +178,25 @@ def test_neighbours(suite):
     check_journals([ours, theirs], [first.secret, second.secret, token.read_text().strip()])
 
 
+def test_administration(suite):
+    """Root needs no login and no configuration flag. Other users cannot use the socket."""
+    host = Lan(suite).add_host("attic")
+    install(host)
+    type_on(host, *SETUP, "--cluster", CLUSTER)
+    type_on(host, "sudo", "shoal", "doctor")
+    assert "use sudo" in host.run("sudo", "-u", USER, "shoal", "ls", status=5).stderr
+    host.run("chmod", "a+rwx", "/var/lib/shoal", "/var/lib/shoal/admin.sock")
+    host.run("sudo", "-u", USER, "env", "SHOAL_DATA_DIR=/var/lib/shoal", "shoal", "ls", status=6)
+
+    type_on(host, "sudo", "shoal", "cluster", "backup", "/root/backup")
+    type_on(host, "sudo", "shoald", "uninstall", "--yes")
+    host.run("systemctl", "is-enabled", "shoald", status=1)
+    type_on(host, "sudo", "shoald", "recover", "--from", "/root/backup", "--yes")
+    assert not host.run("find", "/var/lib/shoal", "!", "-user", "shoal").stdout
+    type_on(host, *SETUP)
+    assert "invitation?secret" in type_on(host, "sudo", "shoal", "user", "invite", "admin")
+
+
 def test_loose_disk(suite):
     """The sandboxed service notices that its disk is unmounted, and uses it again without a restart."""
     host = Lan(suite).add_host("attic")

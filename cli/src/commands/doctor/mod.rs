@@ -1,17 +1,10 @@
 //! `shoal doctor`: queries every endpoint, runs the checks and prints the findings.
 
-mod capacity;
-mod checks;
-mod classes;
+mod admin_token;
 mod copies;
-mod disks;
 mod encryption;
 mod friends;
-mod https;
-mod links;
-#[cfg(test)]
-mod tests;
-mod timeouts;
+mod oidc;
 mod webhooks;
 
 use cli_base::failure::Failure;
@@ -20,63 +13,14 @@ use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
 use futures::future::join_all;
+use protocol_api::doctor::{Check, Finding, Severity, check_cluster};
 use protocol_base::{Fault, Kind};
-use serde::Serialize;
 use serde_json::json;
 
 use crate::render::layout::{prose_width, wrap};
 
 /// Exit status when the checks ran and found a problem.
 const CHECK_FAILED: u8 = 8;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum Severity {
-    Ok,
-    /// The check lacks data for some peers.
-    Unknown,
-    Warning,
-    Failure,
-}
-
-#[derive(Debug, Serialize)]
-struct Finding {
-    check: &'static str,
-    severity: Severity,
-    message: String,
-    /// Absent only for [`Severity::Ok`].
-    remedy: Option<String>,
-}
-
-/// Collects the findings of one check.
-struct Check {
-    name: &'static str,
-    findings: Vec<Finding>,
-}
-
-impl Check {
-    fn new(name: &'static str) -> Self {
-        Self { name, findings: Vec::new() }
-    }
-
-    fn report(&mut self, severity: Severity, message: impl Into<String>, remedy: &str) {
-        let (message, remedy) = (message.into(), Some(remedy.to_owned()));
-        self.findings.push(Finding { check: self.name, severity, message, remedy });
-    }
-
-    /// Returns the findings, or a pass with `message` if there are none.
-    fn or_pass(self, message: impl Into<String>) -> Vec<Finding> {
-        if !self.findings.is_empty() {
-            return self.findings;
-        }
-        vec![Finding {
-            check: self.name,
-            severity: Severity::Ok,
-            message: message.into(),
-            remedy: None,
-        }]
-    }
-}
 
 pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Result<(), Failure> {
     // Learned endpoints are often out of reach, as from outside the house. That is no fault.
@@ -99,13 +43,15 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     let best = snapshots
         .iter()
         .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
-    findings.extend(best.into_iter().flat_map(checks::all));
+    findings.extend(best.into_iter().flat_map(check_cluster));
     if let Some(snapshot) = best {
         findings.extend(copies::two_machines(endpoints, snapshot).await);
     }
     if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
         findings.extend(encryption::check(endpoints).await);
+        findings.extend(Box::pin(admin_token::check(endpoints)).await);
         findings.extend(webhooks::check(endpoints).await);
+        findings.extend(Box::pin(oidc::check(endpoints)).await);
         findings.extend(Box::pin(friends::check(endpoints)).await);
     }
     let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);
@@ -153,7 +99,7 @@ fn render(summary: &str, findings: &[Finding]) -> String {
     const INDENT: usize = 23;
     let width = prose_width();
     let mut text = wrap(summary, width).join("\n") + "\n\n";
-    for Finding { check, severity, message, remedy } in findings {
+    for Finding { check, severity, message, remedy, .. } in findings {
         let label = match severity {
             Severity::Ok => "ok",
             Severity::Unknown => "unknown",

@@ -40,6 +40,8 @@ struct ReplaceCommand {
     endpoints: Endpoints,
     plan: Replacement,
     is_confirmed: bool,
+    /// Whether this run has removed the old machine, which can end the client's own access.
+    has_removed: bool,
     json: bool,
     /// The step that was last announced.
     announced: Option<Step>,
@@ -63,10 +65,12 @@ pub(super) async fn run(
             plan.old_name, plan.old_id
         ));
     }
+    let runs_on_old = endpoints.uses_socket() && snapshot.status.peer_id == plan.old_id;
     let mut command = ReplaceCommand {
         endpoints: endpoints.with_learned(&[], endpoints.trust())?,
         plan,
         is_confirmed: args.yes,
+        has_removed: false,
         json,
         announced: None,
         safety: Safety::default(),
@@ -75,6 +79,10 @@ pub(super) async fn run(
     loop {
         match Box::pin(command.advance()).await {
             Ok(Step::Done) => return command.finish(),
+            Ok(_) if command.has_removed && runs_on_old => return command.finish_early(),
+            Err(fault) if command.has_removed && fault.kind == Kind::Denied => {
+                return command.finish_early();
+            }
             Ok(_) => failing_since = None,
             Err(mut fault) if matches!(fault.kind, Kind::Unavailable | Kind::Busy) => {
                 if failing_since.is_none() {
@@ -145,6 +153,7 @@ impl ReplaceCommand {
             removal::drain(&self.endpoints, &self.plan).await?;
         } else if step == Step::RemoveDrained {
             removal::remove(&self.endpoints, &self.plan).await?;
+            self.has_removed = true;
         } else if step == Step::RemoveOffline {
             Box::pin(self.remove_offline()).await?;
         }
@@ -241,9 +250,20 @@ impl ReplaceCommand {
             let snapshot = observe(&self.endpoints).await?;
             if self.plan.clone().step(&snapshot) == Step::RemoveOffline {
                 removal::remove(&self.endpoints, &self.plan).await?;
+                self.has_removed = true;
             }
         }
         Ok(())
+    }
+
+    /// Ends a replacement whose repair this client can no longer watch.
+    fn finish_early(&mut self) -> Result<(), Failure> {
+        self.say(&format!(
+            "Removed {}, which ended this command's access. `sudo shoal cluster status` on a member shows when your files are safe.",
+            self.plan.old_name
+        ));
+        self.safety = Safety::default();
+        if self.json { self.finish() } else { Ok(()) }
     }
 
     fn finish(&self) -> Result<(), Failure> {

@@ -10,6 +10,7 @@ use reqwest::Method;
 
 use super::step::Replacement;
 use crate::commands::fsck::PAGE_TIMEOUT;
+use crate::commands::member_removal;
 
 /// Refuses to take the old machine out if the others cannot hold the data.
 pub(super) fn check_room(snapshot: &Snapshot, plan: &Replacement) -> Result<(), Fault> {
@@ -25,19 +26,18 @@ pub(super) fn check_room(snapshot: &Snapshot, plan: &Replacement) -> Result<(), 
 
 pub(super) async fn drain(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
     let path = format!("cluster/peers/{}/drain", segment(&plan.old_id));
-    send(endpoints, &ApiRequest::write(Method::POST, path, format!("drain {}", plan.old_name)))
-        .await
+    let request = ApiRequest::write(Method::POST, path, format!("drain {}", plan.old_name));
+    unless_removed(request.execute(endpoints).await)
 }
 
 /// Never forces, so the cluster refuses if an undrained peer has come back.
 pub(super) async fn remove(endpoints: &Endpoints, plan: &Replacement) -> Result<(), Fault> {
-    let path = format!("cluster/peers/{}", segment(&plan.old_id));
-    send(endpoints, &ApiRequest::write(Method::DELETE, path, format!("remove {}", plan.old_name)))
-        .await
+    let removal = member_removal::remove(endpoints, &plan.old_id, &plan.old_name, false);
+    unless_removed(Box::pin(removal).await)
 }
 
-async fn send(endpoints: &Endpoints, request: &ApiRequest) -> Result<(), Fault> {
-    match request.execute(endpoints).await {
+fn unless_removed(result: Result<(), Fault>) -> Result<(), Fault> {
+    match result {
         // The status can list a member for a moment after its removal.
         Err(fault) if fault.kind == Kind::NotFound => Ok(()),
         result => result,

@@ -14,6 +14,7 @@ use node_peer::objects::ObjectContext;
 use node_runtime::env::Env;
 use node_services::meta::{Freshness, Meta};
 use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::accounts::AccountRefusal;
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
     Actor, Principal, Role, Source, SourceError, User, UserName, accounts, query,
@@ -31,6 +32,9 @@ use crate::token;
 /// was acknowledged before the request arrived.
 pub(crate) const GUARDED: Freshness = Freshness::Local;
 
+/// The credential id of a caller on the administration socket. No log index reaches it.
+const SOCKET_ID: u64 = u64::MAX;
+
 /// The authenticated user and the id of their token, session or password.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
@@ -44,7 +48,7 @@ impl Caller {
     }
 
     /// Checks a user's password. An unknown user, or one without a password, gets the same result
-    /// as a wrong password, after the same time.
+    /// as a wrong password, after the same time. Only the right password reveals a disabled account.
     pub(crate) async fn by_password(
         api: &Api,
         services: &Services,
@@ -67,8 +71,11 @@ impl Caller {
         let attempt = Attempt { subject: &subject, address: context.source, password };
         let stored = found.as_ref().map(|(_, password)| &password.hash);
         let is_right = services.passwords.verify(api.node.env(), attempt, stored).await?;
-        let found = found.filter(|_| is_right);
-        Ok(found.map(|(principal, stored)| Self::new(principal, stored.id).with_context(context)))
+        let Some((principal, stored)) = found.filter(|_| is_right) else { return Ok(None) };
+        if !principal.is_active() {
+            return Err(AccountRefusal::Disabled(principal.user().name.clone()).into());
+        }
+        Ok(Some(Self::new(principal, stored.id).with_context(context)))
     }
 
     /// Sets the request that policies are tested against.
@@ -87,7 +94,11 @@ impl Caller {
 
     /// Returns the actor for a command. The command applies only if the credential is still valid.
     pub(crate) fn actor(&self) -> Actor {
-        Actor::Bearer { user: self.user().name.clone(), token: self.token }
+        let user = self.user().name.clone();
+        match self.token {
+            SOCKET_ID => Actor::User(user),
+            token => Actor::Bearer { user, token },
+        }
     }
 
     /// Returns the metadata handle through which the caller's commands are proposed.
@@ -139,6 +150,8 @@ pub(crate) enum Credential {
     Session(SecretHash),
     /// A session that only this peer knows.
     LocalSession(SecretHash),
+    /// No secret: the request came through the administration socket.
+    Socket,
 }
 
 /// How to find a credential in the metadata.
@@ -147,12 +160,17 @@ enum CredentialLookup {
     Token(SecretHash),
     Session(SecretHash),
     Local(LocalSession),
+    Administrator,
 }
 
 impl CredentialLookup {
     /// Returns the caller, and when their credential expires.
     fn find(&self, state: &dyn Source) -> Result<Option<(Caller, Option<WallTime>)>, SourceError> {
         let (user, id, expires) = match self {
+            Self::Administrator => {
+                let principal = accounts::token_file::administrator(state)?;
+                return Ok(principal.map(|principal| (Caller::new(principal, SOCKET_ID), None)));
+            }
             Self::Token(hash) => {
                 let Some((user, id)) = query::user_of_token(state, hash)? else { return Ok(None) };
                 (Some(user), id, query::token_expiry(state, id)?)
@@ -174,7 +192,7 @@ impl CredentialLookup {
             }
         };
         let Some(user) = user else { return Ok(None) };
-        Ok(Some((Caller::new(Principal::of(state, user)?, id), expires)))
+        Ok(Principal::active(state, user)?.map(|principal| (Caller::new(principal, id), expires)))
     }
 }
 
@@ -225,6 +243,7 @@ impl Credential {
         attempts: &[Freshness],
     ) -> Result<Option<Caller>, Fault> {
         let lookup = match self {
+            Self::Socket => Some(CredentialLookup::Administrator),
             Self::Token(hash) => Some(CredentialLookup::Token(hash)),
             Self::Session(hash) => {
                 (!services.sessions().is_closed(&hash)).then_some(CredentialLookup::Session(hash))
@@ -289,7 +308,8 @@ async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Result<Response, Failure> {
-    let Some(credential) = Credential::of(services, request.method(), request.headers())? else {
+    let presented = Credential::of(services, request.method(), request.headers())?;
+    let Some(credential) = presented.or_else(|| request.extensions().get().copied()) else {
         return Ok(unauthorized(
             "a valid token is required: send Authorization: Bearer TOKEN (the admin token is in the \
              file admin-token in the data directory of the cluster's first peer)",
@@ -303,6 +323,7 @@ async fn authenticate(
             request.extensions_mut().insert(credential);
             next.run(request).await
         }
+        (Ok(None), Credential::Socket) => unauthorized("the cluster has no active administrator"),
         (Ok(None), Credential::Token(_)) => unauthorized(INVALID_TOKEN),
         (Ok(None), Credential::Session(_) | Credential::LocalSession(_)) => {
             unauthorized("the session has ended; sign in again")
@@ -322,7 +343,7 @@ async fn authenticate(
     Ok(response)
 }
 
-pub(crate) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster";
+pub(crate) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster, or its account is disabled; with single sign-on, sign in again in the console";
 
 pub(crate) fn unauthorized(detail: &str) -> Response {
     let mut response =

@@ -13,6 +13,7 @@ use node_services::peers::fetch_stats;
 use protocol_api as api;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
+use protocol_metadata::metadata::accounts::token_file;
 use protocol_metadata::metadata::{
     Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
 };
@@ -137,6 +138,35 @@ pub(super) async fn remove(
     let op = removal(api.node.membership(), &member, force).await?;
     proposed(&api, &caller, &headers, op).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Says which members have the token in `admin-token`, and whether their removal revokes it.
+///
+/// Requires an administrator.
+#[utoipa::path(get, path = "/api/v1/cluster/admin-token",
+    responses((status = 200, body = api::AdminTokenFile)))]
+pub(super) async fn admin_token(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::AdminTokenFile>, Failure> {
+    caller.must_be_admin()?;
+    let read = |state: &dyn Source| {
+        let mut file = api::AdminTokenFile::default();
+        if let Some(binding) = token_file::binding(state)?
+            && token_file::issued(state)?.iter().any(|token| token.id == binding.token)
+        {
+            file.id = Some(binding.token.to_string());
+            file.peer_ids = binding.peers.iter().map(ToString::to_string).collect();
+            file.bound = true;
+        } else if let Some(token) = token_file::founding(state)? {
+            let members = query::members(state, None, PAGE_MAX)?;
+            let founder = members.iter().find(|member| member.joined == token.created);
+            file.id = Some(token.id.to_string());
+            file.peer_ids.extend(founder.map(|member| member.peer.to_string()));
+        }
+        Ok(file)
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
 
 /// Moves a peer's blocks to other peers.

@@ -23,12 +23,7 @@ pub struct HealthSocket(UnixListener);
 impl HealthSocket {
     /// Binds `path`, and replaces a socket that no process listens on.
     pub fn bind(path: &Path) -> io::Result<Self> {
-        let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
-        let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if is_socket && UnixStream::connect(path).is_err_and(is_refused) {
-            std::fs::remove_file(path)?;
-        }
-        UnixListener::bind(path).map(Self)
+        bind_replacing(path).map(Self)
     }
 
     /// Serves probes until the process exits.
@@ -37,4 +32,13 @@ impl HealthSocket {
         // The server retries after errors and never returns.
         axum::serve(self.0, router).await.ok();
     }
+}
+
+pub(super) fn bind_replacing(path: &Path) -> io::Result<UnixListener> {
+    let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
+    let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    if is_socket && UnixStream::connect(path).is_err_and(is_refused) {
+        std::fs::remove_file(path)?;
+    }
+    UnixListener::bind(path)
 }

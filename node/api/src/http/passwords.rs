@@ -64,7 +64,8 @@ async fn set(
     let op = LoginOp::SetPassword { user: user.clone(), hash, verified };
     // A client's idempotency key is not used: each attempt has another salt.
     let outcome = proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
-    if user != caller.user().name || matches!(credential, Credential::Token(_)) {
+    if user != caller.user().name || matches!(credential, Credential::Token(_) | Credential::Socket)
+    {
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let (_, cookies) = sign_in_after(&api, &services, &request, user, outcome).await?;

@@ -4,6 +4,11 @@ import { visible } from "../../lib/format.js";
 
 /** @import { Peer, Status } from "../../api/types.js" */
 
+export const REMOVAL_NOTE =
+  "If setup created the cluster on this machine, its admin-token file stops working; “shoal doctor” warns if it does not. " +
+  "The machine keeps its copies of files, all file names, password hashes and the cluster's secrets, so erase its disks. " +
+  "If someone else may have them, run “shoal cluster ca --replace”, and replace keys, links and other secrets.";
+
 /** @param {Peer} peer */
 export function shortId(peer) {
   return peer.peer_id.slice(-8);

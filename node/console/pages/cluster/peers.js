@@ -8,7 +8,7 @@ import { formDialog } from "../../ui/dialog.js";
 import { badge, button, usageBar } from "../../ui/elements.js";
 import { METRICS, chart } from "./charts.js";
 import { storage } from "./disks.js";
-import { distinctName, isWitness, peerName } from "./members.js";
+import { REMOVAL_NOTE, distinctName, isWitness, peerName } from "./members.js";
 import { replaceDialog } from "./replace/dialogs.js";
 
 /** @import { Link, Peer, Status } from "../../api/types.js" */
@@ -153,11 +153,13 @@ export function removeDialog(peer, name) {
     title: `Remove ${name}`,
     action: "Remove",
     danger: true,
-    body: () =>
+    body: () => [
       html`<p>
         The peer leaves the cluster permanently. ${data} To rejoin, it needs an empty data directory
         and a new invitation.
       </p>`,
+      html`<p>${REMOVAL_NOTE}</p>`,
+    ],
     submit: () => removePeer(peer),
   });
 }

@@ -1,5 +1,6 @@
 //! Where this machine keeps a peer's files, and what runs its daemon.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -7,10 +8,11 @@ use anyhow::{Context, ensure};
 use etcetera::BaseStrategy;
 
 use super::request::SetupRequest;
-use super::{account, detached, files, service, units};
+use super::{account, config_file, detached, files, service, units};
 
 /// Where setup copies a program that the service's user could not run.
 const INSTALLED_PROGRAM: &str = "/usr/local/bin/shoald";
+const SYSTEM_CONFIG: &str = "/etc/shoal/shoald.toml";
 
 #[derive(Debug)]
 pub(super) struct Machine {
@@ -38,10 +40,30 @@ impl Machine {
                 machine.config_file.display()
             );
         }
-        machine.uses_systemd = request.wants_service
-            && detached::running_pid(&machine).is_none()
-            && service::has_systemd(&machine);
+        machine.uses_systemd = request.wants_service && machine.can_use_systemd();
         Ok(machine)
+    }
+
+    /// Returns the installation that has a configuration: this user's own, or else the system's.
+    pub(super) fn installed() -> Option<Self> {
+        let program = std::env::current_exe().ok()?;
+        // An invalid file counts, so that the command reports it.
+        let is_configured = |machine: &Self| {
+            File::open(&machine.config_file).is_ok()
+                && !matches!(config_file::read(machine), Ok(None))
+        };
+        let own = Self::user(program.clone()).ok().filter(is_configured);
+        let system = || Path::new(SYSTEM_CONFIG).exists().then(|| Self::system(program));
+        own.or_else(|| system().filter(is_configured))
+    }
+
+    pub(super) fn can_use_systemd(&self) -> bool {
+        detached::running_pid(self).is_none() && service::has_systemd(self)
+    }
+
+    /// Returns what precedes a command that administers this peer.
+    pub(super) const fn sudo(&self) -> &'static str {
+        if self.is_system { "sudo " } else { "" }
     }
 
     fn system(program: PathBuf) -> Self {
@@ -50,7 +72,7 @@ impl Machine {
             is_system: true,
             uses_systemd: false,
             program: if is_usable { program } else { INSTALLED_PROGRAM.into() },
-            config_file: "/etc/shoal/shoald.toml".into(),
+            config_file: SYSTEM_CONFIG.into(),
             default_data_dir: account::HOME.into(),
             unit_dir: "/etc/systemd/system".into(),
             pid_file: "/run/shoald.pid".into(),

@@ -12,6 +12,7 @@ mod disk_answer;
 mod encryption_notes;
 mod files;
 mod install;
+pub(crate) mod installed;
 mod local_api;
 mod machine;
 mod mounts;
@@ -22,6 +23,7 @@ mod replace_disk;
 mod request;
 mod service;
 mod settings;
+pub(crate) mod uninstall;
 mod units;
 mod wait;
 mod welcome;
@@ -32,7 +34,7 @@ use rustix::fs::Mode;
 use super::print_line;
 use machine::Machine;
 
-pub(crate) use config_file::InvalidSettings;
+pub(crate) use config_file::{InvalidSettings, has_written};
 pub(crate) use request::{SetupRequest, command};
 
 /// Runs the command.

@@ -26,6 +26,8 @@ pub(super) enum Step {
         text: String,
     },
     Enable,
+    Disable,
+    Remove(PathBuf),
     Start,
     Stop,
     /// Runs `shoald` as the stopped peer's user.
@@ -115,6 +117,8 @@ impl Step {
             }
             Self::WriteUnit { path, .. } => format!("Write {}", path.display()),
             Self::Enable => "Start the service at every boot".to_owned(),
+            Self::Disable => "Stop starting the service at boot".to_owned(),
+            Self::Remove(path) => format!("Remove {}", path.display()),
             Self::Start => "Start the peer".to_owned(),
             Self::Stop => "Stop the peer".to_owned(),
             Self::Offline { purpose, .. } => purpose.clone(),
@@ -142,6 +146,10 @@ impl Step {
             }
             Self::WriteUnit { path, text } => files::write(path, text.as_bytes(), caller, 0o644),
             Self::Enable => service::enable(machine),
+            Self::Disable => service::disable(machine),
+            Self::Remove(path) => {
+                fs::remove_file(path).with_context(|| format!("cannot remove {}", path.display()))
+            }
             Self::Start => service.start(),
             Self::Stop => service.stop(),
             Self::Offline { purpose, arguments } => {

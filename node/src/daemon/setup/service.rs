@@ -61,9 +61,13 @@ pub(super) fn enable(machine: &Machine) -> anyhow::Result<()> {
     systemctl(machine, &["enable", UNIT])
 }
 
+pub(super) fn disable(machine: &Machine) -> anyhow::Result<()> {
+    systemctl(machine, &["disable", UNIT])
+}
+
 /// Returns the shell command with which the operator stops the daemon.
 pub(super) fn stop_command(machine: &Machine) -> String {
-    let sudo = if machine.is_system { "sudo " } else { "" };
+    let sudo = machine.sudo();
     if machine.uses_systemd {
         let scope = if machine.is_system { "" } else { " --user" };
         return format!("{sudo}systemctl{scope} stop {UNIT}");

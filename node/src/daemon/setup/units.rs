@@ -24,7 +24,7 @@ const HIDDEN_DIRS: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp
 const SYSTEM_DIRS: [&str; 6] = ["/", "/opt", "/usr", "/usr/local", "/var", "/var/lib"];
 
 /// Sorts before the `override.conf` of `systemctl edit`, which therefore takes precedence.
-const DROP_IN: &str = "shoald.service.d/10-setup.conf";
+pub(super) const DROP_IN: &str = "shoald.service.d/10-setup.conf";
 const DROP_IN_HEADER: &str = "# `shoald setup` derives this file from shoald.toml. Make your changes with `systemctl edit shoald`.";
 
 pub(super) fn is_hidden(path: &Path) -> bool {

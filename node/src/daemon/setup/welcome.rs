@@ -16,6 +16,7 @@ use super::local_api::{LocalApi, scheme};
 use super::machine::Machine;
 use super::wait::POLL_INTERVAL;
 use super::{detached, qr};
+use crate::daemon::data_dir::ADMIN_TOKEN;
 use crate::daemon::{format, print_line};
 
 /// How long a ready peer may take to claim its `.local` name.
@@ -46,6 +47,11 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
         .unwrap_or_else(|| format!("{}://{http}", scheme(config)));
     print_line(&format!("This machine is a member of the cluster, at {peer}\n"))?;
     let api = LocalApi::new(machine, config)?;
+    let sudo = machine.sudo();
+    print_line(&format!(
+        "Here, commands such as `{sudo}shoal doctor` need no login.\n\
+         If the password is lost, `{sudo}shoal user invite admin` prints a link to choose a new one.\n"
+    ))?;
     let has_zone = !config.settings.zone.name().is_empty();
     if api.zone_count().map_or(has_zone, |zones| zones > 1) {
         print_line(ZONES_ADVICE)?;
@@ -55,6 +61,11 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
         let root = config.https.is_automatic.then(|| api.root_fingerprint()).transpose()?;
         return print_login(&peer, root.as_deref());
     };
+    let token_file = config.settings.data_dir.join(ADMIN_TOKEN);
+    print_line(&format!(
+        "Keep {} private: it is an administrator's token.\n",
+        token_file.display()
+    ))?;
     let addresses = settle_addresses(&api, config, peer)?;
     if admin.password_changed.is_some() {
         print_line(&format!("Sign in at {}", addresses.cluster))?;

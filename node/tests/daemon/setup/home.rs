@@ -23,7 +23,7 @@ pub(super) const CONFIG: &str = "config/shoal/shoald.toml";
 pub(super) const LOG: &str = "state/shoal/shoald.log";
 
 const FAKE_SYSTEMD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/daemon/setup/systemctl.sh");
-const TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Its daemon is killed when it is dropped.
 pub(super) struct Home {
@@ -60,12 +60,26 @@ impl Home {
         fs::write(self.path(name), text).unwrap();
     }
 
-    pub(super) fn command(&self, flags: &[&str]) -> Command {
+    pub(super) fn shoald(&self) -> Command {
         let mut command = shoald(self.dir.path(), r#"PATH="$HOME/bin:$PATH""#);
         command.env("HOME", self.dir.path().canonicalize().unwrap());
         for name in ["config", "data", "state"] {
             command.env(format!("XDG_{}_HOME", name.to_uppercase()), self.path(name));
         }
+        command
+    }
+
+    /// Returns a client that has no login.
+    pub(super) fn shoal(&self, line: &str) -> Command {
+        let program = PathBuf::from(env!("CARGO_BIN_EXE_shoald")).with_file_name("shoal");
+        let mut command = Command::new(program);
+        command.args(line.split(' ')).env_clear().env("HOME", self.path(""));
+        command.env("XDG_CONFIG_HOME", self.path("config"));
+        command
+    }
+
+    pub(super) fn command(&self, flags: &[&str]) -> Command {
+        let mut command = self.shoald();
         command.args(["setup", "--user"]).args(flags);
         if !flags.contains(&"--replace-disk") {
             command.arg(format!("--http={}", self.http));

@@ -19,6 +19,7 @@ case "${0##*/} $1 $2" in
         ;;
     'systemctl --user daemon-reload') cp config/systemd/user/shoald.service loaded ;;
     'systemctl --user enable') touch enabled ;;
+    'systemctl --user disable') rm enabled ;;
     'systemctl --user stop')
         if is_active; then kill "$(cat unit.pid)"; fi
         while is_active; do sleep 0.1; done

@@ -6,6 +6,7 @@ use protocol_base::erasure::{Coding, Point, StorageClass};
 use protocol_base::limits::*;
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::topology::{Epoch, Topology, TopologyPeer};
+use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::{
     Actor, BucketName, ClassOp, ControlOp, FeatureLevel, LeaseId, LockName, Member, Op, QuotaOp,
     SettingOp, upload_in,
@@ -88,6 +89,9 @@ pub(super) fn members(world: &mut World) {
         base.0 += 1;
     }
     world.measure_and_run(Actor::System, Op::Setting(SettingOp::Encrypts { raft_id }));
+    for peer in candidates().take(SUPPORTED_PEERS_MAX - 1).map(|it| it.peer) {
+        world.measure_and_run(Actor::System, AccountOp::BindTokenFile { token: 1, peer }.into());
+    }
     single_copies(world);
     world.measure_and_run(admin(), Op::Drain { raft_id });
     let last = candidates().nth(SUPPORTED_PEERS_MAX).expect("there are enough points");

@@ -8,7 +8,7 @@ import { redraw } from "../../../lib/view.js";
 import { formDialog } from "../../../ui/dialog.js";
 import { waiting } from "../../../ui/elements.js";
 import { checkbox, field, select } from "../../../ui/forms.js";
-import { distinctName, isWitness } from "../members.js";
+import { REMOVAL_NOTE, distinctName, isWitness } from "../members.js";
 import { DISK_FAULTS, candidates, planLink, rememberedPlan } from "./plan.js";
 
 /** @import { Peer, Status } from "../../../api/types.js" */
@@ -134,6 +134,7 @@ export function removeOfflineDialog(old, name) {
         Once <b>${name}</b> is removed, it cannot return with its files. Shoal first checks that the
         other machines have them.
       </p>`,
+      html`<p>${REMOVAL_NOTE}</p>`,
       checkbox("This machine is gone for good", "gone", false),
       checked ? waiting(`Checked ${count(checked, "file")}…`) : nothing,
     ],

@@ -42,6 +42,28 @@ pub(in crate::metadata) enum Section {
     OidcAccount = 14,
     /// Issuer and subject: the user.
     OidcSubject = 15,
+    /// User: `Profile`.
+    Profile = 16,
+    /// The name of a removed user, in lower case: empty.
+    Departed = 17,
+    /// Id of a token, ticket or webhook: `Maker`.
+    Maker = 18,
+    /// Invited user: `Maker`.
+    InvitationMaker = 19,
+    /// Maker and the id of another user's token: the token's hash.
+    IssuedToken = 20,
+    /// Id of a device password: `Dependents`.
+    Device = 21,
+    /// User: `Renewal`.
+    OidcRenewal = 24,
+    /// User: `RefreshToken`.
+    OidcRefreshToken = 25,
+    /// Nothing: `OidcState`.
+    OidcState = 26,
+    /// User: the display name that the provider last sent.
+    OidcDisplayName = 27,
+    /// Nothing: the `Binding` of the `admin-token` file.
+    TokenFile = 40,
 }
 
 impl Section {
@@ -97,4 +119,16 @@ pub(in crate::metadata) fn oidc_provider() -> Vec<u8> {
 
 pub(in crate::metadata) fn oidc_subject(issuer: &str, subject: &str) -> Vec<u8> {
     Section::OidcSubject.prefix().terminated(issuer).text(subject).end()
+}
+
+pub(in crate::metadata) fn departed(user: &UserName) -> Vec<u8> {
+    Section::Departed.of(&user.as_str().to_ascii_lowercase())
+}
+
+pub(in crate::metadata) fn issued_by(user: &UserName) -> Key {
+    Section::IssuedToken.prefix().terminated(user.as_str())
+}
+
+pub(in crate::metadata) fn device(token: u64) -> Vec<u8> {
+    Section::Device.prefix().number(token).end()
 }

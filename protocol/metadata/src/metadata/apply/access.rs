@@ -6,6 +6,7 @@ use protocol_base::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 
 use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::access::Account;
+use crate::metadata::accounts::{self, maker};
 use crate::metadata::effect::Effect;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
@@ -22,6 +23,13 @@ use crate::metadata::{keys, query};
 #[must_use]
 pub fn may_write(bucket: &Bucket, user: &User) -> bool {
     user.role == Role::Admin || bucket.owner == user.name
+}
+
+/// What counts as an administrator's lasting access. A token counts only if it does not expire.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AdminAccess {
+    Token,
+    TokenOrPassword,
 }
 
 impl Step<'_> {
@@ -61,13 +69,14 @@ impl Step<'_> {
         }
         let mut totals = self.totals()?;
         if user.role == Role::Admin {
-            if !self.has_other_admin(name)? {
+            if self.is_last_admin(name, AdminAccess::Token)? {
                 return Err(Refusal::LastAdmin { user: name.clone() }.into());
             }
             totals.admins -= 1;
         }
         totals.users = totals.users.saturating_sub(1);
         self.set_totals(&totals)?;
+        self.record_departure(name)?;
         self.delete_logins(name)?;
         self.leave_groups(name)?;
         // The number of tokens is bounded, so one page holds them all.
@@ -156,15 +165,20 @@ impl Step<'_> {
             self.set(keys::token_expiry(id), &expires)?;
         }
         self.set_flag(keys::tokens_of(&token.user).number(id).end());
+        self.record_token_maker(&token)?;
         self.cap_credentials(&token.user)?;
         self.effect(Effect::TokensChanged);
         Ok(Outcome::TokenCreated { id })
     }
 
-    pub(super) fn revoke_token(&mut self, id: u64) -> Result<Outcome, Stop> {
+    pub(super) fn existing_token(&self, id: u64) -> Result<Token, Stop> {
         let hash: Option<[u8; 32]> = self.get(&keys::token_id(id))?;
         let token: Option<Token> = hash.map_or(Ok(None), |hash| self.get(&keys::token(&hash)))?;
-        let token = token.ok_or(Refusal::NoToken { id })?;
+        Ok(token.ok_or(Refusal::NoToken { id })?)
+    }
+
+    pub(super) fn revoke_token(&mut self, id: u64) -> Result<Outcome, Stop> {
+        let token = self.existing_token(id)?;
         // Do not reveal that another user's token exists.
         if let Privilege::User(name) = &self.privilege
             && *name != token.user
@@ -174,28 +188,41 @@ impl Step<'_> {
         let user: Option<User> = self.get(&keys::user(&token.user))?;
         if user.as_ref().is_some_and(|user| user.role == Role::Admin)
             && self.permanent_tokens(&token.user)? == [id]
-            && !self.has_other_admin(&token.user)?
+            && !self.relies_on_sockets(&token.user)?
+            && self.is_last_admin(&token.user, AdminAccess::Token)?
         {
             return Err(Refusal::LastAdmin { user: token.user }.into());
         }
-        self.delete_token(id)?;
-        self.end_sessions_of_tokens(&token.user, &[id])?;
-        if let Some(mut user) = user {
-            user.tokens = user.tokens.saturating_sub(1);
-            self.set(keys::user(&token.user), &user)?;
-        }
-        self.effect(Effect::TokensChanged);
+        self.end_token(id)?;
         Ok(Outcome::Done)
     }
 
-    /// Returns whether another user has an administrator token that does not expire. The actor
+    /// Deletes a token, the tokens that end with it, and their sessions. It checks no permission.
+    pub(super) fn end_token(&mut self, id: u64) -> Result<(), Stop> {
+        for id in self.with_dependents(id)? {
+            let name = self.existing_token(id)?.user;
+            self.delete_token(id)?;
+            self.end_sessions_of_tokens(&name, &[id])?;
+            if let Some(mut user) = self.get::<User>(&keys::user(&name))? {
+                user.tokens = user.tokens.saturating_sub(1);
+                self.set(keys::user(&name), &user)?;
+            }
+        }
+        self.effect(Effect::TokensChanged);
+        Ok(())
+    }
+
+    /// Returns whether `name` is active and no other administrator has lasting access. The actor
     /// is tried first, so such an administrator never meets the bound on the search.
-    fn has_other_admin(&self, name: &UserName) -> Result<bool, Stop> {
+    pub(super) fn is_last_admin(&self, name: &UserName, access: AdminAccess) -> Result<bool, Stop> {
+        if !self.is_active(name)? {
+            return Ok(false);
+        }
         if let Privilege::Admin(actor) = &self.privilege
             && actor != name
-            && !self.permanent_tokens(actor)?.is_empty()
+            && self.has_lasting_access(actor, access)?
         {
-            return Ok(true);
+            return Ok(false);
         }
         let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
         let users: Vec<User> = table::values(&self.draft, &[keys::table::USER], None, limit)?;
@@ -209,11 +236,18 @@ impl Step<'_> {
                      has one that does not expire; repeat the request as such an administrator"
                 )));
             }
-            if !self.permanent_tokens(&user.name)?.is_empty() {
-                return Ok(true);
+            if self.has_lasting_access(&user.name, access)? {
+                return Ok(false);
             }
         }
-        Ok(false)
+        Ok(true)
+    }
+
+    fn has_lasting_access(&self, user: &UserName, access: AdminAccess) -> Result<bool, Stop> {
+        let has_password = access == AdminAccess::TokenOrPassword
+            && accounts::query::password(&self.draft, user)?.is_some();
+        let needs_no_token = has_password || self.relies_on_sockets(user)?;
+        Ok((needs_no_token || !self.permanent_tokens(user)?.is_empty()) && self.is_active(user)?)
     }
 
     /// Returns the id and expiry of each of a user's tokens.
@@ -227,11 +261,14 @@ impl Step<'_> {
         Ok(tokens)
     }
 
-    /// Leaves out S3 keys, which cannot administer the cluster.
+    /// Leaves out S3 keys, which cannot administer the cluster, and tokens that end with another.
     fn permanent_tokens(&self, user: &UserName) -> Result<Vec<u64>, Stop> {
         let mut tokens = Vec::new();
         for (id, expires) in self.expiries(user)? {
-            if expires.is_none() && query::s3_access_key(&self.draft, id)?.is_none() {
+            if expires.is_none()
+                && query::s3_access_key(&self.draft, id)?.is_none()
+                && maker::ends_with(&self.draft, id)?.is_none()
+            {
                 tokens.push(id);
             }
         }
@@ -248,6 +285,7 @@ impl Step<'_> {
             self.delete(keys::token_id(id));
             self.delete(keys::token_expiry(id));
             self.delete(keys::s3_key(id));
+            self.forget_token_maker(id)?;
         }
         Ok(())
     }

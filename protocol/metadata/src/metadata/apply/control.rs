@@ -72,6 +72,7 @@ impl Step<'_> {
             self.delete_member(&member)?;
         }
         self.add_member(survivor)?;
+        self.revoke_departed_token_file()?;
         self.revoke_open_tickets()?;
         self.delete_friend_invitations(|_| true)?;
         self.end_all_logins()?;

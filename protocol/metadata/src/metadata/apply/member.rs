@@ -110,6 +110,10 @@ impl Step<'_> {
             return Err(Refusal::LastMember.into());
         }
         self.delete_member(&member)?;
+        // A peer proposes a removal only while the same machine joins again.
+        if self.user().is_some() {
+            self.revoke_departed_token_file()?;
+        }
         Ok(Outcome::Done)
     }
 

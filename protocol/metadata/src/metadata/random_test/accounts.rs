@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{BUCKETS, Generator, USERS};
 use crate::metadata::accounts::keys::Section;
-use crate::metadata::accounts::{self, GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash};
+use crate::metadata::accounts::maker::{self, Issued};
+use crate::metadata::accounts::{
+    self, AccountOp, GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
+};
 use crate::metadata::testing::{World, bucket, user};
 use crate::metadata::{Access, Actor, BucketName, Label, Op, UserName, query, table};
 
@@ -39,7 +42,7 @@ impl Generator {
         let hash = PasswordHash::default();
         let ttl_ms = self.below(20_000);
         let secret_hash = [self.pick(&[1, 2, 3, 4, 5, 6]); 32];
-        match self.below(15) {
+        match self.below(19) {
             0 | 1 => {
                 let current = accounts::query::password(&world.map, &user).unwrap();
                 let verified = current.map(|password| password.id).filter(|_| self.one_in(2));
@@ -59,13 +62,27 @@ impl Generator {
                 LoginOp::CloseSession { id: all.pop().map_or(1, |session| session.id) }
             }
             13 => LoginOp::Oidc(self.provider_op(world)),
+            15..=18 => LoginOp::Account(match self.below(9) {
+                8 => {
+                    let token = query::tokens(&world.map, Some(&user), None, 1).unwrap().pop();
+                    let peer = query::all_members(&world.map).unwrap().pop().unwrap().peer;
+                    AccountOp::BindTokenFile { token: token.map_or(0, |token| token.id), peer }
+                }
+                0 => AccountOp::Disable { user },
+                1..=4 => AccountOp::Enable { user },
+                5 => AccountOp::SetDisplayName { user, name: Label::new("A name").unwrap() },
+                _ => {
+                    let label = Label::default();
+                    AccountOp::CreateDevicePassword { user, hash: secret_hash, label, ttl_ms: None }
+                }
+            }),
             _ => LoginOp::CloseSessions { user },
         }
     }
 
-    /// Replaces the sender of a sign-in with an existing token, password or session.
+    /// Replaces the sender of a sign-in or an account command with a token, password or session.
     pub(super) fn signing_in(&mut self, world: &World, op: &Op, actor: Actor) -> Actor {
-        if !matches!(op, Op::Login(LoginOp::OpenSession { .. })) {
+        if !matches!(op, Op::Login(LoginOp::OpenSession { .. } | LoginOp::Account(_))) {
             return actor;
         }
         let map = &world.map;
@@ -130,7 +147,8 @@ pub(super) fn check_change(before: &World, after: &World, user: &UserName) {
             // Any sign-in purges the sessions that have expired.
             sessions.retain(|session| after.at < session.expires);
             let invitation = accounts::query::invitation_of(map, &name).unwrap();
-            (accounts::query::password(map, &name).unwrap(), invitation, sessions)
+            let profile = accounts::query::profile(map, &name).unwrap();
+            (accounts::query::password(map, &name).unwrap(), invitation, sessions, profile)
         });
         (accounts::query::groups(map).unwrap(), others.collect::<Vec<_>>())
     };
@@ -155,6 +173,16 @@ pub(super) fn check(world: &World) {
     assert_eq!([rows(Section::Password), rows(Section::SignedOut)], [passwords, marks]);
     assert_eq!([Section::Invitation, Section::InvitationSecret].map(rows), [invitations; 2]);
 
+    let profiles = count(&|user| map.contains_key(&Section::Profile.of(user.as_str())[..]));
+    assert!(rows(Section::Profile) == profiles && rows(Section::InvitationMaker) <= invitations);
+    let (mut devices, mut issued) = (0, 0);
+    for token in query::tokens(map, None, None, 1000).unwrap() {
+        devices += usize::from(maker::is_device_password(map, token.id).unwrap());
+        let maker = maker::of(map, Issued::Id(token.id)).unwrap();
+        issued += usize::from(maker.is_some_and(|maker| maker.user != token.user));
+    }
+    assert_eq!([Section::Device, Section::IssuedToken].map(rows), [devices, issued]);
+
     let mut sessions = 0;
     for name in USERS.map(user) {
         for session in accounts::query::sessions(map, Some(&name), None, 100).unwrap() {
@@ -162,7 +190,9 @@ pub(super) fn check(world: &World) {
             assert!(password.is_none_or(|id| id < session.id), "{session:?} outlived a change");
             let origin =
                 Actor::Bearer { user: name.clone(), token: session.token.or(password).unwrap() };
-            assert!(query::is_valid(map, &origin).unwrap(), "{session:?} outlived its credential");
+            let is_active = accounts::query::profile(map, &name).unwrap().is_active();
+            let is_valid = query::is_valid(map, &origin).unwrap();
+            assert_eq!(is_valid, is_active, "{session:?} outlived its credential");
             let found = accounts::query::session_with_secret(map, &session.secret_hash).unwrap();
             assert_eq!(found, Some(session));
             sessions += 1;
