@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use cli_base::value::{duration, identifier};
+use cli_base::value::{Limit, byte_limit, duration, identifier};
 use protocol_api::oidc::OidcGroupMapping;
 
 #[derive(Debug, Subcommand)]
@@ -13,7 +13,7 @@ pub(crate) enum OidcCommand {
     /// Set up the provider, or change some of its settings
     #[command(
         after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt\n\n\
-        First register the redirect URI that `shoal oidc show` prints at the provider. Changes apply to each user at their next sign-in."
+        First register the redirect URI that `shoal oidc show` prints at the provider. Changes apply at once to users with a refresh token, and to others at their next sign-in."
     )]
     Configure(Box<OidcChanges>),
     /// Show the provider and the redirect URI, or a user's account at the provider
@@ -32,6 +32,22 @@ pub(crate) enum OidcCommand {
         /// User name
         #[arg(value_parser = identifier)]
         user: String,
+    },
+    /// Carry users over to a new issuer or client ID
+    #[command(
+        after_help = "Examples:\n  shoal oidc relink --issuer https://old.example.net\n  shoal oidc relink ann --from ann-2\n\n\
+        Without --from, users keep their subjects. That is safe only if the same provider has a new URL."
+    )]
+    Relink {
+        /// User name
+        #[arg(value_parser = identifier, required_unless_present = "issuer")]
+        user: Option<String>,
+        /// The duplicate that the person's sign-in created; it is disabled, and keeps its files
+        #[arg(long, value_name = "USER", value_parser = identifier)]
+        from: Option<String>,
+        /// Carry over all users of this earlier issuer
+        #[arg(long, value_name = "URL", conflicts_with_all = ["user", "from"])]
+        issuer: Option<String>,
     },
 }
 
@@ -74,9 +90,12 @@ pub(crate) struct OidcChanges {
     /// Admit everyone whom the provider signs in
     #[arg(long, conflicts_with = "required_group")]
     pub(crate) no_required_group: bool,
-    /// How long a user's tokens and sessions work after their last sign-in, up to 365d [default for a new provider: 30d]
+    /// How long a user's tokens work after the provider last confirmed the account, up to 365d [default for a new provider: 30d]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) lifetime: Option<Duration>,
+    /// Quota of each new user, such as 50GB, or `none`
+    #[arg(long, value_name = "SIZE", value_parser = byte_limit)]
+    pub(crate) default_quota: Option<Limit>,
     /// PEM file with the CA certificate to trust for the provider, instead of the system's roots
     #[arg(long, value_name = "FILE")]
     pub(crate) provider_ca: Option<PathBuf>,

@@ -9,7 +9,7 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::SecretText;
-use protocol_api::oidc::{OidcLink, OidcSettings, SetOidcProvider};
+use protocol_api::oidc::{OidcLink, OidcSettings, RelinkOidc, SetOidcProvider};
 use protocol_base::{Fault, Kind, duration};
 use reqwest::Method;
 use serde_json::json;
@@ -56,7 +56,38 @@ pub(super) async fn run(
                 format!("unlinked {user}; `shoal user invite {user}` lets them set a password");
             output::line(&output::plain(&done))
         }
+        OidcCommand::Relink { user, from, issuer } => {
+            let users = match issuer {
+                Some(issuer) => users_of(endpoints, issuer).await?,
+                None => user.iter().cloned().collect(),
+            };
+            relink(endpoints, &users, &RelinkOidc { from: from.clone() }, json).await
+        }
     }
+}
+
+async fn users_of(endpoints: &Endpoints, issuer: &str) -> Result<Vec<String>, Fault> {
+    let request = ApiRequest::get(PROVIDER_PATH, "read the single sign-on settings");
+    let mut settings: OidcSettings = request.send(endpoints).await?;
+    let detail =
+        format!("{issuer} is not an earlier issuer with users; `shoal oidc show` lists those");
+    settings.earlier_issuers.remove(issuer).ok_or_else(|| Fault::new(Kind::NotFound, detail))
+}
+
+async fn relink(
+    endpoints: &Endpoints,
+    users: &[String],
+    body: &RelinkOidc,
+    json: bool,
+) -> Result<(), Failure> {
+    for user in users {
+        let request = ApiRequest::write(Method::PUT, link_path(user), format!("relink {user}"));
+        request.json(body).execute(endpoints).await?;
+        if !json {
+            output::line(&output::plain(&format!("relinked {user}; ask them to sign in again")))?;
+        }
+    }
+    if json { output::json(&json!({ "users": users })) } else { Ok(()) }
 }
 
 fn link_path(user: &str) -> String {
@@ -82,6 +113,7 @@ fn request_body(changes: &OidcChanges) -> Result<SetOidcProvider, Fault> {
         required_group: or_removed(changes.required_group.clone(), changes.no_required_group),
         lifetime_ms: changes.lifetime.map(millis),
         ca_cert: or_removed(ca_cert, changes.no_provider_ca),
+        default_quota_bytes: changes.default_quota.map(|limit| limit.0),
     })
 }
 
@@ -121,7 +153,15 @@ fn show(settings: OidcSettings, json: bool) -> Result<(), Failure> {
     for mapping in provider.mappings {
         fields.push(("mapping", format!("{}={}", mapping.provider_group, mapping.group)));
     }
-    output::fields(&fields)
+    fields.extend(provider.default_quota_bytes.map(|it| ("default quota", output::bytes_text(it))));
+    fields.extend(
+        settings.last_refusal.map(|it| ("last refusal", format!("{} {}", it.time, it.detail))),
+    );
+    output::fields(&fields)?;
+    for warning in settings.warnings {
+        output::warning(&output::plain(&format!("{}. {}", warning.message, warning.remedy)));
+    }
+    Ok(())
 }
 
 fn show_link(user: &str, link: OidcLink, json: bool) -> Result<(), Failure> {
@@ -132,9 +172,11 @@ fn show_link(user: &str, link: OidcLink, json: bool) -> Result<(), Failure> {
         return output::line(&output::plain(&format!("{user} does not use single sign-on")));
     };
     let note = if identity.current { "" } else { " (not the current provider)" };
+    let renewal = if identity.renews { "automatic" } else { "only by signing in" };
     output::fields(&[
         ("issuer", format!("{}{note}", identity.issuer)),
         ("subject", identity.subject),
         ("credentials expire", identity.expires),
+        ("renewal", identity.renewal_error.unwrap_or_else(|| renewal.to_owned())),
     ])
 }

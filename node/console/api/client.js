@@ -93,9 +93,10 @@ export function apiUrl(path, query) {
 /**
  * @param {number} status
  * @param {{ detail?: string } | null} problem Null if a proxy produced the response.
+ * @param {boolean} isSignIn A wrong password does not end the current session.
  */
-function failure(status, problem) {
-  if (status === 401) apiEvents.dispatchEvent(new Event("unauthorized"));
+function failure(status, problem, isSignIn = false) {
+  if (status === 401 && !isSignIn) apiEvents.dispatchEvent(new Event("unauthorized"));
   if (status === 412) {
     return new ApiError(
       status,
@@ -152,7 +153,10 @@ export async function send(
     apiEvents.dispatchEvent(new Event("unreachable"));
     throw new NetworkError(UNREACHABLE, { cause });
   });
-  if (!response.ok) throw failure(response.status, await response.json().catch(() => null));
+  if (!response.ok) {
+    const isSignIn = method === "POST" && url === apiUrl(["session"]);
+    throw failure(response.status, await response.json().catch(() => null), isSignIn);
+  }
   if (response.headers.get(COPIES_HEADER) === "1") onSingleCopy?.();
   return response;
 }

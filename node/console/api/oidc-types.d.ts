@@ -22,6 +22,7 @@ export interface OidcProvider {
   required_group: string | null;
   lifetime_ms: number;
   ca_cert: string | null;
+  default_quota_bytes: number | null;
 }
 
 export type ProviderChanges = Partial<
@@ -31,6 +32,8 @@ export type ProviderChanges = Partial<
 export interface OidcSettings {
   provider: OidcProvider | null;
   redirect_uri: string | null;
+  last_refusal: { time: string; detail: string } | null;
+  warnings: { message: string; remedy: string }[];
 }
 
 export interface OidcIdentity {
@@ -38,4 +41,7 @@ export interface OidcIdentity {
   subject: string;
   current: boolean;
   expires: string;
+  renews: boolean;
+  renewal_error: string | null;
+  can_link: boolean;
 }

@@ -7,6 +7,7 @@ import { apiUrl, request } from "./client.js";
 /** @import { OidcIdentity, OidcOffer, OidcSettings, ProviderChanges } from "./oidc-types.js" */
 
 const RETURN_KEY = "shoal-oidc-return";
+const FALLBACK_KEY = "shoal-oidc-fallback";
 
 /**
  * @param {AbortSignal} signal
@@ -40,9 +41,17 @@ export async function signInWithProvider(offer) {
  * @param {{ link?: boolean }} body
  */
 export async function startSignIn(next, body = {}) {
-  /** @type {{ url: string }} */
-  const { url } = await request("POST", apiUrl(["oidc", "start"]), { body });
+  /** @type {{ url: string, fallback_url?: string | null }} */
+  const { url, fallback_url } = await request("POST", apiUrl(["oidc", "start"]), { body });
   store(RETURN_KEY, next);
+  store(FALLBACK_KEY, fallback_url ?? "");
+  return url;
+}
+
+/** Returns, only once, the provider's page for this sign-in without the optional scopes. */
+export function takeFallbackUrl() {
+  const url = readStored(FALLBACK_KEY);
+  store(FALLBACK_KEY, "");
   return url;
 }
 

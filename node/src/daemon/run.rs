@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::future::join_all;
-use node_api::config::{Config, S3Address, Settings};
-use node_api::http::{self, Api, HealthSocket, RouterOptions, ServerCertificate};
+use node_api::config::{Config, S3Address, Settings, Source};
+use node_api::http::{self, AdminSocket, Api, HealthSocket, RouterOptions, ServerCertificate};
 use node_api::token;
 use node_drivers::disk::RealDisk;
 use node_drivers::env::real::RealEnv;
@@ -246,9 +246,9 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let store = node.objects().store.clone();
     tokio::spawn(disk_locks::follow(store, config.blocks_dirs.clone(), blocks_dir.into_locks()));
     let rescue_copies = RescueCopies::start(&node, &config, &key)?;
-    if config.reset_admin_token {
-        admin_token::reset(&node, data_dir.path()).await;
-    }
+    // Scripts may depend on the token of a peer that was started by hand, so that one stays unbound.
+    let is_from_setup = config_file.is_some_and(super::setup::has_written);
+    admin_token::start(&node, data_dir.path(), config.reset_admin_token, is_from_setup).await;
 
     let certificate = https::start(&node, &config.https, certificate, http).await?;
     server_options.iter_mut().for_each(|options| options.certificate.clone_from(&certificate));
@@ -285,12 +285,23 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         &config.s3.domains,
         &config.website_domains,
     );
+    // These are the two ways in which a client finds the data directory.
+    if config_file.is_some() || matches!(sources.get("data-dir"), Some(Source::Environment(_))) {
+        match AdminSocket::bind(data_dir.path()) {
+            Ok(socket) => drop(tokio::spawn(socket.serve(routers.native.clone(), stop.clone()))),
+            Err(err) => {
+                warn!(%err, "cannot create admin.sock; clients on this machine must log in")
+            }
+        }
+    }
     let listeners = [Some(listener), s3_listener, website_listener];
     let servers = [routers.native, routers.s3, routers.website].into_iter().zip(server_options);
     let servers = listeners.into_iter().zip(servers).filter_map(|(listener, (router, options))| {
         Some(http::serve_with(listener?, router, options, stop.clone()))
     });
-    let server = tokio::spawn(join_all(servers));
+    // Shutdown also waits for renewals, which may hold the only copy of a rotated token.
+    let renewals = http::renew_accounts(Arc::clone(&api), stop.clone());
+    let server = tokio::spawn(futures::future::join(join_all(servers), renewals));
     info!(
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),

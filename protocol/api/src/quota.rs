@@ -70,6 +70,8 @@ pub struct SetQuota {
 }
 
 /// Keeps a null field distinct from an absent one.
-fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<u64>>, D::Error> {
+pub(crate) fn present<'de, D: Deserializer<'de>>(
+    field: D,
+) -> Result<Option<Option<u64>>, D::Error> {
     Option::deserialize(field).map(Some)
 }

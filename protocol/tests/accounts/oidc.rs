@@ -1,5 +1,7 @@
 //! Tests of single sign-on in the state machine.
 
+mod renewal;
+
 use protocol_base::WallTime;
 use protocol_base::format::encode;
 use protocol_metadata::metadata::accounts::oidc::{

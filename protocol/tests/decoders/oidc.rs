@@ -1,6 +1,8 @@
 //! Checks of an OpenID Connect provider's responses. Node.js signed the tokens in `oidc.json`.
 
-use protocol_api::oidc::{Discovery, FLOW_LIFETIME_MS, SignInFlow, VerifiedClaims};
+use protocol_api::oidc::{
+    Discovery, FLOW_LIFETIME_MS, ProviderTokens, SignInFlow, TokenError, VerifiedClaims,
+};
 use protocol_base::WallTime;
 use protocol_metadata::metadata::accounts::oidc::OidcProvider;
 use serde_json::{Value, json};
@@ -42,6 +44,9 @@ fn each_algorithm_accepts_its_signature_and_no_altered_token() {
             VerifiedClaims::of_token(&provider, token, SAMPLES, "n", NOW).expect(algorithm);
         assert_eq!(claims.subject(), "1");
         assert_eq!(Vec::from_iter(claims.groups()), ["Staff"]);
+        let renew =
+            |subject| VerifiedClaims::of_renewal(&provider, Some(token), SAMPLES, subject, NOW);
+        assert!(renew("1").is_ok() && renew("2").is_err());
         for at in (0..token.len()).step_by(7) {
             let mut altered = token.to_owned();
             altered.replace_range(at..=at, if token[at..].starts_with('A') { "B" } else { "A" });
@@ -57,7 +62,7 @@ fn a_flow_resumes_only_with_its_own_cookie_and_in_time() {
     provider.secrets.client_secret = Some("a&b".to_owned());
     let discovery = Discovery::parse(&discovery_documents()[0], ISSUER).unwrap();
     let flow = SignInFlow::start(&provider, "seed", Some(7), NOW);
-    let url = flow.authorization_url(&discovery, "https://files.example/");
+    let url = flow.authorization_url(&discovery, "https://files.example/", "openid", false);
     assert!(url.starts_with("https://id.example/auth?tenant=1&response_type=code&"), "{url}");
     let state = url.split('&').find_map(|field| field.strip_prefix("state=")).unwrap();
 
@@ -70,4 +75,21 @@ fn a_flow_resumes_only_with_its_own_cookie_and_in_time() {
     assert!(SignInFlow::resume(&provider, &other_session, state, NOW).is_err());
     let late = NOW.after_millis(FLOW_LIFETIME_MS);
     assert!(SignInFlow::resume(&provider, flow.cookie(), state, late).is_err());
+}
+
+#[test]
+fn only_an_error_about_the_grant_is_a_refusal() {
+    for (status, body, is_refusal) in [
+        (400, r#"{"error":"invalid_grant"}"#, true),
+        (403, r#"{"error":"access_denied"}"#, true),
+        (401, r#"{"error":"access_denied"}"#, false),
+        (400, r#"{"error":"invalid_client"}"#, false),
+        (500, r#"{"error":"invalid_grant"}"#, false),
+        (403, "<h1>Forbidden</h1>", false),
+        (400, "", false),
+        (200, "{}", false),
+    ] {
+        let error = ProviderTokens::parse(status, body.as_bytes()).unwrap_err();
+        assert_eq!(error == TokenError::Refused, is_refusal, "{status} {body}");
+    }
 }

@@ -21,6 +21,7 @@ export async function withProvider(use) {
       authorization_endpoint: `${issuer}/authorize`,
       token_endpoint: `${issuer}/token`,
       jwks_uri: `${issuer}/keys`,
+      scopes_supported: ["openid", "offline_access"],
     }),
     "/keys": () => ({ keys: [publicKey.export({ format: "jwk" })] }),
     "/token"() {
@@ -36,6 +37,10 @@ export async function withProvider(use) {
     if (pathname !== "/authorize") return response.end(JSON.stringify(documents[pathname]?.()));
     nonce = searchParams.get("nonce");
     const back = `${searchParams.get("redirect_uri")}?state=${searchParams.get("state")}`;
+    // The provider advertises this scope, but does not allow it to this client.
+    if (searchParams.get("scope").includes("offline_access")) {
+      return response.writeHead(302, { Location: `${back}&error=invalid_scope` }).end();
+    }
     response.setHeader("Content-Type", "text/html");
     response.end(
       `<a href="${back}&code=1">Allow</a> <a href="${back}&error=access_denied">Deny</a>`,

@@ -22,14 +22,16 @@ test("an administrator sets up a provider, a new user signs in and another links
     "Issuer URL": provider.issuer,
     "Client ID": "shoal",
     "Client secret": "walrus",
+    "Required group": "Staff",
+    "Quota of new users": "5",
   });
   await ui.click("Map a group");
   await ui.complete("Save", { "Group at the provider": "Staff" });
   await expect(ui.region("Group mapping")).toContainText("Staff");
-  await ui.inspect("single-sign-on");
+  await expect(ui.region("Provider")).toContainText(/5(\.0)?\sGiB/);
 
   const { page } = visitor;
-  provider.person = { sub: "1", preferred_username: "ann", groups: ["Staff"] };
+  provider.person = { sub: "1", preferred_username: "ann", groups: ["/Staff"] };
   await visitor.open("files");
   await expect(visitor.button("Sign in with Acme")).toBeVisible();
   await visitor.expectAccessible();
@@ -40,18 +42,35 @@ test("an administrator sets up a provider, a new user signs in and another links
   await visitor.link("Go to sign-in").click();
   await visitor.click("Sign in with Acme");
   await visitor.link("Allow").click();
+  await expect(page.getByRole("alert")).toContainText("not in the group");
+  provider.person.groups = ["Staff"];
+  await visitor.link("Go to sign-in").click();
+  await visitor.click("Sign in with Acme");
+  await visitor.link("Allow").click();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
   expect(new URL(page.url()).search).toBe("");
   expect((await cluster.api("GET", "users/ann")).groups).toEqual(["team"]);
+  await ui.page.reload();
+  await expect(ui.region("Last refusal")).toContainText("/Staff");
+  await expect(ui.page.getByText("ann: no refresh token")).toBeVisible();
+  await ui.inspect("single-sign-on");
+
+  await page.request.delete(`${cluster.url}/api/v1/session`, { headers: { "X-Shoal-CSRF": "1" } });
+  await page.reload();
+  await visitor.click("Sign in with Acme");
+  await expect(page).toHaveURL(/prompt=login/);
 
   await cluster.api("POST", "users", { name: "bob", restricted: true });
   const { token } = await cluster.api("POST", "tokens", { user: "bob" });
-  provider.person = { sub: "2", preferred_username: "robert" };
+  await cluster.api("PUT", "users/bob/password", { password: "correct horse" });
+  provider.person = { sub: "2", preferred_username: "robert", groups: ["Staff"] };
   await page.goto("about:blank");
   await page.context().clearCookies();
   await visitor.signIn("account", {}, token);
   await visitor.click("Link account");
-  await visitor.submit("Continue");
+  await visitor.submit("Continue", { "Current password": "wrong" });
+  await expect(page.getByRole("dialog").getByRole("alert")).toContainText("wrong");
+  await visitor.submit("Continue", { "Current password": "correct horse" });
   await visitor.link("Allow").click();
   await expect(visitor.region("Single sign-on")).toContainText(provider.issuer);
   await expect(visitor.button("Set password")).toBeHidden();

@@ -3,9 +3,11 @@
 glewlwyd gets a temporary database, a self-signed certificate and a loopback port.
 """
 
+import argparse
 import json
 import sqlite3
 import ssl
+import time
 import urllib.request
 from contextlib import closing
 from pathlib import Path
@@ -15,7 +17,7 @@ from urllib.parse import parse_qsl, urlsplit
 from harness import certificates
 from harness.cluster import QUIC, Cluster
 from harness.network import fetch, free_port
-from harness.processes import TIMEOUT_S, run
+from harness.processes import TIMEOUT_S, run, wait_until
 from harness.suite import Suite
 
 SCHEMA = Path("/usr/share/dbconfig-common/data/glewlwyd/install/sqlite3")
@@ -86,6 +88,8 @@ class Glewlwyd:
             "cert": run("openssl", "rsa", "-pubout", stdin=key).stdout,
             "jwks-show": True,
             "auth-type-code-enabled": True,
+            "auth-type-refresh-enabled": True,
+            "access-token-duration": 3600,
             "pkce-allowed": True,
             "pkce-mandatory": True,
             "claims": [
@@ -106,11 +110,14 @@ class Glewlwyd:
             "confidential": True,
             "password": CLIENT_SECRET,
             "redirect_uri": [redirect_uri],
-            "authorization_type": ["code"],
+            "authorization_type": ["code", "refresh_token"],
             "token_endpoint_auth_method": ["client_secret_basic"],
             "scope": [],
         }
         self.admin.send("POST", f"{self.api}/client/", client)
+        self.add_user()
+
+    def add_user(self) -> None:
         self.admin.send("POST", f"{self.api}/user/", {"username": "ann", "password": PASSWORD, "scope": ["openid"]})
 
     def rotate_key(self) -> None:
@@ -145,17 +152,18 @@ def configure(cluster: Cluster, provider: Glewlwyd) -> None:
     shown = cluster.shoal(
         *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", CERTIFICATE],
         *["--client-id", "shoal", "--client-secret-file", secret, "--scopes", "openid", "--map-group", "Staff=team"],
+        *["--default-quota", "1GB"],
     )
     assert provider.issuer in shown and CLIENT_SECRET not in shown, shown
 
 
-def sign_in(cluster: Cluster, provider: Glewlwyd, expected_groups: list[str]) -> Browser:
+def sign_in(cluster: Cluster, provider: Glewlwyd, expected_groups: list[str], name: str = "ann-2") -> Browser:
     browser = Browser()
     started = browser.send("POST", api(cluster, 0, "oidc/start"), {})
     user = browser.send("POST", api(cluster, 1, "oidc/finish"), provider.authorize(started["url"]))
     # The local user ann is somebody else.
-    assert user["name"] == "ann-2" and user["restricted"], user
-    account = browser.send("GET", api(cluster, 2, "users/ann-2"))
+    assert user["name"] == name and user["restricted"], user
+    account = browser.send("GET", api(cluster, 2, f"users/{name}"))
     assert account["groups"] == expected_groups, account
     return browser
 
@@ -170,6 +178,46 @@ def check_sync(cluster: Cluster, browser: Browser, folder: Path) -> None:
     assert cluster.shoal("cat", f"{home}/note.txt", token=created["token"]) == "hello"
 
 
+def renew_until(cluster: Cluster, route: str, text: str, **settings: str) -> None:
+    """Saves the settings, which makes every renewal due, and waits until `route` shows `text`."""
+    cluster.api("PATCH", "oidc/provider", settings)
+    wait_until(text, lambda: text in json.dumps(cluster.api("GET", route)), interval_s=0.5)
+
+
+def check_renewals(cluster: Cluster, provider: Glewlwyd, browser: Browser, measure: bool) -> None:
+    renew_until(cluster, "oidc/provider", "the last renewal failed", client_secret="wrong")
+    browser.send("GET", api(cluster, 0, "whoami"))
+    provider.set_groups(["Staff"])
+    renew_until(cluster, "users/ann-2", "team", client_secret=CLIENT_SECRET)
+    provider.set_groups([])
+    renew_until(cluster, "users/ann-2", "disabled_by", required_group="Staff")
+    provider.set_groups(["Staff"])
+    renew_until(cluster, "users/ann-2", "team")
+    browser.send("GET", api(cluster, 0, "whoami"))
+    # The account has just been renewed, so this is the worst moment to leave. glewlwyd would go on
+    # renewing a user who is only disabled.
+    provider.admin.send("DELETE", f"{provider.api}/user/ann")
+    if measure:
+        started = time.monotonic()
+        wait_until("the refusal", lambda: cluster.api("GET", "users/ann-2").get("disabled_by"), 1, timeout_s=900)
+        print(f"a user who was removed at the provider lost access after {time.monotonic() - started:.0f} s")
+    else:
+        renew_until(cluster, "users/ann-2", "disabled_by")
+    browser.send("GET", api(cluster, 0, "whoami"), status=401)
+
+    # She returns with a new subject.
+    provider.add_user()
+    provider.set_groups(["Staff"])
+    sign_in(cluster, provider, ["team"], "ann-3")
+    cluster.shoal("oidc", "relink", "ann-2", "--from", "ann-3")
+    sign_in(cluster, provider, ["team"])
+    browser.send("GET", api(cluster, 0, "whoami"))
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--measure", action="store_true", help="time a leaver's loss of access with default settings")
+
+
 def main(suite: Suite) -> None:
     cluster = Cluster(suite, QUIC, size=3)
     provider = Glewlwyd(suite)
@@ -181,7 +229,12 @@ def main(suite: Suite) -> None:
     browser = sign_in(cluster, provider, [])
     print("ok: sign-in across peers, group mapping and key rotation")
 
+    check_renewals(cluster, provider, browser, suite.options.measure)
+    print("ok: the account follows the provider, and survives a wrong client secret")
+
     provider.server.kill()
+    renew_until(cluster, "oidc/provider", "discovery document")
+    assert "the last renewal failed" in cluster.shoal("doctor", "--json", status=None)
     browser.send("POST", api(cluster, 0, "oidc/start"), {}, status=503)
     Browser().send("POST", api(cluster, 0, "session"), {"token": cluster.token})
     check_sync(cluster, browser, suite.directory / "folder")

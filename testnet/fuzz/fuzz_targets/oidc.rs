@@ -18,6 +18,10 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         assert!(found.token_endpoint.starts_with("https://"));
     }
     drop(ProviderTokens::parse(200, input));
+    if let Ok(mut claims) = VerifiedClaims::of_renewal(&provider, None, KEY_SET, "1", now) {
+        drop(claims.add_user_info(input));
+        drop((claims.details(), claims.preferred_name()));
+    }
     assert!(SignInFlow::resume(&provider, &text, &text, now).is_err());
 
     // Each line is one part of a token, and the last also serves as a key set.

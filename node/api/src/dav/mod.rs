@@ -149,7 +149,7 @@ async fn dispatch(
     let context = context_of(&parts.extensions);
     let Some(caller) = basic::caller(&api, &services, &parts.headers, context, attempts).await?
     else {
-        let detail = "sign in with your user name, and your password or a token";
+        let detail = "sign in with your user name, and your password or a token; with single sign-on, first sign in again in the console";
         return Err(DavError::Status(StatusCode::UNAUTHORIZED, detail.to_owned()));
     };
     let request = Arc::new(DavRequest::new(parts, caller, api.node.env().wall())?);

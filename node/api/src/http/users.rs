@@ -9,9 +9,11 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::accounts::AccountOp;
+use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::{
-    AccessOp, Label, Op, Outcome, Principal, Refusal, Role, Source, SourceError, Token, User,
-    UserName, accounts, query,
+    AccessOp, FeatureLevel, Label, Op, Outcome, Principal, Refusal, Role, Source, SourceError,
+    Token, User, UserName, accounts, query,
 };
 
 use super::{documents, id_of, limit_of, named, proposed};
@@ -74,11 +76,13 @@ pub(super) async fn show(
 fn account(state: &dyn Source, user: User, now: WallTime) -> Result<api::Account, SourceError> {
     let changed = accounts::query::password(state, &user.name)?.map(|password| password.changed);
     let expires = accounts::query::invitation_of(state, &user.name)?.map(|it| it.expires);
+    let is_usable = accounts::query::may_accept_invitation(state, &user.name)?;
+    let expires = expires.filter(|expires| is_usable && now < *expires);
     let groups = accounts::query::groups_of(state, &user.name)?;
     Ok(api::Account {
         user: documents::user(&Principal::of(state, user)?),
         password_changed: changed.map(documents::time_text),
-        invitation_expires: expires.filter(|expires| now < *expires).map(documents::time_text),
+        invitation_expires: expires.map(documents::time_text),
         groups: groups.iter().map(ToString::to_string).collect(),
     })
 }
@@ -123,7 +127,7 @@ pub(super) async fn set(
     current(&api, name).await
 }
 
-async fn current(api: &Api, name: UserName) -> Result<Json<api::User>, Failure> {
+pub(super) async fn current(api: &Api, name: UserName) -> Result<Json<api::User>, Failure> {
     let read = move |state: &dyn Source| Principal::named(state, &name);
     let found = api.node.meta().read(Freshness::Latest, read).await?;
     let found = found
@@ -162,30 +166,45 @@ pub(super) async fn tokens(
     let of = (!caller.is_admin()).then(|| caller.user().name.clone());
     let read = move |state: &dyn Source| {
         let tokens = query::tokens(state, of.as_ref(), after, limit)?;
-        let document = |token: &Token| {
-            Ok(documents::token(
-                token,
-                query::token_expiry(state, token.id)?,
-                query::s3_access_key(state, token.id)?,
-                now,
-            ))
-        };
-        tokens.iter().map(document).collect::<Result<Vec<_>, _>>()
+        tokens.iter().map(|token| token_document(state, token, now)).collect::<Result<Vec<_>, _>>()
     };
     let found = api.node.meta().read(GUARDED, read).await?;
     let next = found.last().filter(|_| found.len() == limit).map(|last| last.id.clone());
     Ok(Json(api::Tokens { tokens: found, next }))
 }
 
+/// Returns a token without its secret.
+pub(super) fn token_document(
+    state: &dyn Source,
+    token: &Token,
+    now: WallTime,
+) -> Result<api::Token, SourceError> {
+    let expires = query::token_expiry(state, token.id)?;
+    Ok(api::Token {
+        id: token.id.to_string(),
+        user: token.user.to_string(),
+        label: token.label.to_string(),
+        created: documents::time_text(token.created),
+        expires: expires.map(documents::time_text),
+        expired: expires.is_some_and(|expires| now >= expires),
+        access_key: query::s3_access_key(state, token.id)?.map(|key| key.to_string()),
+        made_by: maker::of(state, Issued::Id(token.id))?.map(|maker| maker.user.into()),
+        device: maker::is_device_password(state, token.id)?,
+        ends_with: maker::ends_with(state, token.id)?.map(|id| id.to_string()),
+    })
+}
+
 /// Creates a token. The secret appears only in this response.
 ///
 /// A token that expires can create only tokens that expire no later. The tokens of a single sign-on
-/// user also expire unless that user keeps signing in.
+/// user also expire unless the provider keeps confirming that user.
 #[utoipa::path(post, path = "/api/v1/tokens", request_body = api::NewToken,
+    params(("device" = Option<bool>, Query, description = "Make a device password. From feature level 5, revoking it also ends the credentials that were made with it")),
     responses((status = 201, body = api::Secret)))]
 pub(super) async fn create_token(
     State(api): State<Arc<Api>>,
     caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
     Json(create): Json<api::NewToken>,
 ) -> Result<(StatusCode, Json<api::Secret>), Failure> {
     let user = match create.user {
@@ -193,7 +212,15 @@ pub(super) async fn create_token(
         None => caller.user().name.clone(),
     };
     let label = named(Label::new(&create.label))?;
-    let secret = issue_token(&api, &caller, user, label, create.expires_in_ms).await?;
+    let is_device = Params::new(query).parse("device", "true or false")?.unwrap_or(false)
+        && api.node.meta().read(Freshness::Latest, query::level).await? >= FeatureLevel::RESILIENCE;
+    let ttl_ms = create.expires_in_ms;
+    let secret = if is_device {
+        let op = |user, hash| AccountOp::CreateDevicePassword { user, hash, label, ttl_ms }.into();
+        issue(&api, &caller, user, op).await?
+    } else {
+        issue_token(&api, &caller, user, label, ttl_ms).await?
+    };
     Ok((StatusCode::CREATED, Json(secret)))
 }
 
@@ -204,15 +231,25 @@ pub(super) async fn issue_token(
     label: Label,
     expires_in_ms: Option<u64>,
 ) -> Result<api::Secret, Failure> {
+    let op = |user, hash| match expires_in_ms {
+        Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
+        None => Op::CreateToken { user, hash, label },
+    };
+    issue(api, caller, user, op).await
+}
+
+/// Makes a secret, and proposes the `command` that stores its hash.
+async fn issue(
+    api: &Api,
+    caller: &Caller,
+    user: UserName,
+    command: impl FnOnce(UserName, [u8; 32]) -> Op,
+) -> Result<api::Secret, Failure> {
     let mut secret = [0; 32];
     api.node.env().fill_secret(&mut secret);
     let token = token::text_of(&secret);
     let owner = user.to_string();
-    let hash = token::hash_of(&token);
-    let op = match expires_in_ms {
-        Some(ttl_ms) => Op::Access(AccessOp::CreateExpiringToken { user, hash, label, ttl_ms }),
-        None => Op::CreateToken { user, hash, label },
-    };
+    let op = command(user, token::hash_of(&token));
     let outcome = proposed(api, caller, &HeaderMap::new(), op).await?;
     let Outcome::TokenCreated { id } = outcome else {
         return Err(documents::unexpected_outcome().into());

@@ -90,15 +90,15 @@ async fn find(
     let unknown = || {
         error!(
             InvalidAccessKeyId,
-            "the access key is mistyped, expired, revoked or belongs to another cluster"
+            "the access key is mistyped, expired, revoked or belongs to another cluster, or its account is disabled; with single sign-on, sign in again in the console"
         )
     };
     let access_key = S3AccessKey::parse(access_key).ok_or_else(unknown)?;
     for freshness in attempts {
         let read = move |state: &dyn Source| {
             let Some(key) = query::s3_key(state, access_key)? else { return Ok(None) };
-            let principal = Principal::of(state, key.user.clone())?;
-            Ok(Some((key, principal)))
+            let principal = Principal::active(state, key.user.clone())?;
+            Ok(principal.map(|principal| (key, principal)))
         };
         let found = node.meta().read(*freshness, read).await.map_err(unavailable)?;
         if let Some((key, principal)) = found {

@@ -1,13 +1,15 @@
 // The card on the account page that links a user to the provider, or shows their link.
 
 import { getLink, getOffer, returnsElsewhere, startSignIn, unlinkUser } from "../../api/oidc.js";
-import { currentSession, isAdmin } from "../../api/session.js";
+import { currentSession, isAdmin, signIn } from "../../api/session.js";
 import { date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card, facts, loaded, userText } from "../../ui/elements.js";
+import { passwordField } from "../../ui/passwords.js";
 
+/** @import { Account } from "../../api/accounts.js" */
 /** @import { OidcIdentity, OidcOffer } from "../../api/oidc-types.js" */
 
 const TITLE = "Single sign-on";
@@ -27,7 +29,7 @@ export function singleSignOn(name, signal, onChange) {
     if (await unlinkDialog(name)) await Promise.all([state.reload(), onChange()]);
   }
 
-  /** @param {import("../../api/accounts.js").Account | undefined} account */
+  /** @param {Account | undefined} account */
   function view(account) {
     if (!account) return nothing;
     if (state.error) {
@@ -39,11 +41,12 @@ export function singleSignOn(name, signal, onChange) {
     if (!state.value) return nothing;
     const { offer, identity } = state.value;
     const isOwn = name === currentSession()?.user.name;
-    const canLink = isOwn && offer.label && account.role !== "admin" && !identity?.current;
+    const canLink =
+      isOwn && offer.label && account.role !== "admin" && (identity?.can_link ?? true);
     if (!identity && !canLink) return nothing;
     return card(
       TITLE,
-      [identity ? identityView(identity) : nothing, canLink ? linkView(offer) : nothing],
+      [identity ? identityView(identity) : nothing, canLink ? linkView(offer, account) : nothing],
       identity && isAdmin() ? button("Unlink", unlink, { style: "small" }) : nothing,
     );
   }
@@ -52,19 +55,24 @@ export function singleSignOn(name, signal, onChange) {
 }
 
 /** @param {OidcIdentity} identity */
-function identityView({ issuer, subject, current, expires }) {
+function identityView({ issuer, subject, current, expires, renews, renewal_error }) {
+  const extension = renews ? "This is extended automatically." : "Each sign-in extends this.";
   return facts({
     Provider: userText(current ? issuer : `${issuer} (no longer in use)`),
     ...(isAdmin() && { Subject: userText(subject) }),
-    "Devices work until": `${date(expires)}${current ? ". Each sign-in extends this." : ""}`,
+    "Devices work until": `${date(expires)}${current ? `. ${extension}` : ""}`,
+    ...(renewal_error && { "Last check failed": userText(renewal_error) }),
   });
 }
 
-/** @param {OidcOffer} offer */
-function linkView(offer) {
+/**
+ * @param {OidcOffer} offer
+ * @param {Account} account
+ */
+function linkView(offer, account) {
   const action = returnsElsewhere(offer)
     ? html`<a href="${offer.url}/#/account">Continue at ${offer.url}</a>`
-    : button("Link account", linkDialog, { style: "small" });
+    : button("Link account", () => linkDialog(account), { style: "small" });
   return html`<div class="padded stack">
     <p class="muted">
       Keep this account and its files, and sign in with ${userText(offer.label ?? "")}.
@@ -73,7 +81,8 @@ function linkView(offer) {
   </div>`;
 }
 
-function linkDialog() {
+/** @param {Account} account */
+function linkDialog({ name, password_changed }) {
   return formDialog({
     title: "Link account",
     action: "Continue",
@@ -84,9 +93,13 @@ function linkDialog() {
         </p>
         <p>
           A network drive that uses your password must be connected again. Other devices keep
-          working as long as you sign in here from time to time.
-        </p>`,
-    submit: async () => location.assign(await startSignIn("#/account", { link: true })),
+          working as long as the provider confirms your account.
+        </p>
+        ${password_changed ? passwordField("Current password", "password") : nothing}`,
+    async submit(value) {
+      if (password_changed) await signIn({ user: name, password: value("password") });
+      location.assign(await startSignIn("#/account", { link: true }));
+    },
   });
 }
 

@@ -1,6 +1,6 @@
 // The page to which the provider sends the browser back. With `next`, it starts a sign-in instead.
 
-import { finishSignIn, startSignIn } from "../../api/oidc.js";
+import { finishSignIn, startSignIn, takeFallbackUrl } from "../../api/oidc.js";
 import { currentSession } from "../../api/session.js";
 import { asSentence, errorText } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
@@ -35,6 +35,12 @@ async function proceed(next) {
   if (!response) {
     // A link from elsewhere must not replace a session.
     location.replace(next && !currentSession() ? await startSignIn(next) : "#/files");
+    return;
+  }
+  // A provider may advertise a scope that it does not allow this client.
+  const fallbackUrl = takeFallbackUrl();
+  if (fallbackUrl && response.get("error") === "invalid_scope") {
+    location.replace(fallbackUrl);
     return;
   }
   const code = response.get("code");

@@ -2,10 +2,10 @@
 
 import { listGroups } from "../../api/access.js";
 import { getOidcSettings, removeProvider, setProvider } from "../../api/oidc.js";
-import { count, duration } from "../../lib/format.js";
+import { bytes, count, date, duration } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
-import { formDialog } from "../../ui/dialog.js";
+import { confirmStep, formDialog } from "../../ui/dialog.js";
 import {
   button,
   card,
@@ -16,7 +16,7 @@ import {
   pageHeader,
   userText,
 } from "../../ui/elements.js";
-import { checkbox, copyField, field, select } from "../../ui/forms.js";
+import { checkbox, copyField, field, select, sizeField } from "../../ui/forms.js";
 import { table } from "../../ui/table.js";
 
 /** @import { Group } from "../../api/accounts.js" */
@@ -51,7 +51,7 @@ export function oidcPage(_params, signal) {
       },
     ];
     const hint = groups.length
-      ? "People join and leave a mapped group each time they sign in."
+      ? "People join and leave a mapped group as they do at the provider."
       : html`First <a href="#/groups">create a group</a>.`;
     return card(
       "Group mapping",
@@ -63,7 +63,7 @@ export function oidcPage(_params, signal) {
   }
 
   /** @param {OidcSettings & { groups: Group[] }} settings */
-  function view({ provider, redirect_uri, groups }) {
+  function view({ provider, redirect_uri, groups, warnings, last_refusal }) {
     const edit = () => providerDialog(provider);
     if (!provider) {
       const setUp = redirect_uri ? action("Set up", edit, "primary") : nothing;
@@ -74,10 +74,17 @@ export function oidcPage(_params, signal) {
       ];
     }
     return [
+      warnings.map(warningNotice),
       card("Provider", providerFacts(provider), [
         action("Edit", edit),
         action("Turn off", removeDialog),
       ]),
+      last_refusal
+        ? card(
+            "Last refusal",
+            facts({ Time: date(last_refusal.time), Received: userText(last_refusal.detail) }),
+          )
+        : nothing,
       mappingsCard(provider, groups),
       redirectCard(redirect_uri),
     ];
@@ -87,6 +94,12 @@ export function oidcPage(_params, signal) {
     ${pageHeader("Single sign-on", "People sign in with the accounts that they already have. Administrators keep their passwords and tokens.")}
     ${loaded(settings, "the settings", (value) => html`<div class="stack">${view(value)}</div>`)}
   `;
+}
+
+/** @param {OidcSettings["warnings"][number]} warning */
+function warningNotice({ message, remedy }) {
+  const parts = remedy.split("`").map((text, at) => (at % 2 ? html`<code>${text}</code>` : text));
+  return notice("warn", html`${userText(message)}. ${parts}`);
 }
 
 /** @param {string | null} uri */
@@ -115,6 +128,7 @@ function providerFacts({
   has_client_secret,
   required_group,
   lifetime_ms,
+  default_quota_bytes,
 }) {
   const lifetime =
     lifetime_ms % DAY_MS ? duration(lifetime_ms) : count(lifetime_ms / DAY_MS, "day");
@@ -126,7 +140,8 @@ function providerFacts({
     "Who may sign in": required_group
       ? html`Members of ${userText(required_group)}`
       : "Everyone with an account at the provider",
-    "Access lasts": `${lifetime} after the last sign-in`,
+    "Access lasts": `${lifetime} after the provider last confirmed an account`,
+    "Quota of new users": default_quota_bytes === null ? "None" : bytes(default_quota_bytes),
   });
 }
 
@@ -135,13 +150,13 @@ function advancedFields(old) {
   return html`<details class="oidc-advanced">
     <summary>Advanced</summary>
     <div class="stack">
-      ${field("Days of access after a sign-in", "days", {
+      ${field("Days of access without the provider", "days", {
         type: "number",
         step: "any",
         value: old ? old.lifetime_ms / DAY_MS : 30,
-        hint: "Someone whom the provider removes keeps access for up to this long.",
+        hint: "Devices work for this long if the provider is unreachable or gives no refresh token.",
       })}
-      ${field("Scopes", "scopes", { value: old?.scopes ?? "openid profile email", hint: "Some providers send groups only if you add the scope groups." })}
+      ${field("Scopes", "scopes", { value: old?.scopes ?? "openid profile email", hint: "Shoal adds groups and offline_access if the provider offers them." })}
       ${field("User name claim", "name_claim", { value: old?.name_claim ?? "preferred_username" })}
       ${field("Groups claim", "groups_claim", { value: old?.groups_claim ?? "groups" })}
       <div class="field">
@@ -163,6 +178,7 @@ function advancedFields(old) {
 
 /** @param {OidcProvider | null} old */
 function providerDialog(old) {
+  const oldQuota = old?.default_quota_bytes ?? null;
   return formDialog({
     title: old ? "Edit provider" : "Set up single sign-on",
     action: "Save",
@@ -185,16 +201,29 @@ function providerDialog(old) {
         optional: true,
         hint: "A group at the provider. Without one, everyone with an account there may sign in.",
       }),
+      sizeField("Quota of new users", oldQuota, { optional: true, placeholder: "No limit" }),
       advancedFields(old),
     ],
-    submit(value) {
+    async submit(value) {
       const text = (/** @type {string} */ name) => value(name).trim();
       if (text("secret") && value("public")) {
         throw new Error(
           "A public client has no secret. Remove it, or clear that option under Advanced.",
         );
       }
+      if (old && (old.issuer !== text("issuer") || old.client_id !== text("client_id"))) {
+        await confirmStep(
+          "Change provider",
+          "Change",
+          html`With another issuer or client ID, people may get new, empty accounts when they sign
+            in. Carry their accounts over with <code>shoal oidc relink</code>.`,
+        );
+      }
+      const unit = 1024 ** Number(value("power"));
+      const quota = value("size") ? Math.ceil(Number(value("size")) * unit) : null;
       return setProvider({
+        // A cluster below feature level 5 refuses this field.
+        default_quota_bytes: quota === oldQuota ? undefined : quota,
         label: text("label"),
         issuer: text("issuer"),
         client_id: text("client_id"),
@@ -268,8 +297,8 @@ function unmapDialog(mapping) {
     danger: true,
     body: () =>
       html`<p>
-        Members of <b>${userText(mapping.provider_group)}</b> leave <b>${mapping.group}</b> the next
-        time they sign in.
+        Members of <b>${userText(mapping.provider_group)}</b> leave <b>${mapping.group}</b> now, or
+        at the latest when they next sign in.
       </p>`,
     submit: (_value, signal) =>
       changeMappings(signal, (all) => all.filter((it) => mappingKey(it) !== mappingKey(mapping))),

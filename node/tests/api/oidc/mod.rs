@@ -1,5 +1,7 @@
 //! Single sign-on against a mock provider.
 
+mod credential_table;
+mod following;
 mod provider;
 
 use reqwest::RequestBuilder;
@@ -205,6 +207,8 @@ async fn only_its_own_session_links_an_existing_account() {
     let office = Office::start().await;
     office.daemon.restricted("ann").await;
     office.set_password("ann").await;
+    let token = office.daemon.admin("POST /api/v1/tokens").json(&json!({ "user": "ann" }));
+    let device = office.daemon.sign_in(&token.expect(201).await.text("token")).expect(200).await;
     let session = office.password_sign_in("ann").expect(200).await;
     // Neither the name, nor the address, nor a session that did not ask for it makes a link.
     for (subject, expected) in [("2", "ann-2"), ("3", "ann-3")] {
@@ -214,7 +218,7 @@ async fn only_its_own_session_links_an_existing_account() {
         assert_eq!(office.finish(&attempt, 200).await.text("name"), expected);
     }
     let admin = office.daemon.sign_in(&office.daemon.token).expect(200).await;
-    for cookies in ["", admin.cookie()] {
+    for cookies in ["", admin.cookie(), device.cookie()] {
         let start = browser(&office.daemon, cookies, "POST oidc/start");
         start.json(&json!({ "link": true })).expect(403).await;
     }

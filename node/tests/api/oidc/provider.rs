@@ -27,6 +27,11 @@ pub(super) struct ProviderState {
     pub(super) is_down: bool,
     /// The authorization request and the ID token of each unused code.
     pub(super) codes: BTreeMap<String, (Parameters, String)>,
+    pub(super) scopes: Vec<&'static str>,
+    /// The only valid refresh token. Each use rotates it.
+    pub(super) refresh_token: u64,
+    /// The status and the body with which to reject refresh tokens.
+    pub(super) refresh_error: Option<(u16, &'static str)>,
 }
 
 #[derive(Clone, Default)]
@@ -66,20 +71,21 @@ async fn respond(
     uri: Uri,
     headers: HeaderMap,
     body: String,
-) -> Result<Json<Value>, StatusCode> {
+) -> axum::response::Result<Json<Value>> {
     let mut state = provider.state();
     let issuer = state.issuer.clone();
     let is_authorized =
         |expected: &str| headers.get("authorization").is_some_and(|it| it == expected);
     let basic = format!("Basic {}", STANDARD.encode(format!("shoal:{CLIENT_SECRET}")));
     Ok(Json(match uri.path() {
-        _ if state.is_down => return Err(StatusCode::BAD_GATEWAY),
+        _ if state.is_down => return Err(StatusCode::BAD_GATEWAY.into()),
         "/.well-known/openid-configuration" => json!({
             "issuer": issuer,
             "authorization_endpoint": format!("{issuer}/authorize"),
             "token_endpoint": format!("{issuer}/token"),
             "jwks_uri": format!("{issuer}/keys"),
             "userinfo_endpoint": format!("{issuer}/userinfo"),
+            "scopes_supported": state.scopes,
         }),
         "/keys" => {
             let x = URL_SAFE_NO_PAD.encode(key_pair(state.key).public_key());
@@ -89,13 +95,25 @@ async fn respond(
         "/userinfo" if is_authorized("Bearer access") => state.user_info.clone(),
         "/token" if is_authorized(&basic) => {
             let form = parameters(&format!("{issuer}/?{body}"));
+            if let Some(token) = form.get("refresh_token") {
+                if let Some((status, body)) = state.refresh_error {
+                    return Err((StatusCode::from_u16(status).unwrap(), body).into());
+                }
+                assert_eq!(*token, state.refresh_token.to_string(), "a used token came back");
+                state.refresh_token += 1;
+                let next = state.refresh_token.to_string();
+                return Ok(Json(json!({ "access_token": "access", "refresh_token": next })));
+            }
             let (request, id_token) =
                 state.codes.remove(&form["code"]).ok_or(StatusCode::BAD_REQUEST)?;
             let challenge = URL_SAFE_NO_PAD.encode(&Sha256::digest(&form["code_verifier"])[..]);
             assert_eq!(challenge, request["code_challenge"]);
             assert_eq!(form["redirect_uri"], request["redirect_uri"]);
-            json!({ "id_token": id_token, "access_token": "access" })
+            let token = request["scope"]
+                .contains("offline_access")
+                .then(|| state.refresh_token.to_string());
+            json!({ "id_token": id_token, "access_token": "access", "refresh_token": token })
         }
-        _ => return Err(StatusCode::UNAUTHORIZED),
+        _ => return Err(StatusCode::UNAUTHORIZED.into()),
     }))
 }

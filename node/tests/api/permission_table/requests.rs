@@ -545,7 +545,11 @@ impl Native<'_> {
             ("GET oidc/provider", _) => plain.shows("redirect_uri"),
             ("PATCH oidc/provider", _) => plain.json(&json!({})),
             ("GET users/{name}/oidc", _) => with("owner", "").shows("identity"),
+            ("PUT users/{name}/oidc", _) => with("owner", "").json(&json!({})),
             ("DELETE users/{name}/oidc", _) => with("owner", ""),
+            ("GET alerts", _) => plain,
+            ("POST alerts", _) => plain.json(&json!({ "url": "{alert.url}" })),
+            ("POST alerts/{id}/test" | "DELETE alerts/{id}", _) => with("{alert}", ""),
             ("GET webhooks", "") => plain.shows("{webhook}"),
             ("GET webhooks", _) => plain.shows("{webhook.url}"),
             ("POST webhooks", _) => plain.json(&json!({ "name": "{new}", "url": "{webhook.url}" })),
@@ -563,6 +567,11 @@ impl Native<'_> {
             ("POST users", _) => plain.json(&json!({ "name": "{new}", "admin": true })),
             ("PATCH users/{name}", _) => with("{user}", "").json(&json!({ "restricted": false })),
             ("DELETE users/{name}", _) => with("{user}", ""),
+            ("POST users/{name}/disable" | "POST users/{name}/enable", _) => with("{user}", ""),
+            ("DELETE users/{name}/tokens", _) => with("{account}", ""),
+            ("PUT users/{name}/display-name", _) => {
+                with("owner", "").json(&json!({ "display_name": "{new}" }))
+            }
             ("GET users/{name}/quota", _) => with("owner", "").shows("quota_bytes"),
             ("PATCH users/{name}/quota", _) => {
                 with("owner", "").json(&json!({ "quota_buckets": 1000 }))

@@ -4,8 +4,12 @@ use std::collections::BTreeSet;
 
 use protocol_base::limits::USER_NAME_BYTES_MAX;
 use protocol_base::{Fault, Kind, WallTime};
-use protocol_metadata::metadata::accounts::oidc::{OidcProvider, is_provider_text};
-use serde_json::Value;
+use protocol_metadata::metadata::accounts::clean_display_name;
+use protocol_metadata::metadata::accounts::oidc::{
+    ClaimDetails, GroupsClaim, OidcProvider, is_provider_text, summary_of,
+};
+use serde_json::{Value, json};
+use unicode_normalization::UnicodeNormalization as _;
 
 use super::rejected_token;
 use super::signature::verified_payload;
@@ -34,6 +38,37 @@ impl<'a> VerifiedClaims<'a> {
         nonce: &str,
         now: WallTime,
     ) -> Result<Self, Fault> {
+        let claims = Self::verify(provider, id_token, key_set, now)?;
+        if claims.token["nonce"] != nonce {
+            return Err(rejected_token("it has the wrong nonce"));
+        }
+        Ok(claims)
+    }
+
+    /// Validates the response to the refresh token of `subject`, which may lack an ID token.
+    pub fn of_renewal(
+        provider: &'a OidcProvider,
+        id_token: Option<&str>,
+        key_set: &[u8],
+        subject: &str,
+        now: WallTime,
+    ) -> Result<Self, Fault> {
+        let Some(id_token) = id_token else {
+            return Ok(Self { provider, token: json!({ "sub": subject }), user_info: Value::Null });
+        };
+        let claims = Self::verify(provider, id_token, key_set, now)?;
+        if claims.subject() != subject {
+            return Err(rejected_token("it is about another subject"));
+        }
+        Ok(claims)
+    }
+
+    fn verify(
+        provider: &'a OidcProvider,
+        id_token: &str,
+        key_set: &[u8],
+        now: WallTime,
+    ) -> Result<Self, Fault> {
         let token = verified_payload(id_token, key_set)?;
         let is_client = |value: &Value| value.as_str() == Some(provider.client_id.as_str());
         let audiences = as_list(&token["aud"]);
@@ -47,7 +82,6 @@ impl<'a> VerifiedClaims<'a> {
         let checks = [
             (token["iss"] == provider.issuer, "it has the wrong issuer"),
             (is_for_client, "it has the wrong audience"),
-            (token["nonce"] == nonce, "it has the wrong nonce"),
             (is_unexpired, "it has expired; check the clocks"),
             (token.get("nbf").is_none_or(has_begun), "it is not valid yet; check the clocks"),
             (token["sub"].as_str().is_some_and(is_provider_text), "it has no valid subject"),
@@ -107,6 +141,38 @@ impl<'a> VerifiedClaims<'a> {
             .collect()
     }
 
+    /// Returns the display name, and describes which claims and groups arrived.
+    #[must_use]
+    pub fn details(&self) -> ClaimDetails {
+        let name = &self.provider.groups_claim;
+        let is_withheld = self.claim("_claim_names").is_some_and(|it| it.get(name).is_some())
+            || (name == "groups" && self.claim("hasgroups").is_some());
+        let (groups_claim, summary) = match self.claim(name) {
+            Some(groups) => (GroupsClaim::Present, format!("the claim {name:?} is {groups}")),
+            None if is_withheld => (
+                GroupsClaim::Withheld,
+                format!("the provider withheld the claim {name:?}, as it does for too many groups"),
+            ),
+            None => {
+                let documents =
+                    [&self.token, &self.user_info].into_iter().filter_map(Value::as_object);
+                let sent: BTreeSet<&String> = documents.flat_map(|claims| claims.keys()).collect();
+                (GroupsClaim::Absent, format!("there is no claim {name:?} among {}", json!(sent)))
+            }
+        };
+        let display_name = clean_display_name(&self.display_name().unwrap_or_default());
+        ClaimDetails { groups_claim, display_name, summary: summary_of(&summary) }
+    }
+
+    fn display_name(&self) -> Option<String> {
+        let text = |name: &str| self.claim(name)?.as_str().filter(|text| !text.trim().is_empty());
+        let parts = ["given_name", "family_name"].into_iter().filter_map(text);
+        let joined = Some(parts.collect::<Vec<_>>().join(" ")).filter(|it| !it.is_empty());
+        // A name that a user name cannot spell is better than none.
+        let login = text(&self.provider.name_claim).filter(|it| !it.is_ascii() || it.contains(' '));
+        text("name").map(str::to_owned).or(joined).or(login.map(str::to_owned))
+    }
+
     /// Finds a claim by its exact name, or else by a path such as `realm_access.roles`.
     fn claim(&self, name: &str) -> Option<&Value> {
         [&self.token, &self.user_info].into_iter().find_map(|claims| {
@@ -125,7 +191,7 @@ fn as_list(claim: &Value) -> &[Value] {
 fn user_name_like(text: &str) -> Option<String> {
     let local_part = text.split('@').next().unwrap_or_default().trim().replace(' ', "-");
     let name: String = local_part
-        .chars()
+        .nfd()
         .skip_while(|character| !character.is_ascii_alphanumeric())
         .filter(|character| character.is_ascii_alphanumeric() || "._-".contains(*character))
         .take(USER_NAME_BYTES_MAX)
@@ -143,6 +209,7 @@ mod tests {
             ("ann.lee@example.net", Some("ann.lee")),
             (" Ann Lee ", Some("Ann-Lee")),
             ("--<b>x\n/", Some("bx")),
+            ("Özgür", Some("Ozgur")),
             ("..", None),
             ("山田 花子", None),
         ] {

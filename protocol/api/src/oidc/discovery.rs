@@ -1,7 +1,7 @@
 //! Parses a provider's description of itself (OpenID Connect Discovery 1.0).
 
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::accounts::oidc::is_secure_url;
+use protocol_metadata::metadata::accounts::oidc::{OidcProvider, is_secure_url};
 use serde::Deserialize;
 
 /// The endpoints of a provider.
@@ -12,6 +12,7 @@ pub struct Discovery {
     pub token_endpoint: String,
     pub jwks_uri: String,
     pub userinfo_endpoint: Option<String>,
+    scopes_supported: Option<Vec<String>>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -45,6 +46,21 @@ impl Discovery {
             return Err(unusable("has an endpoint that is not an https:// URL"));
         }
         Ok(found)
+    }
+
+    /// Returns the configured scopes, and those that the provider advertises for groups and for
+    /// refresh tokens, if the cluster needs them.
+    #[must_use]
+    pub fn scopes(&self, provider: &OidcProvider, can_renew: bool) -> String {
+        let mut scopes: Vec<&str> = provider.scopes.split(' ').collect();
+        let uses_groups = provider.relevant_groups().next().is_some();
+        for (scope, is_needed) in [("groups", uses_groups), ("offline_access", can_renew)] {
+            let is_advertised = self.scopes_supported.iter().flatten().any(|it| it == scope);
+            if is_needed && is_advertised && !scopes.contains(&scope) {
+                scopes.push(scope);
+            }
+        }
+        scopes.join(" ")
     }
 
     /// Returns whether the client secret goes in the request's body instead of its header.

@@ -6,14 +6,13 @@
 
 use aws_lc_rs::{constant_time, digest, hmac};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::accounts::oidc::OidcProvider;
-use serde::Deserialize;
-use serde_json::Value;
 
 use super::discovery::Discovery;
+use super::token::TokenRequest;
 use crate::SecretText;
 
 /// How long a person has for the provider's pages.
@@ -34,15 +33,6 @@ pub struct SignInFlow<'a> {
     provider: &'a OidcProvider,
     /// `EXPIRY.SESSION.SEED`, where the session is empty unless the flow links a user.
     cookie: SecretText,
-}
-
-/// A request to the provider's token endpoint.
-#[derive(Debug)]
-pub struct TokenRequest {
-    /// The value of the `Authorization` header.
-    pub authorization: Option<SecretText>,
-    /// The URL-encoded form.
-    pub body: SecretText,
 }
 
 impl<'a> SignInFlow<'a> {
@@ -98,22 +88,28 @@ impl<'a> SignInFlow<'a> {
         self.derive("nonce")
     }
 
-    /// Returns the provider's page for this sign-in.
+    /// Returns the provider's page for this sign-in. With `reauthenticate`, the provider ignores its
+    /// own session, which on a shared computer may be another person's.
     #[must_use]
-    pub fn authorization_url(&self, discovery: &Discovery, redirect_uri: &str) -> String {
+    pub fn authorization_url(
+        &self,
+        discovery: &Discovery,
+        redirect_uri: &str,
+        scopes: &str,
+        reauthenticate: bool,
+    ) -> String {
         let challenge = digest::digest(&digest::SHA256, self.derive("verifier").as_bytes());
         let query = encode_form(&[
             ("response_type", "code"),
             ("client_id", self.provider.client_id.as_str()),
             ("redirect_uri", redirect_uri),
-            ("scope", self.provider.scopes.as_str()),
+            ("scope", scopes),
             ("state", self.derive("state").as_str()),
             ("nonce", self.nonce().as_str()),
             ("code_challenge", URL_SAFE_NO_PAD.encode(challenge).as_str()),
             ("code_challenge_method", "S256"),
         ]);
-        // On a shared computer, another user may still be signed in at the provider.
-        let prompt = if self.linking_session().is_some() { "&prompt=login" } else { "" };
+        let prompt = if reauthenticate { "&prompt=login" } else { "" };
         let endpoint = &discovery.authorization_endpoint;
         let separator = if endpoint.contains('?') { '&' } else { '?' };
         format!("{endpoint}{separator}{query}{prompt}")
@@ -127,27 +123,14 @@ impl<'a> SignInFlow<'a> {
         redirect_uri: &str,
         code: &str,
     ) -> TokenRequest {
-        let client_id = self.provider.client_id.as_str();
         let verifier = self.derive("verifier");
-        let mut fields = vec![
+        let fields = vec![
             ("grant_type", "authorization_code"),
             ("code", code),
             ("redirect_uri", redirect_uri),
             ("code_verifier", verifier.as_str()),
         ];
-        let mut authorization = None;
-        match self.provider.secrets.client_secret.as_deref() {
-            Some(secret) if discovery.wants_secret_in_body() => {
-                fields.extend([("client_id", client_id), ("client_secret", secret)]);
-            }
-            Some(secret) => {
-                let credentials =
-                    STANDARD.encode(format!("{}:{}", escape(client_id), escape(secret)));
-                authorization = Some(SecretText(format!("Basic {credentials}")));
-            }
-            None => fields.push(("client_id", client_id)),
-        }
-        TokenRequest { authorization, body: SecretText(encode_form(&fields)) }
+        TokenRequest::new(self.provider, discovery, fields)
     }
 
     fn cookie_number(&self, position: usize) -> Option<u64> {
@@ -160,41 +143,11 @@ impl<'a> SignInFlow<'a> {
     }
 }
 
-fn escape(text: &str) -> String {
+pub(super) fn escape(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-fn encode_form(fields: &[(&str, &str)]) -> String {
+pub(super) fn encode_form(fields: &[(&str, &str)]) -> String {
     let fields = fields.iter().map(|(name, value)| format!("{name}={}", escape(value)));
     fields.collect::<Vec<_>>().join("&")
-}
-
-/// A successful response of the token endpoint.
-#[derive(Debug, Deserialize)]
-pub struct ProviderTokens {
-    pub id_token: SecretText,
-    pub access_token: Option<SecretText>,
-}
-
-impl ProviderTokens {
-    /// Parses a response with the HTTP status `status`.
-    ///
-    /// # Errors
-    /// Why there is no ID token. It never quotes the response, which could repeat the client secret.
-    pub fn parse(status: u16, body: &[u8]) -> Result<Self, Fault> {
-        if status == 200
-            && let Ok(tokens) = serde_json::from_slice(body)
-        {
-            return Ok(tokens);
-        }
-        let problem: Value = serde_json::from_slice(body).unwrap_or_default();
-        let (kind, advice) = match (status, problem["error"].as_str()) {
-            (401, _) | (_, Some("invalid_client" | "unauthorized_client")) => {
-                (Kind::Denied, "an administrator must check the client ID and secret")
-            }
-            (400 | 403, _) => (Kind::Denied, "the code may be used or expired, so start again"),
-            _ => (Kind::Unavailable, "try again later"),
-        };
-        Err(Fault::new(kind, format!("the provider gave no ID token (HTTP {status}); {advice}")))
-    }
 }

@@ -7,16 +7,18 @@ mod claims;
 mod discovery;
 mod flow;
 mod signature;
+mod token;
 mod types;
 
 use protocol_base::{Fault, Kind};
 
 pub use claims::VerifiedClaims;
 pub use discovery::Discovery;
-pub use flow::{FLOW_LIFETIME_MS, ProviderTokens, SignInFlow, TokenRequest, redirect_uri};
+pub use flow::{FLOW_LIFETIME_MS, SignInFlow, redirect_uri};
+pub use token::{ProviderTokens, TokenError, TokenRequest};
 pub use types::{
     FinishOidc, OidcGroupMapping, OidcIdentity, OidcLink, OidcOffer, OidcProviderInfo,
-    OidcRedirect, OidcSettings, SetOidcProvider, StartOidc,
+    OidcRedirect, OidcRefusal, OidcSettings, OidcWarning, RelinkOidc, SetOidcProvider, StartOidc,
 };
 
 /// The largest response of a provider. It fits an ID token with a few thousand groups.

@@ -1,5 +1,7 @@
 //! HTTP API types for single sign-on.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -28,6 +30,9 @@ pub struct StartOidc {
 pub struct OidcRedirect {
     /// The provider's page, which the browser opens next.
     pub url: String,
+    /// The page to open if the provider responds with `invalid_scope`. It requests only the
+    /// configured scopes. Null if `url` does too.
+    pub fallback_url: Option<String>,
 }
 
 /// Body of `POST oidc/finish`: the parameters with which the provider sent the browser back.
@@ -72,10 +77,18 @@ pub struct SetOidcProvider {
     pub mappings: Option<Vec<OidcGroupMapping>>,
     /// The provider's group whose members may sign in, or an empty text to admit everyone.
     pub required_group: Option<String>,
-    /// How long credentials work after a sign-in, in milliseconds. The default is 30 days.
+    /// How long credentials work after a sign-in or renewal, in milliseconds. The default is 30 days.
     pub lifetime_ms: Option<u64>,
     /// The PEM certificates to trust, or an empty text for the system's.
     pub ca_cert: Option<String>,
+    /// The byte quota of each new user, or null for none. Needs feature level 5.
+    #[serde(
+        default,
+        deserialize_with = "crate::quota::present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<u64>)]
+    pub default_quota_bytes: Option<Option<u64>>,
 }
 
 /// The provider's settings, without the client secret.
@@ -99,10 +112,12 @@ pub struct OidcProviderInfo {
     pub mappings: Vec<OidcGroupMapping>,
     /// The provider's group whose members may sign in; null if everyone may.
     pub required_group: Option<String>,
-    /// How long credentials work after a sign-in, in milliseconds.
+    /// How long credentials work after a sign-in or renewal, in milliseconds.
     pub lifetime_ms: u64,
     /// The trusted PEM certificates; null for the system's.
     pub ca_cert: Option<String>,
+    /// The byte quota of each new user; null for none.
+    pub default_quota_bytes: Option<u64>,
 }
 
 /// Response to `GET oidc/provider`.
@@ -112,6 +127,40 @@ pub struct OidcSettings {
     pub provider: Option<OidcProviderInfo>,
     /// The address to register at the provider; null until the cluster has a URL.
     pub redirect_uri: Option<String>,
+    /// The last person who lacked the required group.
+    pub last_refusal: Option<OidcRefusal>,
+    /// The users who are linked to another issuer than the current one, by issuer.
+    #[serde(default)]
+    pub earlier_issuers: BTreeMap<String, Vec<String>>,
+    /// Why some accounts do not follow the provider.
+    #[serde(default)]
+    pub warnings: Vec<OidcWarning>,
+}
+
+/// A person who lacked the required group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcRefusal {
+    /// When they were refused (RFC 3339).
+    pub time: String,
+    /// Their name, and the groups or claims that the provider sent.
+    pub detail: String,
+}
+
+/// A problem with single sign-on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OidcWarning {
+    /// What is wrong, and for whom.
+    pub message: String,
+    /// What an administrator can do.
+    pub remedy: String,
+}
+
+/// Body of `PUT users/{name}/oidc`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RelinkOidc {
+    /// The duplicate user whose identity to take. Without it, the subject stays the same.
+    pub from: Option<String>,
 }
 
 /// A user's account at a provider.
@@ -123,8 +172,16 @@ pub struct OidcIdentity {
     pub subject: String,
     /// Whether the issuer is the cluster's current provider.
     pub current: bool,
-    /// When the user's credentials stop working unless they sign in again (RFC 3339).
+    /// When the user's credentials stop working without a sign-in or renewal (RFC 3339).
     pub expires: String,
+    /// Whether the cluster has a refresh token with which it renews the account.
+    #[serde(default)]
+    pub renews: bool,
+    /// Why the last renewal failed or was incomplete.
+    pub renewal_error: Option<String>,
+    /// Whether the caller's session may link this user again, after a new issuer or client ID.
+    #[serde(default)]
+    pub can_link: bool,
 }
 
 /// Response to `GET users/{name}/oidc`.

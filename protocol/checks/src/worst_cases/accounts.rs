@@ -1,8 +1,12 @@
 //! Commands on users, tokens, sessions, groups, grants, pins and quotas.
 
 use protocol_base::limits::*;
-use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider, OidcSignIn};
-use protocol_metadata::metadata::accounts::{GroupGrant, GroupName, GroupOp, LoginOp};
+use protocol_metadata::metadata::accounts::maker::DEPENDENT_TOKENS_MAX;
+use protocol_metadata::metadata::accounts::oidc::{
+    ClaimDetails, GroupMapping, OidcAdmission, OidcOp, OidcProvider, OidcSignIn,
+    REFRESH_TOKEN_BYTES_MAX, RefreshToken, RenewalResult, Verdict,
+};
+use protocol_metadata::metadata::accounts::{AccountOp, GroupGrant, GroupName, GroupOp, LoginOp};
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
     QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, UserName,
@@ -17,6 +21,26 @@ fn group(number: usize) -> GroupName {
 
 fn add_member(group: GroupName, user: UserName) -> Op {
     Op::Group(GroupOp::AddMember { group, user })
+}
+
+fn device_password(world: &World, user: UserName) -> Op {
+    let hash = hash(world.index);
+    AccountOp::CreateDevicePassword { user, hash, label: label(), ttl_ms: None }.into()
+}
+
+/// Revokes a device password that made the most tokens, each for a user with the most sessions.
+fn dependent_tokens(world: &mut World) {
+    let id = world.run(device_password(world, UserName::admin()));
+    for user in (100..).map(user).take(DEPENDENT_TOKENS_MAX) {
+        let maker = Actor::Bearer { user: UserName::admin(), token: id };
+        let token = world.run_as(maker, device_password(world, user.clone()));
+        for _ in 0..USER_SESSIONS_MAX {
+            let secret_hash = hash(world.index);
+            let open = LoginOp::OpenSession { secret_hash, ttl_ms: DAY_MS, client: label() };
+            world.run_as(Actor::Bearer { user: user.clone(), token }, Op::Login(open));
+        }
+    }
+    world.measure(admin(), [Op::RevokeToken { id }]);
 }
 
 pub(super) fn users(world: &mut World) {
@@ -76,6 +100,9 @@ pub(super) fn users(world: &mut World) {
                 ttl_ms: None,
             }),
             Op::RevokeToken { id: token },
+            device_password(world, name()),
+            AccountOp::Enable { user: name() }.into(),
+            AccountOp::SetDisplayName { user: name(), name: label() }.into(),
             Op::RemoveUser { name: name() },
             Op::Access(AccessOp::SetRestricted { name: name(), restricted: false }),
             Op::Access(AccessOp::Revoke { bucket: bucket(0), user: name() }),
@@ -101,22 +128,36 @@ fn single_sign_on(world: &mut World, session: u64) {
         .map(|number| GroupMapping { provider_group: text(number), group: group(number) })
         .collect();
     let revision = world.measure_and_run(admin(), oidc(OidcOp::Configure(Box::new(provider))));
-    let sign_in = |world: &World, subject: usize, linking_session: Option<u64>| {
-        oidc(OidcOp::SignIn(Box::new(OidcSignIn {
-            revision,
-            subject: text(subject),
-            name: user(1),
-            groups: (0..OIDC_MAPPINGS_MAX).map(text).collect(),
-            linking_session,
-            secret_hash: hash(world.index),
-            client: label(),
-        })))
+    let sign_in = |world: &World, subject: usize, linking_session: Option<u64>| OidcSignIn {
+        revision,
+        subject: text(subject),
+        name: user(1),
+        groups: (0..OIDC_MAPPINGS_MAX).map(text).collect(),
+        linking_session,
+        secret_hash: hash(world.index),
+        client: label(),
     };
-    world.measure_and_run(Actor::System, sign_in(world, 0, Some(session)));
+    let token = || Some(RefreshToken("0".repeat(REFRESH_TOKEN_BYTES_MAX)));
+    let details = || ClaimDetails { display_name: label(), ..ClaimDetails::default() };
+    let link = sign_in(world, 0, Some(session));
+    world.measure(Actor::System, [oidc(OidcOp::SignIn(Box::new(link.clone())))]);
+    let verdict = Verdict::Confirmed { groups: link.groups.clone(), details: details() };
+    let admission = OidcAdmission { sign_in: link, details: details(), refresh_token: token() };
+    let version = world.measure_and_run(Actor::System, oidc(OidcOp::Admit(Box::new(admission))));
+    world.elapsed_ms += 1000;
+    let start = OidcOp::StartRenewal { user: user(1), version, revision };
+    let lease = world.measure_and_run(Actor::System, oidc(start));
+    let result = RenewalResult { user: user(1), lease, refresh_token: token(), verdict };
+    world.measure_and_run(Actor::System, oidc(OidcOp::FinishRenewal(Box::new(result))));
     // The new subjects prefer one name, so the last of them finds all its numbered forms taken.
     for subject in 0..10 {
-        world.measure_and_run(Actor::System, sign_in(world, subject, None));
+        let op = OidcOp::SignIn(Box::new(sign_in(world, subject, None)));
+        world.measure_and_run(Actor::System, oidc(op));
     }
+    let other = OidcSignIn { name: user(2), ..sign_in(world, 10, None) };
+    world.measure_and_run(Actor::System, oidc(OidcOp::SignIn(Box::new(other))));
+    let relink = OidcOp::Relink { user: user(2), from: Some(user(1)) };
+    world.measure(admin(), [relink, OidcOp::SetDefaultQuota(Some(1))].map(oidc));
     world.measure(
         admin(),
         [world.token_op(user(1)), oidc(OidcOp::Unlink { user: user(1) }), oidc(OidcOp::Remove)],
@@ -191,10 +232,12 @@ pub(super) fn administrators(world: &mut World) {
         }
     }
     let remove = Op::RemoveUser { name: user(1) };
-    for op in [remove.clone(), Op::RevokeToken { id: 1 }] {
+    let disable = Op::from(AccountOp::Disable { user: user(1) });
+    for op in [remove.clone(), disable.clone(), Op::RevokeToken { id: 1 }] {
         let refusal = world.attempt(Actor::User(user(2)), op).expect_err("the search is too long");
         assert!(refusal.to_string().contains("too many tokens"), "{refusal}");
     }
     // The refusal's advice works.
-    world.measure(admin(), [remove]);
+    world.measure(admin(), [remove, disable]);
+    dependent_tokens(world);
 }

@@ -6,7 +6,9 @@ use axum::http::header;
 use node_drivers::env::{https_client, root_cause};
 use node_runtime::env::Env;
 use protocol_api::SecretText;
-use protocol_api::oidc::{Discovery, ProviderTokens, RESPONSE_BYTES_MAX, TokenRequest};
+use protocol_api::oidc::{
+    Discovery, ProviderTokens, RESPONSE_BYTES_MAX, TokenError, TokenRequest, VerifiedClaims,
+};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::OidcProvider;
 use reqwest::{Client, RequestBuilder};
@@ -36,15 +38,28 @@ impl ProviderClient {
         fetch("keys", self.0.get(discovery.jwks_uri.as_str())).await
     }
 
-    pub(super) async fn user_info(&self, url: &str, token: &SecretText) -> Result<Vec<u8>, Fault> {
-        fetch("UserInfo endpoint", self.0.get(url).bearer_auth(&token.0)).await
+    /// Asks the UserInfo endpoint for the configured claims that are missing.
+    pub(super) async fn complete(
+        &self,
+        claims: &mut VerifiedClaims<'_>,
+        discovery: &Discovery,
+        tokens: &ProviderTokens,
+    ) -> Result<(), Fault> {
+        if claims.is_incomplete()
+            && let Some(url) = &discovery.userinfo_endpoint
+            && let Some(SecretText(token)) = &tokens.access_token
+        {
+            let request = self.0.get(url.as_str()).bearer_auth(token);
+            claims.add_user_info(&fetch("UserInfo endpoint", request).await?)?;
+        }
+        Ok(())
     }
 
-    pub(super) async fn exchange_code(
+    pub(super) async fn request_tokens(
         &self,
         discovery: &Discovery,
         exchange: TokenRequest,
-    ) -> Result<ProviderTokens, Fault> {
+    ) -> Result<ProviderTokens, TokenError> {
         let mut request = self
             .0
             .post(discovery.token_endpoint.as_str())
@@ -53,8 +68,9 @@ impl ProviderClient {
         if let Some(SecretText(value)) = exchange.authorization {
             request = request.header(header::AUTHORIZATION, value);
         }
-        let (status, body) =
-            send(request).await.map_err(|reason| failed("token endpoint", &reason))?;
+        let (status, body) = send(request)
+            .await
+            .map_err(|reason| TokenError::Failed(failed("token endpoint", &reason)))?;
         ProviderTokens::parse(status, &body)
     }
 }

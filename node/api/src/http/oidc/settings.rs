@@ -8,17 +8,17 @@ use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::oidc::{
-    OidcGroupMapping, OidcIdentity, OidcLink, OidcProviderInfo, OidcSettings, SetOidcProvider,
-    redirect_uri,
+    OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings, OidcWarning, RelinkOidc,
+    SetOidcProvider,
 };
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider};
+use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcOp, OidcProvider};
 use protocol_metadata::metadata::accounts::{self, GroupName, LoginOp};
 use protocol_metadata::metadata::{FeatureLevel, Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::client::ProviderClient;
-use super::{NO_CLUSTER_URL, StoredSettings};
+use super::{NO_CLUSTER_URL, StoredSettings, status};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
@@ -26,7 +26,9 @@ use crate::common::route::routes;
 use crate::http::{documents, named, proposed};
 
 pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {
-    OpenApiRouter::new().routes(routes!(show, configure, remove)).routes(routes!(show_link, unlink))
+    OpenApiRouter::new()
+        .routes(routes!(show, configure, remove))
+        .routes(routes!(show_link, relink, unlink))
 }
 
 /// Returns the single sign-on settings, without the client secret.
@@ -35,13 +37,13 @@ pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {
 #[utoipa::path(get, path = "/api/v1/oidc/provider", responses((status = 200, body = OidcSettings)))]
 async fn show(State(api): State<Arc<Api>>, caller: Caller) -> Result<Json<OidcSettings>, Failure> {
     caller.must_be_admin()?;
-    Ok(Json(document(api.node.meta().read(GUARDED, StoredSettings::read).await?)))
+    Ok(Json(document(&api, GUARDED).await?))
 }
 
 /// Sets up or changes the OpenID Connect provider.
 ///
-/// The peer first checks that it can reach a new issuer. Changes apply to each user at their next
-/// sign-in. Requires an administrator, and the cluster's URL.
+/// The peer first checks that it can reach a new issuer. Changes apply at once to users with a refresh
+/// token, and to others at their next sign-in. Requires an administrator, and the cluster's URL.
 #[utoipa::path(patch, path = "/api/v1/oidc/provider", request_body = SetOidcProvider,
     responses((status = 200, body = OidcSettings)))]
 async fn configure(
@@ -50,14 +52,19 @@ async fn configure(
     Json(set): Json<SetOidcProvider>,
 ) -> Result<Json<OidcSettings>, Failure> {
     caller.must_be_admin()?;
-    api.node.meta().require_level(FeatureLevel::FILES).await?;
-    let StoredSettings { provider: old, cluster_url } =
+    let default_quota = set.default_quota_bytes;
+    let level = default_quota.map_or(FeatureLevel::FILES, |_| FeatureLevel::RESILIENCE);
+    api.node.meta().require_level(level).await?;
+    let StoredSettings { provider: old, cluster_url, .. } =
         api.node.meta().read(Freshness::Latest, StoredSettings::read).await?;
     let mut provider = changed(old.clone().unwrap_or_else(|| OidcProvider::new("", "")), set)?;
     if cluster_url.is_none() {
         return Err(Fault::new(Kind::Conflict, NO_CLUSTER_URL).into());
     }
-    if old.is_none_or(|old| old.issuer != provider.issuer || old.ca_cert != provider.ca_cert) {
+    if old
+        .as_ref()
+        .is_none_or(|old| old.issuer != provider.issuer || old.ca_cert != provider.ca_cert)
+    {
         // The settings are at fault, so a client must not retry on another peer.
         let invalid = |fault: Fault| Failure::invalid(fault.detail);
         let client = ProviderClient::new(&api, &provider).await.map_err(invalid)?;
@@ -68,7 +75,20 @@ async fn configure(
     let op = LoginOp::Oidc(OidcOp::Configure(Box::new(provider.clone())));
     // A client's idempotency key is not used: each attempt has another flow key.
     proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
-    Ok(Json(document(StoredSettings { provider: Some(provider), cluster_url })))
+    if let Some(bytes) = default_quota {
+        let op = LoginOp::Oidc(OidcOp::SetDefaultQuota(bytes));
+        proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
+    }
+    let mut settings = document(&api, Freshness::Latest).await?;
+    if old.is_some_and(|old| old.client_id != provider.client_id) {
+        settings.warnings.push(OidcWarning {
+            message: "with a new client ID, some providers identify everyone as a new person"
+                .to_owned(),
+            remedy: "If ann then signs in as ann-2, run `shoal oidc relink ann --from ann-2`."
+                .to_owned(),
+        });
+    }
+    Ok(Json(settings))
 }
 
 /// Turns single sign-on off.
@@ -96,17 +116,47 @@ async fn show_link(
     let user = named(UserName::new(&name))?;
     caller.must_be(&user)?;
     let missing = Fault::from(Refusal::NoUser { user: user.clone() });
+    let (credential, now) = (caller.credential_id(), api.node.env().wall());
     let read = move |state: &dyn Source| {
         let provider = accounts::query::oidc_provider(state)?;
+        let renewal = oidc::query::renewal(state, &user)?
+            .filter(|renewal| provider.as_ref().is_some_and(|it| renewal.belongs_to(it)));
+        let session = accounts::query::session(state, credential)?.filter(|it| it.user == user);
+        let can_link = match session.zip(provider.as_ref()) {
+            Some((session, provider)) => {
+                oidc::query::link_refusal(state, &session, provider, now)?.is_none()
+            }
+            None => false,
+        };
         let identity = accounts::query::oidc_account(state, &user)?.map(|account| OidcIdentity {
             current: provider.is_some_and(|provider| provider.issuer == account.issuer),
             issuer: account.issuer,
             subject: account.subject,
             expires: documents::time_text(account.expires),
+            renews: renewal.is_some(),
+            renewal_error: renewal.and_then(|renewal| renewal.error),
+            can_link,
         });
         Ok(query::user(state, &user)?.map(|_| OidcLink { identity }))
     };
     Ok(Json(api.node.meta().read(GUARDED, read).await?.ok_or(missing)?))
+}
+
+/// Carries a linked user over to the current issuer or client ID.
+///
+/// The user `from` is unlinked and disabled, and keeps its files. Requires an administrator.
+#[utoipa::path(put, path = "/api/v1/users/{name}/oidc", request_body = RelinkOidc, responses((status = 204)))]
+async fn relink(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    Json(body): Json<RelinkOidc>,
+) -> Result<StatusCode, Failure> {
+    let from = named(body.from.as_deref().map(UserName::new).transpose())?;
+    let op = OidcOp::Relink { user: named(UserName::new(&name))?, from };
+    proposed(&api, &caller, &headers, Op::Login(LoginOp::Oidc(op))).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Makes a user local and ends their sessions. They then need an invitation or a password.
@@ -169,23 +219,7 @@ fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvi
     Ok(provider)
 }
 
-fn document(stored: StoredSettings) -> OidcSettings {
-    let mapping = |mapping: GroupMapping| OidcGroupMapping {
-        provider_group: mapping.provider_group,
-        group: mapping.group.to_string(),
-    };
-    let provider = stored.provider.map(|provider| OidcProviderInfo {
-        issuer: provider.issuer,
-        client_id: provider.client_id,
-        has_client_secret: provider.secrets.client_secret.is_some(),
-        label: provider.label,
-        scopes: provider.scopes,
-        name_claim: provider.name_claim,
-        groups_claim: provider.groups_claim,
-        mappings: provider.mappings.into_iter().map(mapping).collect(),
-        required_group: provider.required_group,
-        lifetime_ms: provider.lifetime_ms,
-        ca_cert: provider.ca_cert,
-    });
-    OidcSettings { provider, redirect_uri: stored.cluster_url.as_deref().map(redirect_uri) }
+async fn document(api: &Api, freshness: Freshness) -> Result<OidcSettings, Fault> {
+    let now = api.node.env().wall();
+    api.node.meta().read(freshness, move |state: &dyn Source| status::document(state, now)).await
 }

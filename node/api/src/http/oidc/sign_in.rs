@@ -21,9 +21,12 @@ use protocol_api::oidc::{
 };
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::accounts::oidc::{OidcOp, OidcProvider, OidcSignIn};
-use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
-use protocol_metadata::metadata::{Actor, Op, Outcome, UserName};
+use protocol_metadata::metadata::accounts::oidc::{
+    self, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, OidcSignIn, RefreshToken,
+};
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, LoginOp};
+use protocol_metadata::metadata::{Actor, Op, Outcome, Source, UserName};
+use tracing::{info, warn};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::client::ProviderClient;
@@ -40,6 +43,11 @@ use crate::token;
 /// Sign-ins that wait for the provider at once. Each holds a connection and its responses.
 const SIGN_INS_MAX: usize = 32;
 
+/// How long a browser remembers that it has used the provider. Browsers allow no more.
+const USED_COOKIE_LIFETIME: Duration = Duration::from_secs(400 * 86_400);
+
+const GROUPS_WITHHELD: &str = "the provider did not send your groups, because there are too many; an administrator must limit them to those assigned to this application";
+
 /// What the sign-ins on one peer share.
 struct SignInResources {
     slots: Arc<Allowance>,
@@ -52,6 +60,7 @@ struct ProviderAccess {
     provider: OidcProvider,
     redirect_uri: String,
     client: ProviderClient,
+    can_renew: bool,
     _slot: Claim,
 }
 
@@ -65,7 +74,13 @@ impl SignInResources {
         let provider = stored.provider.ok_or(AccountRefusal::NoProvider)?;
         let url = stored.cluster_url.ok_or_else(|| Fault::new(Kind::Conflict, NO_CLUSTER_URL))?;
         let client = self.client_for(api, &provider).await?;
-        Ok(ProviderAccess { provider, redirect_uri: redirect_uri(&url), client, _slot: slot })
+        Ok(ProviderAccess {
+            provider,
+            redirect_uri: redirect_uri(&url),
+            client,
+            can_renew: stored.can_renew,
+            _slot: slot,
+        })
     }
 
     async fn client_for(
@@ -91,22 +106,19 @@ impl ProviderAccess {
         api: &Api,
         flow: &SignInFlow<'_>,
         code: &str,
-    ) -> Result<VerifiedClaims<'_>, Fault> {
+    ) -> Result<(VerifiedClaims<'_>, Option<RefreshToken>), Fault> {
         let Self { provider, redirect_uri, client, .. } = self;
         let discovery = client.discover(&provider.issuer).await?;
         let exchange = flow.token_request(&discovery, redirect_uri, code);
-        let tokens = client.exchange_code(&discovery, exchange).await?;
+        let tokens = client.request_tokens(&discovery, exchange).await?;
+        let missing = || Fault::new(Kind::Unavailable, "the provider gave no ID token");
+        let id_token = tokens.id_token.as_ref().ok_or_else(missing)?;
         let keys = client.key_set(&discovery).await?;
         let now = api.node.env().wall();
         let mut claims =
-            VerifiedClaims::of_token(provider, &tokens.id_token.0, &keys, &flow.nonce(), now)?;
-        if claims.is_incomplete()
-            && let Some(url) = &discovery.userinfo_endpoint
-            && let Some(access_token) = &tokens.access_token
-        {
-            claims.add_user_info(&client.user_info(url, access_token).await?)?;
-        }
-        Ok(claims)
+            VerifiedClaims::of_token(provider, &id_token.0, &keys, &flow.nonce(), now)?;
+        client.complete(&mut claims, &discovery, &tokens).await?;
+        Ok((claims, tokens.refresh_token))
     }
 }
 
@@ -130,7 +142,8 @@ async fn offer(State(api): State<Arc<Api>>) -> Result<Json<OidcOffer>, Failure> 
 
 /// Starts a sign-in: sets a cookie, and returns the provider's page.
 ///
-/// Linking requires the browser session of a user who is not an administrator.
+/// Linking requires the browser session of a user who is not an administrator. If they have a
+/// password, it must have opened that session in the last 15 minutes.
 #[utoipa::path(post, path = "/api/v1/oidc/start", request_body = StartOidc, security(()),
     params(("X-Shoal-CSRF" = String, Header)), responses((status = 200, body = OidcRedirect)))]
 async fn start(
@@ -143,15 +156,25 @@ async fn start(
     let form = r#"{} or {"link": true}"#;
     let start: StartOidc = session::anonymous_body(&api, &request, body, form).await?;
     let access = resources.access(&api, &request).await?;
-    let linking_session =
-        if start.link { Some(session_to_link(&api, &services, &request).await?) } else { None };
+    let linking_session = if start.link {
+        Some(session_to_link(&api, &services, &request, &access.provider).await?)
+    } else {
+        None
+    };
     let discovery = access.client.discover(&access.provider.issuer).await?;
     let seed = session::new_secret(&api);
     let flow = SignInFlow::start(&access.provider, &seed, linking_session, api.node.env().wall());
     let lifetime = Duration::from_millis(FLOW_LIFETIME_MS);
     let cookie = cookie::set(&request, &flow_cookie_name(&services), flow.cookie(), lifetime);
-    let url = flow.authorization_url(&discovery, &access.redirect_uri);
-    Ok(([cookie], Json(OidcRedirect { url })).into_response())
+    // A browser that signs in a second time was signed out, and may now serve another person.
+    let reauthenticate =
+        start.link || cookie::value_in(&request.headers, &used_cookie_name(&services)).is_some();
+    let url_for = |scopes: &str| {
+        flow.authorization_url(&discovery, &access.redirect_uri, scopes, reauthenticate)
+    };
+    let url = url_for(&discovery.scopes(&access.provider, access.can_renew));
+    let fallback_url = Some(url_for(&access.provider.scopes)).filter(|fallback| *fallback != url);
+    Ok(([cookie], Json(OidcRedirect { url, fallback_url })).into_response())
 }
 
 /// Finishes a sign-in on any peer: exchanges the provider's code for a session cookie.
@@ -175,11 +198,11 @@ async fn finish(
     let flow =
         SignInFlow::resume(&access.provider, &started, &finish.state, api.node.env().wall())?;
     if let Some(id) = flow.linking_session()
-        && session_to_link(&api, &services, &request).await? != id
+        && session_to_link(&api, &services, &request, &access.provider).await? != id
     {
         return Err(Failure(AccountRefusal::SessionEnded.into()));
     }
-    let claims = Box::pin(access.redeem(&api, &flow, &finish.code.0)).await?;
+    let (claims, refresh_token) = Box::pin(access.redeem(&api, &flow, &finish.code.0)).await?;
     let secret = session::new_secret(&api);
     let secret_hash = token::hash_of(&secret);
     let sign_in = OidcSignIn {
@@ -191,11 +214,25 @@ async fn finish(
         secret_hash,
         client: session::client_of(&request.headers),
     };
-    let op = Op::Login(LoginOp::Oidc(OidcOp::SignIn(Box::new(sign_in))));
+    let details = claims.details();
+    let is_withheld = details.groups_claim == GroupsClaim::Withheld;
+    if !access.provider.admits(&sign_in.groups) {
+        info!(name = %sign_in.name, "refusing a sign-in without the required group: {}", details.summary);
+    } else if is_withheld && !access.provider.mappings.is_empty() {
+        warn!(name = %sign_in.name, "cannot map the groups of a sign-in: {}", details.summary);
+    }
+    let op = Op::Login(LoginOp::Oidc(if access.can_renew {
+        OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token }))
+    } else {
+        OidcOp::SignIn(Box::new(sign_in))
+    }));
     let meta = api.node.meta().for_client(&context_of(&request.extensions));
     let outcome = propose(&meta, new_request(api.node.env()), op, Actor::System).await?;
     let Outcome::TokenCreated { id } = outcome else {
-        return Err(documents::unexpected_outcome().into());
+        if is_withheld {
+            return Err(Fault::new(Kind::Denied, GROUPS_WITHHELD).into());
+        }
+        return Err(Failure(AccountRefusal::NotAdmitted.into()));
     };
     let caller =
         Credential::Session(secret_hash).caller(&api, &services, &[Freshness::Since(id)]).await?;
@@ -207,6 +244,7 @@ async fn finish(
         cookie::set(&request, &services.cookie_names.cluster, &secret, lifetime),
         cookie::set(&request, &services.cookie_names.peer, "", Duration::ZERO),
         cookie::set(&request, &cookie_name, "", Duration::ZERO),
+        cookie::set(&request, &used_cookie_name(&services), "1", USED_COOKIE_LIFETIME),
     ]);
     Ok((cookies, Json(documents::user(&caller.principal))).into_response())
 }
@@ -215,8 +253,17 @@ fn flow_cookie_name(services: &Services) -> String {
     format!("{}_oidc", services.cookie_names.cluster)
 }
 
+fn used_cookie_name(services: &Services) -> String {
+    format!("{}_oidc_used", services.cookie_names.cluster)
+}
+
 /// Returns the id of the request's replicated session. The caller has read the latest metadata.
-async fn session_to_link(api: &Api, services: &Services, request: &Parts) -> Result<u64, Fault> {
+async fn session_to_link(
+    api: &Api,
+    services: &Services,
+    request: &Parts,
+    provider: &OidcProvider,
+) -> Result<u64, Fault> {
     let credential = Credential::of(services, &request.method, &request.headers)?;
     let Some(session @ Credential::Session(_)) = credential else {
         return Err(Fault::new(Kind::Denied, "linking needs a browser session; sign in again"));
@@ -225,5 +272,14 @@ async fn session_to_link(api: &Api, services: &Services, request: &Parts) -> Res
     if caller.is_admin() {
         return Err(AccountRefusal::AdminStaysLocal.into());
     }
-    Ok(caller.credential_id())
+    let (id, provider, now) = (caller.credential_id(), provider.clone(), api.node.env().wall());
+    let read = move |state: &dyn Source| match accounts::query::session(state, id)? {
+        Some(session) => oidc::query::link_refusal(state, &session, &provider, now),
+        None => Ok(Some(AccountRefusal::SessionEnded)),
+    };
+    api.node
+        .meta()
+        .read(Freshness::Local, read)
+        .await?
+        .map_or(Ok(id), |refusal| Err(refusal.into()))
 }

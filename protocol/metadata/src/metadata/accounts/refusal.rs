@@ -65,6 +65,20 @@ pub enum AccountRefusal {
         "the token in use expires, and single sign-on would outlive it; sign in with a password first"
     )]
     LinkOutlivesToken,
+    #[error("the account of {0} is disabled; an administrator can run `shoal user enable {0}`")]
+    Disabled(UserName),
+    #[error(
+        "the single sign-on provider disabled {0}; restore their access there and let them sign in, or first run `shoal oidc unlink {0}`"
+    )]
+    DisabledByProvider(UserName),
+    #[error(
+        "{0} is the last administrator who can sign in; first give another one a password, or a token that does not expire"
+    )]
+    LastActiveAdmin(UserName),
+    #[error(
+        "linking needs a recent sign-in with your password, or a session from the earlier provider; sign in again"
+    )]
+    LinkNeedsPassword,
 }
 
 impl AccountRefusal {
@@ -74,8 +88,10 @@ impl AccountRefusal {
             | Self::WrongPassword
             | Self::PasswordOutlivesToken
             | Self::NotAdmitted
+            | Self::Disabled(_)
             | Self::AdminStaysLocal
             | Self::LinkOutlivesToken
+            | Self::LinkNeedsPassword
             | Self::InvalidInvitation => Kind::Denied,
             Self::NoSession(_)
             | Self::NoInvitation(_)
@@ -88,6 +104,8 @@ impl AccountRefusal {
             Self::GroupExists(_)
             | Self::ProviderChanged
             | Self::IdentityTaken
+            | Self::DisabledByProvider(_)
+            | Self::LastActiveAdmin(_)
             | Self::Linked(_) => Kind::Conflict,
             Self::TooMany { .. } => Kind::Full,
         }

@@ -7,6 +7,7 @@ use protocol_base::limits::{
 
 use super::step::{Privilege, Step, Stop, invalid};
 use crate::metadata::accounts::keys::{self, Section};
+use crate::metadata::accounts::maker::Issued;
 use crate::metadata::accounts::{
     AccountRefusal, Invitation, LoginOp, LoginSession, Password, PasswordHash, query,
 };
@@ -65,6 +66,7 @@ impl Step<'_> {
                 self.sign_out_everywhere(user)?;
             }
             LoginOp::Oidc(op) => return self.change_oidc(op),
+            LoginOp::Account(op) => outcome = self.change_account(op)?,
         }
         self.audit(Op::Login(op.redacted()))?;
         Ok(outcome)
@@ -132,6 +134,7 @@ impl Step<'_> {
         self.require_admin()?;
         self.require_lasting_credential()?;
         self.require_local_user(user)?;
+        self.require_active(user)?;
         let expires = self.login_expiry(ttl_ms)?;
         if query::invitation(&self.draft, secret_hash)?.is_some() {
             return Err(invalid("an invitation with this secret already exists"));
@@ -139,6 +142,7 @@ impl Step<'_> {
         self.delete_invitation(user)?;
         let invitation = Invitation { user: user.clone(), secret_hash: *secret_hash, expires };
         self.set(Section::Invitation.of(user.as_str()), &invitation)?;
+        self.record_maker(Issued::Invitation(user))?;
         Ok(self.set(Section::InvitationSecret.of_secret(secret_hash), user)?)
     }
 
@@ -152,6 +156,9 @@ impl Step<'_> {
         query::invitation(&self.draft, secret_hash)?
             .filter(|invitation| invitation.user == *user && self.at < invitation.expires)
             .ok_or(AccountRefusal::InvalidInvitation)?;
+        if !query::may_accept_invitation(&self.draft, user)? {
+            return Err(AccountRefusal::InvalidInvitation.into());
+        }
         self.offer_home(user)?;
         // The audit log names the invited user, not the peer.
         (self.actor, self.privilege) = (Actor::User(user.clone()), Privilege::User(user.clone()));
@@ -163,6 +170,7 @@ impl Step<'_> {
         let Some(invitation) = query::invitation_of(&self.draft, user)? else { return Ok(false) };
         self.delete(Section::InvitationSecret.of_secret(&invitation.secret_hash));
         self.delete(Section::Invitation.of(user.as_str()));
+        self.forget_maker(Issued::Invitation(user))?;
         Ok(true)
     }
 
@@ -278,16 +286,19 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Ends all sessions and invitations after a disaster recovery, because the lost history may
-    /// have revoked or used any of them.
+    /// Ends all sessions, invitations and refresh tokens after a disaster recovery, because the lost
+    /// history may have revoked or used any of them.
     pub(super) fn end_all_logins(&mut self) -> Result<(), Stop> {
         for section in [
             Section::Invitation,
             Section::InvitationSecret,
+            Section::InvitationMaker,
             Section::Session,
             Section::SessionSecret,
             Section::UserSession,
             Section::SessionExpiry,
+            Section::OidcRenewal,
+            Section::OidcRefreshToken,
         ] {
             let prefix = section.prefix().end();
             let mut from = None::<Vec<u8>>;

@@ -4,7 +4,10 @@ use proptest::prelude::*;
 
 use super::Generator;
 use crate::metadata::accounts::keys::Section;
-use crate::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider, OidcSignIn};
+use crate::metadata::accounts::oidc::{
+    self, ClaimDetails, GroupMapping, OidcAdmission, OidcOp, OidcProvider, OidcSignIn,
+    RefreshToken, RenewalResult, Verdict,
+};
 use crate::metadata::accounts::{self, LoginOp};
 use crate::metadata::testing::World;
 use crate::metadata::{FeatureLevel, Label, Op, Role, query, table};
@@ -31,7 +34,7 @@ impl Generator {
     fn sign_in_op(&mut self, world: &World) -> OidcOp {
         let name = self.user_name();
         let session = accounts::query::sessions(&world.map, Some(&name), None, 100).unwrap().pop();
-        OidcOp::SignIn(Box::new(OidcSignIn {
+        let sign_in = OidcSignIn {
             revision: revision(world),
             subject: self.below(6).to_string(),
             name,
@@ -39,7 +42,30 @@ impl Generator {
             linking_session: session.map(|session| session.id).filter(|_| self.one_in(2)),
             secret_hash: [world.index.to_le_bytes()[0]; 32],
             client: Label::default(),
-        }))
+        };
+        if query::level(&world.map).unwrap() < FeatureLevel::RESILIENCE {
+            return OidcOp::SignIn(Box::new(sign_in));
+        }
+        let refresh_token = self.one_in(2).then(|| RefreshToken(world.index.to_string()));
+        let details = ClaimDetails::default();
+        let renewal = oidc::query::renewals(&world.map).unwrap().pop().filter(|_| self.one_in(2));
+        let Some(oidc::Renewal { user, version, lease, .. }) = renewal else {
+            return OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token }));
+        };
+        let confirmed = Verdict::Confirmed { groups: sign_in.groups, details };
+        let verdict = if self.one_in(3) { Verdict::Refused } else { confirmed };
+        match lease {
+            _ if self.one_in(4) => {
+                OidcOp::Relink { user: sign_in.name, from: self.one_in(2).then_some(user) }
+            }
+            Some(lease) => OidcOp::FinishRenewal(Box::new(RenewalResult {
+                user,
+                lease,
+                refresh_token,
+                verdict,
+            })),
+            None => OidcOp::StartRenewal { user, version, revision: sign_in.revision },
+        }
     }
 
     fn op_near_sign_ins(&mut self, world: &World) -> Op {
@@ -83,6 +109,11 @@ fn check(world: &World) {
     let rows =
         |section: Section| table::rows(map, &section.prefix().end(), None, 1000).unwrap().len();
     assert_eq!([Section::OidcAccount, Section::OidcSubject].map(rows), [linked; 2]);
+    assert_eq!(rows(Section::OidcRenewal), rows(Section::OidcRefreshToken));
+    for renewal in oidc::query::renewals(map).unwrap() {
+        let account = accounts::query::oidc_account(map, &renewal.user).unwrap();
+        assert_eq!(account.unwrap().issuer, renewal.issuer);
+    }
     for mapping in
         accounts::query::oidc_provider(map).unwrap().into_iter().flat_map(|it| it.mappings)
     {
@@ -94,8 +125,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn no_credential_of_a_linked_user_outlives_their_sign_in(seed: u64) {
-        let (mut world, mut generator) = Generator::start_at(seed, FeatureLevel::FILES);
+    fn no_credential_of_a_linked_user_outlives_their_sign_in(seed: u64, level in 4..=5_u32) {
+        let (mut world, mut generator) = Generator::start_at(seed, FeatureLevel(level));
         for _ in 0..400 {
             world.pass(generator.below(1000));
             let op = generator.op_near_sign_ins(&world);

@@ -1,12 +1,15 @@
 //! Commands and records for single sign-on through one OpenID Connect provider, from feature level 4.
 //!
-//! A gateway verifies the provider's ID token and proposes [`OidcOp::SignIn`]. A person is
+//! A gateway verifies the provider's ID token and proposes [`OidcOp::Admit`]. A person is
 //! identified by the issuer and the subject alone, never by a name or an address.
 //!
 //! The provider does not report that it has removed someone. A linked user therefore has no
-//! password, and all their credentials end at [`OidcAccount::expires`], which only a sign-in moves.
+//! password, and all their credentials end at [`OidcAccount::expires`], which only a sign-in or a
+//! [`Renewal`] moves.
 
 mod provider;
+pub mod query;
+mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +17,24 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::group::GroupName;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 pub use provider::{GroupMapping, OidcProvider, OidcSecrets, is_provider_text, is_secure_url};
+pub use renewal::{
+    ClaimDetails, GroupsClaim, REFRESH_TOKEN_BYTES_MAX, RefreshToken, Renewal, RenewalResult,
+    SUMMARY_BYTES_MAX, Verdict, summary_of,
+};
+
+/// What feature level 5 adds to the provider's settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OidcState {
+    /// The byte quota of each new user.
+    pub default_quota: Option<u64>,
+    /// The log index that last set another client ID, which may have changed every subject.
+    pub client_changed: u64,
+    /// When someone last lacked the required group, and what the provider sent about them.
+    pub last_refusal: Option<(WallTime, String)>,
+}
 
 /// The link between a user and their identity at a provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +67,14 @@ pub struct OidcSignIn {
     pub client: Label,
 }
 
+/// A sign-in, with what feature level 5 adds to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OidcAdmission {
+    pub sign_in: OidcSignIn,
+    pub details: ClaimDetails,
+    pub refresh_token: Option<RefreshToken>,
+}
+
 /// A command for single sign-on. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -62,15 +89,46 @@ pub enum OidcOp {
     /// Makes a user local and ends their sessions. Their tokens keep their current expiry. For
     /// administrators.
     Unlink { user: UserName },
+    /// Replaces `SignIn` from feature level 5. Without the required group, it disables the user,
+    /// opens no session and gives `Outcome::Done`. For peers.
+    Admit(Box<OidcAdmission>),
+    /// Takes the lease on a refresh token, if it is due and neither the [`Renewal::version`] nor the
+    /// provider's revision has changed. Gives the lease as `Outcome::TokenCreated`. For peers.
+    StartRenewal { user: UserName, version: u64, revision: u64 },
+    /// Returns a lease, and updates the account. For peers.
+    FinishRenewal(Box<RenewalResult>),
+    /// Moves a linked user to the current issuer. They keep their subject, or take the identity of
+    /// the user `from`, who is unlinked. For administrators.
+    Relink { user: UserName, from: Option<UserName> },
+    /// Sets [`OidcState::default_quota`]. For administrators.
+    SetDefaultQuota(Option<u64>),
 }
 
 impl OidcOp {
+    pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
+        if matches!(self, Self::Configure(_) | Self::Remove | Self::SignIn(_) | Self::Unlink { .. })
+        {
+            FeatureLevel::FILES
+        } else {
+            FeatureLevel::RESILIENCE
+        }
+    }
+
     /// Removes the secrets and hashes, for the audit log.
     pub(super) fn redact(&mut self) {
         match self {
             Self::Configure(provider) => provider.secrets = OidcSecrets::default(),
             Self::SignIn(sign_in) => sign_in.secret_hash = [0; 32],
-            Self::Remove | Self::Unlink { .. } => {}
+            Self::Admit(admission) => {
+                admission.sign_in.secret_hash = [0; 32];
+                admission.refresh_token = None;
+            }
+            Self::FinishRenewal(result) => result.refresh_token = None,
+            Self::Remove
+            | Self::Unlink { .. }
+            | Self::StartRenewal { .. }
+            | Self::Relink { .. }
+            | Self::SetDefaultQuota(_) => {}
         }
     }
 
@@ -92,6 +150,34 @@ impl OidcOp {
                 }
             }
             Self::Unlink { user } => ("oidc.unlink", format!("unlink {user} from single sign-on")),
+            // The audit log records a successful admission as `SignIn`.
+            Self::Admit(admission) => {
+                let OidcAdmission { sign_in, details, .. } = &**admission;
+                ("oidc.refuse", format!("refuse {}: {}", sign_in.name, details.summary))
+            }
+            Self::StartRenewal { user, .. } => {
+                ("oidc.renew", format!("ask the provider about {user}"))
+            }
+            Self::FinishRenewal(result) => {
+                let reason = match &result.verdict {
+                    Verdict::Confirmed { details, .. } => &details.summary,
+                    Verdict::Refused => "it refused the refresh token",
+                    Verdict::Failed(reason) => reason,
+                };
+                ("oidc.renew", format!("update {} from the provider: {reason}", result.user))
+            }
+            Self::Relink { user, from } => {
+                let owner = from.as_ref().unwrap_or(user);
+                (
+                    "oidc.link",
+                    format!("link {user} to the current provider with the subject of {owner}"),
+                )
+            }
+            Self::SetDefaultQuota(bytes) => {
+                let quota =
+                    bytes.map_or("no quota".to_owned(), |it| format!("a quota of {it} bytes"));
+                ("oidc.set", format!("give new single sign-on users {quota}"))
+            }
         }
     }
 }

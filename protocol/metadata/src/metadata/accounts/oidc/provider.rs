@@ -55,7 +55,7 @@ pub struct OidcProvider {
     pub mappings: BTreeSet<GroupMapping>,
     /// The group at the provider outside which nobody may sign in.
     pub required_group: Option<String>,
-    /// How long a user's credentials work after their last sign-in.
+    /// How long a user's credentials work after their last sign-in or renewal.
     pub lifetime_ms: u64,
     /// The PEM certificates to trust instead of the system's.
     pub ca_cert: Option<String>,
@@ -84,6 +84,18 @@ impl OidcProvider {
     /// Returns the provider's groups that the settings mention.
     pub fn relevant_groups(&self) -> impl Iterator<Item = &String> {
         self.mappings.iter().map(|mapping| &mapping.provider_group).chain(&self.required_group)
+    }
+
+    /// Returns whether a member of these groups at the provider may have access.
+    #[must_use]
+    pub fn admits(&self, groups: &BTreeSet<String>) -> bool {
+        self.required_group.as_ref().is_none_or(|group| groups.contains(group))
+    }
+
+    /// Returns the cluster's groups for a member of these groups at the provider.
+    pub(in crate::metadata) fn mapped(&self, groups: &BTreeSet<String>) -> BTreeSet<GroupName> {
+        let held = self.mappings.iter().filter(|it| groups.contains(&it.provider_group));
+        held.map(|mapping| mapping.group.clone()).collect()
     }
 
     /// Checks the settings against the limits.

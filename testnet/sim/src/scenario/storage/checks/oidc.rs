@@ -1,12 +1,16 @@
-//! A sign-in through the provider reaches only its own user, and nothing else extends that user's
-//! credentials.
+//! A sign-in through the provider reaches only its own user, and only the provider's verdicts
+//! extend, stop or resume that user's credentials.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::WallTime;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_metadata::metadata::accounts::oidc::{OidcOp, OidcProvider, OidcSignIn};
-use protocol_metadata::metadata::accounts::{self, GroupName, GroupOp, LoginOp, LoginSession};
+use protocol_metadata::metadata::accounts::oidc::{
+    self, OidcOp, OidcProvider, OidcSignIn, RefreshToken, Renewal, RenewalResult, Verdict,
+};
+use protocol_metadata::metadata::accounts::{
+    self, DisabledBy, GroupName, GroupOp, LoginOp, LoginSession,
+};
 use protocol_metadata::metadata::{Command, Op, Principal, Source, SourceError, UserName, query};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +22,9 @@ struct LinkedUser {
     credentials: Vec<Option<WallTime>>,
     groups: BTreeSet<GroupName>,
     is_restricted: bool,
+    is_refused: bool,
+    renewal: Option<Renewal>,
+    refresh_token: Option<RefreshToken>,
 }
 
 /// The state of single sign-on after one command.
@@ -54,14 +61,17 @@ impl OidcView {
                 credentials,
                 groups: accounts::query::groups_of(state, &name)?,
                 is_restricted: Principal::of(state, user)?.is_restricted(),
+                is_refused: accounts::query::is_disabled_by(state, &name, DisabledBy::Provider)?,
+                renewal: oidc::query::renewal(state, &name)?,
+                refresh_token: oidc::query::refresh_token(state, &name)?,
             };
             view.linked.insert(name, linked);
         }
         Ok(view)
     }
 
-    fn link_of(&self, name: &UserName) -> Option<(&(String, String), WallTime)> {
-        self.linked.get(name).map(|user| (&user.identity, user.expires))
+    fn link_of(&self, name: &UserName) -> Option<(&(String, String), WallTime, bool)> {
+        self.linked.get(name).map(|user| (&user.identity, user.expires, user.is_refused))
     }
 }
 
@@ -85,16 +95,29 @@ pub(super) fn check(
     if before.provider != after.provider && !may_set_provider {
         return Err("the provider changed without an administrator's request".to_owned());
     }
-    let affected =
-        match op {
-            Some(Op::Login(LoginOp::Oidc(OidcOp::SignIn(sign_in)))) if is_peer => {
-                Some(check_sign_in(sign_in, before, after)?)
-            }
-            Some(
-                Op::Login(LoginOp::Oidc(OidcOp::Unlink { user })) | Op::RemoveUser { name: user },
-            ) if is_admin => Some(user),
-            _ => None,
-        };
+    let affected = match op {
+        Some(Op::Login(LoginOp::Oidc(OidcOp::SignIn(sign_in)))) if is_peer => {
+            Some(check_sign_in(sign_in, before, after)?)
+        }
+        Some(Op::Login(LoginOp::Oidc(OidcOp::Admit(admission)))) if is_peer => {
+            check_admission(&admission.sign_in, before, after)?
+        }
+        Some(Op::Login(LoginOp::Oidc(OidcOp::StartRenewal { user, version, .. }))) => {
+            let renewal = before.linked.get(user).and_then(|it| it.renewal.as_ref());
+            renewal
+                .filter(|it| is_peer && it.version == *version)
+                .ok_or("a token was leased twice")?;
+            None
+        }
+        Some(Op::Login(LoginOp::Oidc(OidcOp::FinishRenewal(result)))) if is_peer => {
+            check_renewal(result, before, after)?
+        }
+        Some(
+            Op::Login(LoginOp::Oidc(OidcOp::Unlink { user } | OidcOp::Relink { user, .. }))
+            | Op::RemoveUser { name: user },
+        ) if is_admin => Some(user),
+        _ => None,
+    };
     for name in before.linked.keys().chain(after.linked.keys()) {
         if Some(name) != affected && before.link_of(name) != after.link_of(name) {
             return Err(format!("the link of {name} changed without a cause"));
@@ -137,9 +160,55 @@ fn check_sign_in<'a>(
     let has_its_groups = provider.mappings.iter().all(|mapping| {
         user.groups.contains(&mapping.group) == sign_in.groups.contains(&mapping.provider_group)
     });
-    if is_entitled && has_its_groups && user.identity == identity {
+    if is_entitled && !user.is_refused && has_its_groups && user.identity == identity {
         Ok(name)
     } else {
         Err(format!("a sign-in wrongly gave {name}: {user:?}"))
     }
+}
+
+/// Returns the user whom a sign-in reached or disabled.
+fn check_admission<'a>(
+    sign_in: &OidcSignIn,
+    before: &OidcView,
+    after: &'a OidcView,
+) -> Result<Option<&'a UserName>, String> {
+    let provider = before.provider.as_ref().ok_or("a sign-in had no provider")?;
+    if provider.admits(&sign_in.groups) {
+        return check_sign_in(sign_in, before, after).map(Some);
+    }
+    let identity = (provider.issuer.clone(), sign_in.subject.clone());
+    let known = after.linked.iter().find(|(_, user)| user.identity == identity);
+    if before.sessions != after.sessions
+        || known.is_some_and(|(_, it)| !it.is_refused || !it.groups.is_empty())
+    {
+        return Err(format!("a refused sign-in left access to {known:?}"));
+    }
+    Ok(known.map(|(name, _)| name))
+}
+
+/// Returns the user if the verdict may change their account.
+fn check_renewal<'a>(
+    result: &'a RenewalResult,
+    before: &OidcView,
+    after: &OidcView,
+) -> Result<Option<&'a UserName>, String> {
+    let name = &result.user;
+    let (old, new) =
+        before.linked.get(name).zip(after.linked.get(name)).ok_or("a local user was renewed")?;
+    if old.renewal.as_ref().is_none_or(|it| it.lease != Some(result.lease))
+        || (result.verdict != Verdict::Refused && new.refresh_token != result.refresh_token)
+    {
+        return Err(format!("a renewal of {name} had no lease, or lost the next token"));
+    }
+    let provider = before.provider.as_ref().filter(|it| it.revision < result.lease);
+    let is_refused = match (&result.verdict, provider) {
+        (Verdict::Failed(_), _) | (_, None) => return Ok(None),
+        (Verdict::Refused, _) => true,
+        (Verdict::Confirmed { groups, .. }, Some(provider)) => !provider.admits(groups),
+    };
+    if new.is_refused != is_refused || (is_refused && new.expires != old.expires) {
+        return Err(format!("{:?} left {name} as {new:?}", result.verdict));
+    }
+    Ok(Some(name))
 }

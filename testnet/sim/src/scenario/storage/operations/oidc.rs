@@ -2,8 +2,11 @@
 
 use node_services::meta::Freshness;
 use protocol_base::Fault;
-use protocol_metadata::metadata::accounts::oidc::{GroupMapping, OidcOp, OidcProvider, OidcSignIn};
-use protocol_metadata::metadata::accounts::{LoginOp, query};
+use protocol_metadata::metadata::accounts::oidc::{
+    self, ClaimDetails, GroupMapping, OidcAdmission, OidcOp, OidcProvider, OidcSignIn,
+    RefreshToken, RenewalResult, Verdict,
+};
+use protocol_metadata::metadata::accounts::{AccountOp, LoginOp, query};
 use protocol_metadata::metadata::{Actor, Label, Op, Outcome, UserName};
 
 use super::accounts::{created, ensure_group, team};
@@ -34,6 +37,7 @@ async fn configure(client: &mut Client) -> Result<(), Fault> {
     let mut provider = OidcProvider::new(issuer, "shoal");
     provider.revision = revision(client).await?;
     provider.lifetime_ms = client.pick([60_000, 86_400_000])?;
+    provider.required_group = client.one_in(3).then(|| PROVIDER_GROUP.to_owned());
     provider
         .mappings
         .insert(GroupMapping { provider_group: PROVIDER_GROUP.to_owned(), group: team() });
@@ -41,9 +45,10 @@ async fn configure(client: &mut Client) -> Result<(), Fault> {
 }
 
 pub(super) async fn change_provider(mut client: Client) -> Result<(), Fault> {
-    let op = match client.prng.below(4) {
+    let op = match client.prng.below(5) {
         0 => OidcOp::Remove,
         1 => OidcOp::Unlink { user: client.user()? },
+        2 => OidcOp::Relink { user: client.user()?, from: None },
         _ => return configure(&mut client).await,
     };
     send(&mut client, op).await.map(drop)
@@ -79,4 +84,50 @@ pub(super) async fn sign_in(mut client: Client) -> Result<(), Fault> {
         client: Label::default(),
     };
     send(&mut client, OidcOp::SignIn(Box::new(sign_in))).await.map(drop)
+}
+
+/// Signs in and renews, racing other clients. No other request has this person, so that one who
+/// stays disabled starves none.
+pub(super) async fn follow_provider(mut client: Client) -> Result<(), Fault> {
+    if revision(&client).await? == 0 {
+        Box::pin(configure(&mut client)).await?;
+    }
+    let revision = revision(&client).await?;
+    let groups = |client: &mut Client| {
+        (!client.one_in(3)).then(|| PROVIDER_GROUP.to_owned()).into_iter().collect()
+    };
+    let token = |client: &mut Client| Some(RefreshToken(client.prng.next_u64().to_string()));
+    let details = ClaimDetails::default;
+    if !client.one_in(4) {
+        let sign_in = OidcSignIn {
+            revision,
+            subject: "3".to_owned(),
+            name: UserName::new("pat").expect("the name is valid"),
+            groups: groups(&mut client),
+            linking_session: None,
+            secret_hash: new_hash(&mut client),
+            client: Label::default(),
+        };
+        let admission =
+            OidcAdmission { sign_in, details: details(), refresh_token: token(&mut client) };
+        send(&mut client, OidcOp::Admit(Box::new(admission))).await?;
+    }
+    let mut renewals = client.node.meta().read(Freshness::Local, oidc::query::renewals).await?;
+    let Some(oidc::Renewal { user, version, .. }) = renewals.pop() else { return Ok(()) };
+    let change = if client.one_in(6) {
+        AccountOp::Disable { user: user.clone() }
+    } else {
+        AccountOp::Enable { user: user.clone() }
+    };
+    // Enabling fails for a user whom only the provider disabled, who must still be renewed.
+    drop(client.commit(Actor::User(UserName::admin()), change.into(), None).await);
+    let start = OidcOp::StartRenewal { user: user.clone(), version, revision };
+    let lease = created(send(&mut client, start).await?);
+    let verdict = match client.prng.below(4) {
+        0 => Verdict::Refused,
+        1 => Verdict::Failed("timeout".to_owned()),
+        _ => Verdict::Confirmed { groups: groups(&mut client), details: details() },
+    };
+    let result = RenewalResult { user, lease, refresh_token: token(&mut client), verdict };
+    send(&mut client, OidcOp::FinishRenewal(Box::new(result))).await.map(drop)
 }

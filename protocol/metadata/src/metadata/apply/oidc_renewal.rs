@@ -1,0 +1,208 @@
+//! Leases refresh tokens to peers, and makes accounts follow what the provider says about them.
+
+use std::collections::BTreeSet;
+
+use super::step::{Step, Stop, invalid};
+use crate::metadata::accounts::keys::Section;
+use crate::metadata::accounts::oidc::{
+    self, ClaimDetails, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, REFRESH_TOKEN_BYTES_MAX,
+    RefreshToken, Renewal, RenewalResult, Verdict, summary_of,
+};
+use crate::metadata::accounts::{DisabledBy, GroupName, clean_display_name, query};
+use crate::metadata::name::{Label, UserName};
+use crate::metadata::outcome::Outcome;
+
+impl Step<'_> {
+    /// Stores a sign-in's refresh token, and outdates the verdict of a renewal in progress.
+    pub(super) fn restart_renewals(
+        &mut self,
+        user: &UserName,
+        provider: &OidcProvider,
+        admission: &OidcAdmission,
+    ) -> Result<(), Stop> {
+        let earlier = oidc::query::renewal(&self.draft, user)?.filter(|it| it.belongs_to(provider));
+        let renewal = match (&admission.refresh_token, earlier) {
+            (Some(_), earlier) => Renewal {
+                user: user.clone(),
+                issuer: provider.issuer.clone(),
+                client_id: provider.client_id.clone(),
+                version: self.index,
+                lease: None,
+                attempted: None,
+                confirmed: self.at,
+                has_succeeded: earlier.as_ref().is_some_and(|it| it.has_succeeded),
+                seen_claim: earlier.and_then(|it| it.seen_claim),
+                error: None,
+            },
+            // Some providers issue a token only once. A refused one would disable the user again.
+            (None, Some(earlier))
+                if !query::is_disabled_by(&self.draft, user, DisabledBy::Provider)? =>
+            {
+                Renewal { version: self.index, confirmed: self.at, ..earlier }
+            }
+            (None, _) => {
+                self.delete_renewal(user);
+                return Ok(());
+            }
+        };
+        self.set_renewal(&renewal, admission.refresh_token.as_ref())
+    }
+
+    pub(super) fn start_renewal(
+        &mut self,
+        user: &UserName,
+        version: u64,
+        revision: u64,
+    ) -> Result<Outcome, Stop> {
+        let provider = self.provider_at(revision)?;
+        let renewal = oidc::query::renewal(&self.draft, user)?
+            .filter(|renewal| renewal.version == version && renewal.is_due(&provider, self.at))
+            .ok_or_else(|| invalid(format!("the renewal of {user} is not due")))?;
+        let id = self.index;
+        self.set_renewal(
+            &Renewal { version: id, lease: Some(id), attempted: Some(self.at), ..renewal },
+            None,
+        )?;
+        Ok(Outcome::TokenCreated { id })
+    }
+
+    /// No verdict makes this command fail, because that would lose the next token.
+    pub(super) fn finish_renewal(&mut self, result: &RenewalResult) -> Result<Outcome, Stop> {
+        let RenewalResult { user, lease, refresh_token, verdict } = result;
+        let mut renewal = oidc::query::renewal(&self.draft, user)?
+            .filter(|renewal| renewal.lease == Some(*lease) && self.user().is_none())
+            .ok_or_else(|| invalid(format!("the sender has no lease on the renewal of {user}")))?;
+        renewal.lease = None;
+        self.set_renewal(&renewal, refresh_token.as_ref())?;
+        // A later sign-in knows better, and later settings may mention other groups.
+        let provider = query::oidc_provider(&self.draft)?
+            .filter(|provider| renewal.version == *lease && provider.revision < *lease);
+        let Some(provider) = provider else { return Ok(Outcome::Done) };
+
+        let before = self.followed_state(user)?;
+        renewal.error = None;
+        match verdict {
+            Verdict::Confirmed { groups, details } => {
+                self.confirm(&mut renewal, &provider, groups, details)?
+            }
+            Verdict::Refused => {
+                self.set_disabled(user, DisabledBy::Provider, true)?;
+            }
+            Verdict::Failed(reason) => renewal.error = Some(summary_of(reason)),
+        }
+        // The provider is asked about a leaver only until their credentials expire.
+        if *verdict == Verdict::Refused && self.at >= self.linked_account(user)?.expires {
+            self.delete_renewal(user);
+        } else {
+            self.set_renewal(&renewal, None)?;
+        }
+        if self.followed_state(user)? != before {
+            self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Returns whether the provider has disabled a user, and their groups.
+    fn followed_state(&self, user: &UserName) -> Result<(bool, BTreeSet<GroupName>), Stop> {
+        let is_disabled = query::is_disabled_by(&self.draft, user, DisabledBy::Provider)?;
+        Ok((is_disabled, query::groups_of(&self.draft, user)?))
+    }
+
+    fn confirm(
+        &mut self,
+        renewal: &mut Renewal,
+        provider: &OidcProvider,
+        groups: &BTreeSet<String>,
+        details: &ClaimDetails,
+    ) -> Result<(), Stop> {
+        let user = &renewal.user;
+        renewal.has_succeeded = true;
+        if details.groups_claim == GroupsClaim::Present {
+            renewal.seen_claim = Some(provider.groups_claim.clone());
+        }
+        let knows_groups = details.groups_claim != GroupsClaim::Withheld
+            && renewal.seen_claim.as_ref() == Some(&provider.groups_claim);
+        if !knows_groups && provider.relevant_groups().next().is_some() {
+            if provider.required_group.is_some() || !self.linked_account(user)?.groups.is_empty() {
+                renewal.error = Some(summary_of(&details.summary));
+            }
+            if provider.required_group.is_some() {
+                return Ok(());
+            }
+        } else if provider.admits(groups) {
+            match self.set_provider_groups(user, provider, groups) {
+                Ok(_) => {}
+                Err(Stop::Refused(full)) => renewal.error = Some(full.to_string()),
+                Err(failure @ Stop::Failed(_)) => return Err(failure),
+            }
+        } else {
+            if self.withdraw_access(user, provider)? {
+                self.record_refusal(user, &details.summary)?;
+            }
+            return Ok(());
+        }
+        // A peer with a slower clock must not shorten the account, which would end its sessions.
+        renewal.confirmed = renewal.confirmed.max(self.at);
+        let mut account = self.linked_account(user)?;
+        account.expires = renewal.confirmed.after_millis(provider.lifetime_ms);
+        self.set_oidc_account(user, &account)?;
+        self.set_disabled(user, DisabledBy::Provider, false)?;
+        self.follow_display_name(user, &details.display_name)?;
+        self.cap_credentials(user)
+    }
+
+    /// Disables a user and removes them from the mapped groups. Returns whether they were enabled.
+    pub(super) fn withdraw_access(
+        &mut self,
+        user: &UserName,
+        provider: &OidcProvider,
+    ) -> Result<bool, Stop> {
+        self.set_provider_groups(user, provider, &BTreeSet::new())?;
+        self.set_disabled(user, DisabledBy::Provider, true)
+    }
+
+    /// Returns whether the refusal differs from the last one.
+    pub(super) fn record_refusal(&mut self, name: &UserName, summary: &str) -> Result<bool, Stop> {
+        let (at, text) = (self.at, summary_of(&format!("{name}: {summary}")));
+        let last = oidc::query::state(&self.draft)?.last_refusal;
+        let is_new = last.is_none_or(|(_, last)| last != text);
+        self.change_oidc_state(|state| state.last_refusal = Some((at, text)))?;
+        Ok(is_new)
+    }
+
+    /// Adopts the provider's display name when it changes, so that one chosen here lasts until then.
+    pub(super) fn follow_display_name(
+        &mut self,
+        user: &UserName,
+        name: &Label,
+    ) -> Result<(), Stop> {
+        let key = Section::OidcDisplayName.of(user.as_str());
+        if !name.as_str().is_empty() && self.get::<Label>(&key)?.as_ref() != Some(name) {
+            self.set(key, name)?;
+            self.set_display_name(user, &clean_display_name(name.as_str()))?;
+        }
+        Ok(())
+    }
+
+    /// Keeps the stored token if `token` is `None`.
+    pub(super) fn set_renewal(
+        &mut self,
+        renewal: &Renewal,
+        token: Option<&RefreshToken>,
+    ) -> Result<(), Stop> {
+        if let Some(token) = token {
+            if token.0.len() > REFRESH_TOKEN_BYTES_MAX {
+                return Err(invalid(format!(
+                    "the provider's refresh token exceeds {REFRESH_TOKEN_BYTES_MAX} bytes"
+                )));
+            }
+            self.set(Section::OidcRefreshToken.of(renewal.user.as_str()), token)?;
+        }
+        Ok(self.set(Section::OidcRenewal.of(renewal.user.as_str()), renewal)?)
+    }
+
+    pub(super) fn delete_renewal(&mut self, user: &UserName) {
+        self.delete(Section::OidcRenewal.of(user.as_str()));
+        self.delete(Section::OidcRefreshToken.of(user.as_str()));
+    }
+}

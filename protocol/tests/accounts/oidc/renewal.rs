@@ -1,0 +1,133 @@
+//! Tests of the single sign-on commands of feature level 5.
+
+use protocol_metadata::metadata::accounts::oidc::{
+    self, ClaimDetails, GroupsClaim, OidcAdmission, RefreshToken, RenewalResult, Verdict,
+};
+use protocol_metadata::metadata::accounts::{AccountOp, AccountState, DisabledBy};
+use protocol_metadata::metadata::rescue::omit_secrets;
+
+use super::*;
+
+fn secret(number: u64) -> Option<RefreshToken> {
+    Some(RefreshToken(format!("refresh-{number}")))
+}
+
+fn admit(cluster: &Cluster, mut sign_in: OidcSignIn) -> Op {
+    sign_in.revision = stored(cluster).revision;
+    sign_in.secret_hash[..8].copy_from_slice(&cluster.index.to_be_bytes());
+    let details = ClaimDetails { display_name: Label::new("Cy").unwrap(), ..Default::default() };
+    op(OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token: secret(0) })))
+}
+
+/// Returns a cluster that requires the group `Staff`, in which `cy` has signed in.
+fn cluster() -> Cluster {
+    let mut cluster = super::cluster();
+    cluster.raise_level(FeatureLevel::RESILIENCE);
+    let required_group = Some("Staff".to_owned());
+    cluster.admin(configure(OidcProvider { required_group, ..stored(&cluster) }));
+    cluster.admin(op(OidcOp::SetDefaultQuota(Some(500))));
+    cluster.apply(Actor::System, admit(&cluster, staff())).unwrap();
+    cluster
+}
+
+fn start(cluster: &mut Cluster, at_ms: u64) -> Result<u64, Refusal> {
+    set_time(cluster, at_ms);
+    let version = oidc::query::renewal(&cluster.state, &name("cy")).unwrap().unwrap().version;
+    let start =
+        OidcOp::StartRenewal { user: name("cy"), version, revision: stored(cluster).revision };
+    cluster.apply(Actor::System, op(start)).map(|_| cluster.index)
+}
+
+fn finish(lease: u64, verdict: Verdict) -> Op {
+    let result = RenewalResult { user: name("cy"), lease, refresh_token: secret(lease), verdict };
+    op(OidcOp::FinishRenewal(Box::new(result)))
+}
+
+fn confirmed(groups_claim: GroupsClaim) -> Verdict {
+    let groups = if groups_claim == GroupsClaim::Present { staff().groups } else { [].into() };
+    Verdict::Confirmed { groups, details: ClaimDetails { groups_claim, ..Default::default() } }
+}
+
+fn state(cluster: &Cluster) -> AccountState {
+    accounts::query::state(&cluster.state, &name("cy")).unwrap()
+}
+
+#[test]
+fn the_account_follows_each_verdict_but_not_against_an_administrator() {
+    let mut cluster = cluster();
+    let device = cluster.admin(token("cy", 1, None));
+    for (at_s, verdict, is_active, groups, expiry_s) in [
+        (0, confirmed(GroupsClaim::Absent), true, 1, 60),
+        (15, confirmed(GroupsClaim::Present), true, 1, 75),
+        (30, Verdict::Failed("down".to_owned()), true, 1, 75),
+        (45, confirmed(GroupsClaim::Withheld), true, 1, 75),
+        (60, Verdict::Refused, false, 1, 75),
+        (75, Verdict::Failed("down".to_owned()), false, 1, 75),
+        (90, confirmed(GroupsClaim::Present), true, 1, 150),
+        (105, confirmed(GroupsClaim::Absent), false, 0, 150),
+    ] {
+        let lease = start(&mut cluster, at_s * 1000).unwrap();
+        cluster.apply(Actor::System, finish(lease, verdict)).unwrap();
+        assert_eq!(state(&cluster) == AccountState::Active, is_active, "{at_s}");
+        assert_eq!(accounts::query::groups_of(&cluster.state, &name("cy")).unwrap().len(), groups);
+        assert_eq!(expiry_ms(&cluster, device), Some(expiry_s * 1000));
+        assert_eq!(oidc::query::refresh_token(&cluster.state, &name("cy")), Ok(secret(lease)));
+    }
+    cluster.admin(AccountOp::Disable { user: name("cy") }.into());
+    let lease = start(&mut cluster, 120_000).unwrap();
+    cluster.apply(Actor::System, finish(lease, confirmed(GroupsClaim::Present))).unwrap();
+    assert_eq!(state(&cluster), AccountState::Disabled(DisabledBy::Admin));
+
+    let rows = omit_secrets(cluster.state.into_iter().collect()).unwrap();
+    assert!(rows.iter().all(|(_, row)| !String::from_utf8_lossy(row).contains("refresh-")));
+}
+
+#[test]
+fn one_peer_holds_the_token_and_a_late_verdict_changes_nothing() {
+    let mut cluster = cluster();
+    let abandoned = start(&mut cluster, 0).unwrap();
+    assert!(start(&mut cluster, 119_999).is_err());
+    let before_sign_in = start(&mut cluster, 120_000).unwrap();
+    assert!(cluster.apply(Actor::System, finish(abandoned, Verdict::Refused)).is_err());
+    cluster.apply(Actor::System, admit(&cluster, staff())).unwrap();
+    assert!(cluster.apply(Actor::System, finish(before_sign_in, Verdict::Refused)).is_err());
+
+    let lease = start(&mut cluster, 120_000).unwrap();
+    let issuer = "https://other.example".to_owned();
+    cluster.admin(configure(OidcProvider { issuer, ..stored(&cluster) }));
+    cluster.apply(Actor::System, finish(lease, Verdict::Refused)).unwrap();
+    assert_eq!(state(&cluster), AccountState::Active);
+    assert!(start(&mut cluster, 900_000).is_err(), "another issuer would get the token");
+}
+
+#[test]
+fn a_new_user_gets_the_default_quota_and_never_a_departed_name() {
+    let mut cluster = cluster();
+    cluster.admin(Op::RemoveUser { name: name("ann") });
+    let ann = OidcSignIn { groups: staff().groups, ..person("2", "ann") };
+    assert_eq!(sign_in(&mut cluster, ann).unwrap(), "ann-2");
+    assert_eq!(query::user_quota(&cluster.state, &name("ann-2")).unwrap().bytes, Some(500));
+}
+
+#[test]
+fn encodings_are_unchanged() {
+    let mut cluster = cluster();
+    cluster.apply(Actor::System, admit(&cluster, person("2", "dee"))).unwrap();
+    let lease = start(&mut cluster, 5).unwrap();
+    let refusal = Refusal::from(AccountRefusal::LinkNeedsPassword);
+    let mut lines = vec![format!("refusal {}", hex(&refusal.encode().unwrap()))];
+    for command in [
+        admit(&cluster, staff()),
+        op(OidcOp::StartRenewal { user: name("cy"), version: 1, revision: 2 }),
+        finish(lease, confirmed(GroupsClaim::Withheld)),
+        finish(lease, Verdict::Failed("down".to_owned())),
+        op(OidcOp::Relink { user: name("cy"), from: Some(name("dee")) }),
+        op(OidcOp::SetDefaultQuota(Some(500))),
+    ] {
+        assert_eq!(command.required_level(), FeatureLevel::RESILIENCE);
+        lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
+    }
+    let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 24..=27, ..]));
+    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    assert_golden(&lines, include_str!("renewal_golden.txt"));
+}
