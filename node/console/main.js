@@ -14,6 +14,7 @@ import { currentRoute } from "./lib/routes.js";
 import { restoreTheme } from "./lib/theme.js";
 import { mount } from "./lib/view.js";
 import { accountPage } from "./pages/account.js";
+import { alertsPage } from "./pages/admin/alerts.js";
 import { auditPage } from "./pages/admin/audit.js";
 import { bucketPage } from "./pages/admin/bucket.js";
 import { bucketsPage } from "./pages/admin/buckets.js";
@@ -80,6 +81,7 @@ const ROUTES = new Map([
   ["groups", { section: "Groups", page: groupsPage, adminOnly: true }],
   ["group", { section: "Groups", page: groupPage, adminOnly: true }],
   ["single-sign-on", { section: "Single sign-on", page: oidcPage, adminOnly: true }],
+  ["alerts", { section: "Alerts", page: alertsPage, adminOnly: true }],
   ["webhooks", { section: "Webhooks", page: webhooksPage, adminOnly: true }],
   ["account", { section: "Account", page: accountPage }],
   ["tokens", { section: "Tokens", page: tokensPage }],

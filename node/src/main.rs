@@ -49,7 +49,12 @@ fn main() -> ExitCode {
     if let Some(request) = args.setup() {
         return exit_status(setup::run(&request));
     }
-    let config = match args.config() {
+    if let Some(flags) = args.uninstall() {
+        return exit_status(setup::uninstall::run(flags));
+    }
+    let installed_file = args.installed_file();
+    let config_file = args.file().or(installed_file.as_ref()).map(PathBuf::as_path);
+    let config = match args.config(config_file) {
         Ok(config) => config,
         Err(errors) => {
             errors.iter().for_each(|error| print_error(error));
@@ -63,15 +68,19 @@ fn main() -> ExitCode {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    if let (Some(file), Some(Source::File)) = (args.file(), config.sources.get("join")) {
+    if let (Some(file), Some(Source::File)) = (config_file, config.sources.get("join")) {
         data_dir::warn_if_accessible(file, Mode::RWXO);
     }
-    let config_file = args.file().map(PathBuf::as_path);
     if args.extracts_text() {
         return exit_status(daemon::extraction::print_text(&config, config_file));
     }
     if let Some(request) = args.export() {
         return exit_status(daemon::export::run(&config, &request));
+    }
+    if installed_file.is_some()
+        && let Err(error) = setup::installed::become_owner(&config.settings.data_dir)
+    {
+        return exit_status(Err(error));
     }
     if let Some(request) = args.block_move() {
         return exit_status(daemon::move_blocks::run(&config, &request));
@@ -127,9 +136,10 @@ fn init_logging(settings: &Settings) {
     // - Kademlia warns every minute while a peer is alone, which is normal.
     // - Guests that exceed their request limits must not be able to fill the log.
     // - s3s logs every client error as an error, and signatures at the debug level.
+    // - rustls warns of any stranger's malformed handshake.
     // - `raft_inner` logs an error for each message that arrives during a normal shutdown.
     let quiet = "s3s=off,libp2p_kad=error,libp2p_request_response=error,openraft=error,\
-                 openraft::raft::raft_inner=off";
+                 openraft::raft::raft_inner=off,rustls=off";
     let filter = format!("{quiet},{}", settings.log);
     // The filter was checked when the settings were read.
     let filter: Targets = daemon::log_targets::translate(&filter).parse().unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+pub use protocol_api::doctor::Snapshot;
 use protocol_api::{
     Cluster, ClusterEncryption, Health, MemberEncryption, PeerStatus, RepairStatus, Status,
 };
@@ -18,21 +19,6 @@ use crate::response::json_body;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(6);
 /// The daemon's default replication factor, assumed for peers that do not report theirs.
 const DEFAULT_REPLICAS: u8 = 3;
-
-/// The cluster as one endpoint sees it.
-#[derive(Clone, Debug, Default)]
-pub struct Snapshot {
-    pub endpoint: String,
-    pub status: Status,
-    /// Whether the peer is too old to report statistics and its replication factor.
-    pub is_legacy: bool,
-}
-
-impl Snapshot {
-    pub fn has_single_copies(&self) -> bool {
-        self.status.safety.as_ref().is_some_and(|safety| safety.single_copies)
-    }
-}
 
 /// Returns the snapshot of the first endpoint that responds.
 pub async fn fetch(endpoints: &Endpoints) -> Result<Snapshot, Fault> {

@@ -26,7 +26,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Automate", &["update", "write", "append", "watch", "lock", "webhook"]),
     ("Publish and exchange", &["publish", "unpublish", "friend", "follow", "catalog", "car"]),
     ("Control access", &["user", "group", "grant", "key", "session", "oidc", "audit"]),
-    ("Run the cluster", &["cluster", "doctor", "top", "repair", "scrub", "fsck", "gc", "queue"]),
+    (
+        "Run the cluster",
+        &["cluster", "doctor", "alert", "top", "repair", "scrub", "fsck", "gc", "queue"],
+    ),
     ("Set up this client", &["profiles", "logout", "completions", "man"]),
 ];
 

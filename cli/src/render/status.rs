@@ -2,7 +2,9 @@
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use protocol_api::{ClassStatus, DiskStatus, Peer, PeerStats, PeerStatus, Status};
+use protocol_api::doctor::text::notable_disks;
+pub(crate) use protocol_api::doctor::text::{conversion, name};
+use protocol_api::{Peer, PeerStatus, Status};
 use protocol_base::byte_count;
 
 use super::layout::{elide, prose_width, wrap};
@@ -77,32 +79,6 @@ pub(crate) fn block_sizes(status: &Status) -> Option<[u64; 2]> {
     let logical: u64 = stats().filter_map(|stats| stats.logical_bytes).sum();
     let stored: u64 = stats().filter_map(|stats| stats.stored_bytes).sum();
     (stored < logical || stats().any(|stats| stats.compresses)).then_some([logical, stored])
-}
-
-/// Lists the disks of the peers that have several, or a faulty one.
-pub(crate) fn notable_disks(
-    status: &Status,
-) -> impl Iterator<Item = (&Peer, &PeerStats, &DiskStatus)> {
-    let peers =
-        status.peers.iter().filter_map(|member| Some((&member.peer, member.stats.as_ref()?)));
-    let is_faulty = |disk: &DiskStatus| disk.error.is_some();
-    let peers =
-        peers.filter(move |(_, stats)| stats.disks.len() > 1 || stats.disks.iter().any(is_faulty));
-    peers.flat_map(|(peer, stats)| stats.disks.iter().map(move |disk| (peer, stats, disk)))
-}
-
-/// Describes the conversions of all buckets, if any versions are pending.
-pub(crate) fn conversion(classes: &ClassStatus) -> Option<String> {
-    let (versions, size) = (classes.pending_versions, byte_count::format(classes.pending_bytes));
-    let plural = if versions == 1 { "" } else { "s" };
-    let waiting = classes.waiting_for.as_ref().map(|reason| format!(", waiting for {reason}"));
-    let waiting = waiting.unwrap_or_default();
-    (versions > 0)
-        .then(|| format!("Conversion: {versions} version{plural} ({size}) left{waiting}."))
-}
-
-pub(crate) fn name(peer: &Peer) -> &str {
-    if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
 }
 
 fn version(member: &PeerStatus) -> &str {

@@ -48,7 +48,8 @@ const ADMINISTRATION = [
     icon: "lock",
     hint: "Use the accounts that you already have",
   },
-  { label: "Webhooks", route: "webhooks", icon: "bell", hint: "Notify other programs of changes" },
+  { label: "Alerts", route: "alerts", icon: "bell", hint: "Get a message when something fails" },
+  { label: "Webhooks", route: "webhooks", icon: "link", hint: "Notify other programs of changes" },
   { label: "Audit", route: "audit", icon: "file", hint: "Who changed which setting" },
 ];
 

@@ -3,6 +3,7 @@
 //!
 //! This crate is internal; programs depend on `node`.
 
+pub mod alert_url;
 pub mod disk_list;
 pub mod groupings;
 pub mod log_filter;

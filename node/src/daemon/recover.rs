@@ -37,7 +37,7 @@ Stop any old peer that still runs: it may keep serving, or accepting writes, on 
 
 const LOST_SECRETS: &str = "\
 An unencrypted blocks disk has no secrets, so prefer a metadata backup that is as recent.
-  - Passwords, S3 keys, webhooks and single sign-on must be set up again. Tokens stay valid.
+  - Passwords, S3 keys, alerts, webhooks and single sign-on must be set up again. Tokens stay valid.
   - Links get new addresses, and devices must trust a new certificate authority.
   - The cluster can no longer publish to other clusters.
 ";

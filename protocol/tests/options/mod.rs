@@ -1,6 +1,7 @@
 //! The cluster's URL, degraded writes and certificate records, which need feature level 4.
 
 mod address;
+mod alerts;
 mod certificates;
 mod golden;
 mod single_copies;

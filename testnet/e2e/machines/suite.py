@@ -15,7 +15,7 @@ from harness.suite import SKIPPED
 
 from machines import cgroups
 
-GROUPS = ["acme", "https", "upgrade", "home", "friends"]
+GROUPS = ["acme", "https", "upgrade", "home", "alerts", "friends"]
 # When a test's process ends, the kernel removes its children, mounts and network.
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
 

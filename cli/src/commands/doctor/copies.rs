@@ -1,22 +1,12 @@
-//! Reports files with a single copy, and advises clusters that have two storage peers.
+//! Advises clusters that have two storage peers.
 
 use cli_client::discovery;
 use cli_client::endpoint::Endpoints;
 use cli_client::status::Snapshot;
+use protocol_api::doctor::storage_peers;
 
 use super::Severity::Warning;
-use super::checks::storage_peers;
 use super::{Check, Finding};
-
-pub(super) fn single_copies(snapshot: &Snapshot) -> Vec<Finding> {
-    let mut check = Check::new("single-copies");
-    if snapshot.has_single_copies() {
-        let message = "files that were written while a storage peer was offline may have one copy";
-        let remedy = "Start any offline peer, or run `shoal cluster replace PEER`. Do not stop, upgrade or remove a storage peer until repair has finished.";
-        check.report(Warning, message, remedy);
-    }
-    check.findings
-}
 
 pub(super) async fn two_machines(endpoints: &Endpoints, snapshot: &Snapshot) -> Vec<Finding> {
     let mut check = Check::new("two-machines");

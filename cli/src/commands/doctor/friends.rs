@@ -1,7 +1,8 @@
 //! The `friends` and `follows` checks: whether linked clusters are reached, and copies are current.
 
 use cli_client::endpoint::Endpoints;
-use protocol_api::{FollowList, FollowState, FriendList, Reach};
+use protocol_api::doctor::check_follows;
+use protocol_api::{FriendList, Reach};
 use protocol_base::{Fault, Kind};
 
 use super::Severity::{self, Unknown, Warning};
@@ -12,7 +13,9 @@ pub(super) async fn check(endpoints: &Endpoints) -> Vec<Finding> {
     let friends = friend::fetch(endpoints).await;
     let follows = follow::fetch(endpoints).await;
     let mut findings = friends.map_or_else(|fault| unread("friends", fault), assess_friends);
-    findings.extend(follows.map_or_else(|fault| unread("follows", fault), assess_follows));
+    findings.extend(
+        follows.map_or_else(|fault| unread("follows", fault), |list| check_follows(&list.follows)),
+    );
     findings
 }
 
@@ -42,35 +45,7 @@ fn assess_friends(FriendList { own, friends, .. }: FriendList) -> Vec<Finding> {
         };
         let message = format!("{} is {}", friend.name, link.summary);
         let remedy = link.advice.filter(|_| severity != Severity::Ok);
-        findings.push(Finding { check: "friends", severity, message, remedy });
+        findings.push(Finding { check: "friends", severity, message, remedy, topics: Vec::new() });
     }
     findings
-}
-
-fn assess_follows(FollowList { follows }: FollowList) -> Vec<Finding> {
-    if follows.is_empty() {
-        return Vec::new();
-    }
-    let mut check = Check::new("follows");
-    for follow in &follows {
-        let id = &follow.id;
-        let remedy = match follow.state {
-            FollowState::UpToDate if follow.files + follow.local_edits == 0 => {
-                format!("Check the folder's name with `shoal ls {}:`.", follow.cluster)
-            }
-            FollowState::UpToDate | FollowState::Behind | FollowState::Checking => continue,
-            FollowState::NeedsConsent => {
-                format!("If the changes are intended, run `shoal follow confirm {id}`.")
-            }
-            FollowState::OverLimit => format!("Run `shoal follow set {id} --max-size SIZE`."),
-            FollowState::OriginSilent | FollowState::Failed => {
-                format!(
-                    "Remove the cause, or stop following with `shoal follow rm {id}`, which keeps the copy."
-                )
-            }
-        };
-        check.report(Warning, format!("{}: {}", follow.to, follow.message), &remedy);
-    }
-    let current = follows.iter().filter(|follow| follow.state == FollowState::UpToDate).count();
-    check.or_pass(format!("{current} of {} up to date", follows.len()))
 }

@@ -1,7 +1,8 @@
-//! Monitoring for the API front ends: status snapshots, metrics and the quorum log.
+//! Monitoring for the API front ends: status snapshots, alerts, metrics and the quorum log.
 //!
 //! This runs only in the real daemon, so it cannot affect a simulation.
 
+pub(crate) mod alerts;
 mod certificates;
 mod classes;
 mod gauges;
@@ -55,6 +56,7 @@ impl Monitor {
         node.env().spawn("monitor.sampler", sampler);
         node.env()
             .spawn("monitor.index", index::stop_when_corrupt(node.clone(), is_stopping.clone()));
+        node.env().spawn("monitor.alerts", alerts::run(node.clone(), is_stopping.clone()));
         node.env().spawn("monitor.removal", removal::watch(node.clone(), is_stopping.clone()));
         node.env().spawn("monitor.quorum", quorum::log_changes(node.clone(), is_stopping));
         let uptime_ms = node.env().now().as_nanos() / 1_000_000;
@@ -78,7 +80,8 @@ impl Monitor {
         {
             return Ok(Arc::clone(snapshot));
         }
-        let status = Arc::new(removal::explain(&self.node, snapshot::take(&self.node).await?));
+        let status = snapshot::take(&self.node, snapshot::Purpose::Client).await?;
+        let status = Arc::new(removal::explain(&self.node, status));
         *latest = Some((self.node.env().now(), Arc::clone(&status)));
         Ok(status)
     }

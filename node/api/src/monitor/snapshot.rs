@@ -22,7 +22,14 @@ use super::cluster;
 /// How long a snapshot waits for a peer.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Client,
+    /// Keeps the members' ledgers of alerts, and starts no count of copies, which reads every index.
+    Alerts,
+}
+
+pub(super) async fn take(node: &Node<RealEnv>, purpose: Purpose) -> Result<Status, Fault> {
     let cluster = cluster(node).await?;
     let responses = join_all(cluster.peers.iter().map(|peer| query(node, peer))).await;
     let mut peers = Vec::new();
@@ -65,7 +72,10 @@ pub(super) async fn take(node: &Node<RealEnv>) -> Result<Status, Fault> {
         safety_facts.machines.extend(details.machine.clone().map(|machine| (id.clone(), machine)));
         copy_reports.extend(id.parse::<PeerId>().ok().zip(details.copy_report.clone()));
     }
-    safety_facts.counted = Box::pin(node.count_copies(&copy_reports)).await;
+    if purpose == Purpose::Client {
+        safety_facts.counted = Box::pin(node.count_copies(&copy_reports)).await;
+        peer_details.values_mut().for_each(|details| details.alert_ledger = None);
+    }
     let health =
         Health::assess_with_facts(&cluster.peers, has_leader, &repair, &classes, &safety_facts)
             .with_disks(&peers)

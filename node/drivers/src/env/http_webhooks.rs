@@ -143,6 +143,11 @@ pub fn https_client(ca_cert: Option<String>) -> Result<Client, String> {
     build(&ca_cert.map_or(Trust::System, Trust::Pem))
 }
 
+/// Returns a client for `http://` URLs, which needs no root certificates.
+pub fn http_client() -> Result<Client, String> {
+    build(&Trust::Nothing)
+}
+
 fn build(trust: &Trust) -> Result<Client, String> {
     let roots = match trust {
         Trust::Nothing => RootCertStore::empty(),

@@ -4,4 +4,4 @@ pub(crate) mod erased;
 mod http_webhooks;
 pub mod real;
 
-pub use http_webhooks::{check_webhook, https_client, root_cause};
+pub use http_webhooks::{check_webhook, http_client, https_client, root_cause};

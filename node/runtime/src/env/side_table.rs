@@ -12,6 +12,8 @@ use super::Map;
 #[repr(u8)]
 #[non_exhaustive]
 pub enum SideTable {
+    /// One row with the ledger of alerts.
+    Alerts = b'a',
     /// The queued jobs, by job number.
     Jobs = b'j',
     /// One row with the limit of the reserved job numbers.
@@ -49,6 +51,7 @@ mod tests {
 
     #[test]
     fn keys_keep_their_stored_form() {
+        assert_eq!(SideTable::Alerts.key(&[]), "a");
         assert_eq!(SideTable::Jobs.key(&[0, 7]), b"j\0\x07"[..]);
         assert_eq!(SideTable::Jobs.end(), "k");
         assert_eq!(SideTable::JobNumbers.key(&[]), "n");

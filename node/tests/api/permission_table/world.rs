@@ -272,6 +272,11 @@ impl World {
                 succeed(self.api("admin", "POST webhooks").json(&body)).await;
                 [("", name), ("url", url)].into()
             }
+            "alert" => {
+                let url = self.daemon.guest("POST /alert").build().unwrap().url().to_string();
+                let request = self.api("admin", "POST alerts").json(&json!({ "url": url }));
+                [("", succeed(request).await.text("id")), ("url", url)].into()
+            }
             "friend" => self.friend(&name).await,
             "follow" => {
                 let body = follow_document(

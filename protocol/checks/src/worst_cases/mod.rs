@@ -35,6 +35,7 @@ pub const GROUPS: &[fn(&mut World)] = &[
     peers::members,
     peers::leases,
     options::largest_records,
+    options::most_alert_receivers,
     friends::rosters,
     friends::folders,
 ];

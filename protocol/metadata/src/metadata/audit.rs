@@ -186,6 +186,7 @@ impl AuditEntry {
                 ("folder.unpublish", format!("withdraw folder {bucket}/{prefix}"))
             }
             Op::Setting(SettingOp::Friend(op)) => op.describe(id),
+            Op::Setting(SettingOp::Alert(op)) => op.describe(id),
             Op::Setting(SettingOp::Follow(op)) => op.describe(),
             Op::Login(op) => op.describe(),
             Op::Group(op) => op.describe(),

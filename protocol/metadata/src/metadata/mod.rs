@@ -12,6 +12,7 @@
 mod access;
 pub mod accounts;
 pub mod address;
+pub mod alerts;
 mod apply;
 mod audit;
 mod class;

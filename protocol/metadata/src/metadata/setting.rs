@@ -5,6 +5,7 @@ use core::time::Duration;
 use protocol_base::{Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
+use super::alerts::AlertOp;
 use super::command::ObjectName;
 use super::follows::{FollowOp, FollowRefusal};
 use super::friends::{Audience, FriendOp, FriendRefusal};
@@ -57,6 +58,8 @@ pub enum SettingOp {
     PublishFolder { bucket: BucketName, prefix: ObjectKey, public: bool },
     /// Changes a follow or one of its copies.
     Follow(FollowOp),
+    /// Changes the receivers of alerts.
+    Alert(AlertOp),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
@@ -180,6 +183,8 @@ pub enum SettingRefusal {
         "too many published folders in this bucket; withdraw some first (the limit is {PUBLIC_FOLDERS_MAX})"
     )]
     TooManyFolders,
+    #[error("alert receiver {0} does not exist; `shoal alert ls` lists them")]
+    NoAlertReceiver(u64),
 }
 
 impl SettingRefusal {
@@ -192,6 +197,7 @@ impl SettingRefusal {
             Self::Trash(refusal) => refusal.kind(),
             Self::Friend(refusal) => refusal.kind(),
             Self::Follow(refusal) => refusal.kind(),
+            Self::NoAlertReceiver(_) => Kind::NotFound,
             Self::TooManyFolders => Kind::Full,
             Self::AclsDisabled
             | Self::FolderIsPublic(_)

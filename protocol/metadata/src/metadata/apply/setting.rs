@@ -90,6 +90,7 @@ impl Step<'_> {
                 self.require_resilience()?;
                 return self.change_follow(op);
             }
+            SettingOp::Alert(op) => return self.change_alerts(op),
             SettingOp::CreateHome => self.create_home()?,
             SettingOp::Https(op) => {
                 self.check_cluster_option()?;

@@ -51,3 +51,8 @@ pub(in crate::metadata) fn authorization(name: &WebhookName) -> Vec<u8> {
 pub(in crate::metadata) fn spellings(bucket: &BucketName) -> Vec<u8> {
     section(6).text(bucket.as_str()).end()
 }
+
+/// The prefix of the receivers of alerts, by id.
+pub(in crate::metadata) fn alert_receivers() -> Key {
+    section(7)
+}

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use super::side_tables::names;
 use super::{BUCKETS, Generator};
+use crate::metadata::alerts::{self, AlertOp};
 use crate::metadata::notification::{
     NotificationOp, Rule, Webhook, WebhookChange, WebhookName, WebhookSecret, keys, query,
 };
@@ -29,6 +30,12 @@ fn rule(id: u64, name: &WebhookName, prefix: &str) -> Rule {
 
 impl Generator {
     pub(super) fn notification_op(&mut self, world: &World) -> Op {
+        if self.one_in(8) {
+            return Op::from(match alerts::receivers(&world.map).unwrap().pop() {
+                Some((id, _)) if self.one_in(2) => AlertOp::Remove { id: id + self.below(2) },
+                _ => AlertOp::Add(Box::default()),
+            });
+        }
         let name: WebhookName = self.pick(&["one", "two"]).parse().unwrap();
         let Some(outbox) = query::outbox(&world.map, &name).unwrap() else {
             return Op::Notification(creation(name, self.below(6)));
@@ -76,6 +83,9 @@ pub(super) fn check(world: &World) {
         assert!(events.is_sorted_by_key(|event| event.index), "{events:?}");
         expected.extend([keys::webhook(&outbox.name), keys::outbox(&outbox.name)]);
         expected.extend((outbox.first..outbox.next).map(|at| keys::event(outbox.id, at)));
+    }
+    for (id, _) in alerts::receivers(&world.map).unwrap() {
+        expected.insert(keys::alert_receivers().number(id).end());
     }
     let rows = world.map.keys().filter(|row| row[0] == native_keys::table::NOTIFICATION);
     assert_eq!(rows.map(|row| row.to_vec()).collect::<BTreeSet<_>>(), expected);

@@ -1,13 +1,12 @@
 //! Reports each disk of the peers that have several, or a faulty one.
 
-use cli_client::status::Snapshot;
-use protocol_api::{DiskState, Status};
 use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::https::reports;
-use super::{Check, Finding};
-use crate::render::status::{name, notable_disks};
+use super::text::{name, notable_disks};
+use super::{Check, Concern, Finding, Snapshot};
+use crate::{DiskState, Status};
 
 pub(super) fn check(status: &Status) -> Vec<Finding> {
     let findings = notable_disks(status).flat_map(|(peer, stats, disk)| {
@@ -28,10 +27,12 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
             };
             let remedy = &format!("{remedy}, or stop the peer and run `shoald {command}`, which gives up the copies on it.");
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy);
+            check.alert(Concern::Disk, Some(peer), &disk.path);
         } else if disk.state == DiskState::ReadOnly {
             let reason = disk.error.as_deref().unwrap_or("no reason is known");
             let remedy = "Its blocks are still served. Check its file system and make it writable, or empty it with --drain-dir.";
             check.report(Failure, format!("{state}: {reason}"), remedy);
+            check.alert(Concern::Disk, Some(peer), &disk.path);
         } else if disk.state == DiskState::Full {
             let remedy = "New blocks go to the peer's other disks. Free space on it, or add a disk.";
             check.report(Warning, &usage, remedy);

@@ -1,15 +1,16 @@
 //! Tests each `shoal doctor` check on an otherwise healthy cluster with one defect.
 
-use protocol_api::{
-    Capacity, CertificateStatus, DiskState, DiskStatus, Health, HealthState, Link, Peer,
-    PeerDetails, PeerStats, PeerStatus, Status,
-};
 use protocol_base::topology::ReplicaCount;
 
 use super::Severity::{self, Failure, Unknown, Warning};
 use super::{Finding, Snapshot, checks, https};
+use crate::{
+    Capacity, CertificateStatus, DiskState, DiskStatus, Health, HealthState, Link, Peer,
+    PeerDetails, PeerStats, PeerStatus, Status,
+};
 
-fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
+/// Returns a healthy cluster of the peers a, b and c.
+pub(crate) fn healthy() -> Status {
     let member = |name: &str| PeerStatus {
         peer: Peer {
             peer_id: format!("id-{name}"),
@@ -33,12 +34,11 @@ fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
         ..PeerStatus::default()
     };
     let health = Health { quorum: true, voters: 3, voters_online: 3, ..Health::default() };
-    let mut status = Status {
-        replicas: 3,
-        health,
-        peers: ["a", "b", "c"].map(member).into(),
-        ..Status::default()
-    };
+    Status { replicas: 3, health, peers: ["a", "b", "c"].map(member).into(), ..Status::default() }
+}
+
+fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
+    let mut status = healthy();
     defect(&mut status);
     let mut findings = checks::all(&Snapshot { status, ..Snapshot::default() });
     findings.retain(|finding| finding.severity != Severity::Ok);
@@ -54,7 +54,7 @@ fn assert_finding(defect: fn(&mut Status), severity: Severity, message: &str) {
     );
 }
 
-fn stats(status: &mut Status) -> &mut PeerStats {
+pub(crate) fn stats(status: &mut Status) -> &mut PeerStats {
     status.peers[1].stats.as_mut().unwrap()
 }
 
@@ -211,10 +211,12 @@ fn each_link_is_listed_once_with_relayed_links_first() {
 #[test]
 fn certificates_warn_when_overdue_and_fail_when_expired() {
     for (kind, count) in [("root", 1), ("acme", 1), ("peer", 2), ("file", 2)] {
-        let mut certificate = CertificateStatus::default();
-        certificate.kind = kind.into();
-        certificate.overdue_ms = 10;
-        certificate.expires_ms = 20;
+        let certificate = CertificateStatus {
+            kind: kind.into(),
+            overdue_ms: 10,
+            expires_ms: 20,
+            ..CertificateStatus::default()
+        };
         let mut details = PeerDetails::default();
         details.certificates.push(certificate);
         let mut snapshot = two_peers_with(&details);

@@ -1,10 +1,8 @@
 //! The `classes` check: whether the coded classes in use still fit, and conversions can proceed.
 
-use cli_client::status::Snapshot;
-
 use super::Severity::{Failure, Warning};
-use super::{Check, Finding};
-use crate::render::status::conversion;
+use super::text::conversion;
+use super::{Check, Finding, Snapshot};
 
 pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
     let classes = &status.classes;
@@ -41,7 +39,7 @@ pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use protocol_api::{CodedClass, Peer, PeerStatus};
+    use crate::{CodedClass, Peer, PeerStatus};
 
     use super::super::Severity::{self, Failure, Warning};
     use super::{Snapshot, check};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use protocol_api::Status;
 use protocol_base::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
 
 use super::{Check, Finding, Severity};
+use crate::Status;
 
 pub(super) fn check(status: &Status) -> Vec<Finding> {
     // Both ends measure a link. The lower result is less likely to include a passing stall.

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_client::status::Snapshot;
-use protocol_api::{Health, HealthState, Peer, PeerStatus, Status, clock_error};
 use protocol_base::WallTime;
 use protocol_base::byte_count::format as bytes;
 use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Check, Finding, capacity, classes, copies, disks, https, links, timeouts};
-use crate::render::status::name;
+use super::text::name;
+use super::{Check, Concern, Finding, Snapshot, capacity, classes, disks, https, links, timeouts};
+use crate::{Health, HealthState, Peer, PeerStatus, Status, clock_error};
 
 /// Thresholds for a warning and for a failure.
 const SKEW_MS: [u64; 2] = [2_000, 60_000];
@@ -21,7 +20,7 @@ const FILE_LIMIT_MIN: u64 = 4096;
 /// The checks whose remedies restart, upgrade or remove a peer.
 const DISRUPTIVE_CHECKS: [&str; 4] = ["reachability", "disks", "file-limits", "versions"];
 
-pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
+pub fn all(snapshot: &Snapshot) -> Vec<Finding> {
     let checks = [
         quorum,
         reachability,
@@ -38,7 +37,8 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
     let findings = checks.iter().flat_map(|check| check(&snapshot.status));
     let findings = findings.chain(classes::check(snapshot));
     let detailed = [
-        copies::single_copies,
+        single_copies,
+        undelivered_alerts,
         disks::rescue_copies,
         https::certificates,
         https::local_name,
@@ -55,6 +55,27 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<Finding> {
         }
     }
     findings
+}
+
+fn single_copies(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("single-copies");
+    if snapshot.has_single_copies() {
+        let message = "files that were written while a storage peer was offline may have one copy";
+        let remedy = "Start any offline peer, or run `shoal cluster replace PEER`. Do not stop, upgrade or remove a storage peer until repair has finished.";
+        check.report(Warning, message, remedy);
+    }
+    check.findings
+}
+
+fn undelivered_alerts(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("alerts");
+    for (peer, details) in https::reports(snapshot) {
+        for (id, problem) in &details.alert_problems {
+            let message = format!("{peer} cannot send to alert receiver {id}: {problem}");
+            check.report(Warning, message, "Check the receiver, then run `shoal alert test`.");
+        }
+    }
+    check.findings
 }
 
 fn programs(snapshot: &Snapshot) -> Vec<Finding> {
@@ -111,11 +132,13 @@ fn quorum(status: &Status) -> Vec<Finding> {
         check.report(Failure, "this peer was removed from the cluster", remedy);
     } else if !status.health.quorum && has_unset_clock(status) {
         check.report(Failure, format!("no quorum ({count})"), "Set this peer's clock first.");
+        check.alert(Concern::Quorum, None, "");
     } else if !status.health.quorum {
         let remedy = format!(
             "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
         );
         check.report(Failure, format!("no quorum ({count})"), &remedy);
+        check.alert(Concern::Quorum, None, "");
     } else if online <= voters / 2 + 1 {
         check.report(Warning, format!("{count}; losing one stops the cluster"), &remedy);
     }
@@ -124,9 +147,13 @@ fn quorum(status: &Status) -> Vec<Finding> {
 
 fn reachability(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("reachability");
-    if let Some(offline) = names(status, |member| !member.reachable && !member.peer.drained) {
+    let is_missing = |member: &PeerStatus| !member.reachable && !member.peer.drained;
+    if let Some(offline) = names(status, is_missing) {
         let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster replace PEER`, or `shoal cluster remove PEER`, which needs quorum and gives up the copies on that peer.";
         check.report(Failure, format!("no response from {offline}"), remedy);
+        for member in status.peers.iter().filter(|member| is_missing(member)) {
+            check.alert(Concern::Machine, Some(&member.peer), "");
+        }
     }
     if let Some(drained) = names(status, |member| !member.reachable && member.peer.drained) {
         check.report(
@@ -169,6 +196,7 @@ fn replication(status: &Status) -> Vec<Finding> {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
         let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. List them with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
         check.report(Failure, message, remedy);
+        check.alert(Concern::LostFiles, None, "");
     }
     if repair.copies_given_up > 0 {
         let message =
@@ -252,7 +280,12 @@ fn clock_skew(status: &Status) -> Vec<Finding> {
     if let Some(((ahead, (earliest, _)), (behind, (_, latest)))) = ahead.zip(behind) {
         let skew = u64::try_from(earliest - latest).unwrap_or(0);
         if let Some(severity) = grade(skew, SKEW_MS) {
-            let message = format!("the clock of {ahead} is {} s ahead of {behind}", skew / 1000);
+            let message = format!(
+                "the clock of {} is {} s ahead of {}",
+                name(ahead),
+                skew / 1000,
+                name(behind)
+            );
             let remedy = "Enable NTP on every peer. Timestamps, ticket expiry and the deletion grace period depend on the clock.";
             check.report(severity, message, remedy);
         }
@@ -269,8 +302,9 @@ fn disk_space(status: &Status) -> Vec<Finding> {
         let used = percent(total.saturating_sub(free), total);
         if let Some(severity) = grade(used, DISK_PERCENT) {
             let message =
-                format!("the file system of {peer} is {used}% full ({} free)", bytes(free));
+                format!("the file system of {} is {used}% full ({} free)", name(peer), bytes(free));
             check.report(severity, message, "Free space on it, enlarge it, or add a peer.");
+            check.alert(Concern::Space, Some(peer), "");
         }
     }
     for peer in storage_peers(status) {
@@ -283,6 +317,7 @@ fn disk_space(status: &Status) -> Vec<Finding> {
                 message,
                 "Raise its `capacity` setting, add a peer, or delete objects.",
             );
+            check.alert(Concern::Space, Some(peer), "");
         }
     }
     check.or_pass(format!("every peer is less than {}% full", DISK_PERCENT[0]))
@@ -303,7 +338,7 @@ fn file_limits(status: &Status) -> Vec<Finding> {
             );
             check.report(
                 severity,
-                format!("{peer} is limited to {limit} open files and uses {open}"),
+                format!("{} is limited to {limit} open files and uses {open}", name(peer)),
                 &remedy,
             );
         }
@@ -342,12 +377,12 @@ fn versions(snapshot: &Snapshot) -> Vec<Finding> {
     check.or_pass(format!("this client and every reachable peer run {client}"))
 }
 
-/// Returns a measurement for each peer that has it, by name, and reports the rest as unknown.
+/// Returns a measurement for each peer that has it, and reports the rest as unknown.
 fn measure<'a, T>(
     check: &mut Check,
     status: &'a Status,
     read: fn(&PeerStatus) -> Option<T>,
-) -> Vec<(&'a str, T)> {
+) -> Vec<(&'a Peer, T)> {
     if let Some(missing) = names(status, |member| read(member).is_none()) {
         check.report(
             Unknown,
@@ -355,7 +390,7 @@ fn measure<'a, T>(
             "Start offline peers and upgrade older ones.",
         );
     }
-    status.peers.iter().filter_map(|member| Some((name(&member.peer), read(member)?))).collect()
+    status.peers.iter().filter_map(|member| Some((&member.peer, read(member)?))).collect()
 }
 
 /// Lists the matching peers, or returns `None` if there are none.
@@ -378,7 +413,7 @@ fn stores(peer: &Peer) -> bool {
     peer.capacity > 0 && !peer.drained && peer.state != "draining"
 }
 
-pub(super) fn storage_peers(status: &Status) -> impl Iterator<Item = &Peer> {
+pub fn storage_peers(status: &Status) -> impl Iterator<Item = &Peer> {
     status.peers.iter().map(|member| &member.peer).filter(|peer| stores(peer))
 }
 

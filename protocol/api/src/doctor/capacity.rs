@@ -1,10 +1,10 @@
 //! Checks the space that is usable with the cluster's replication factor and zones.
 
-use protocol_api::{CapacityState, Status};
 use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Warning};
-use super::{Check, Finding};
+use super::{Check, Concern, Finding};
+use crate::{CapacityState, Status};
 
 /// Percentage of the usable space that may be in use without a warning.
 const USED_PERCENT_MAX: u128 = 85;
@@ -23,10 +23,12 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
     let is_measured = status.peers.iter().all(|member| member.stats.is_some());
     if capacity.state == CapacityState::Full {
         check.report(Failure, &capacity.summary, &remedy);
+        check.alert(Concern::Space, None, "");
     } else if capacity.state != CapacityState::Available
         || usable.saturating_sub(free) * 100 >= usable * USED_PERCENT_MAX
     {
         check.report(Warning, &capacity.summary, &remedy);
+        check.alert(Concern::Space, None, "");
     } else if is_measured
         && 2 * usable * u128::from(capacity.replicas) < u128::from(capacity.raw_bytes)
     {

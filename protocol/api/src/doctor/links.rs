@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use protocol_api::{Link, Status};
-
+use super::text::name;
 use super::{Check, Finding};
-use crate::render::status::name;
+use crate::{Link, Status};
 
 /// The most links to list. The status API has the rest.
 const LISTED_MAX: usize = 15;

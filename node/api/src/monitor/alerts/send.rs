@@ -1,0 +1,139 @@
+//! Delivers one message over HTTP or SMTP.
+//!
+//! Errors quote neither the URL nor the server's response, which could repeat a secret.
+
+use std::time::Duration;
+
+use lettre::message::SinglePart;
+use lettre::transport::smtp::Error as SmtpError;
+use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
+use node_drivers::env::real::RealEnv;
+use node_drivers::env::{check_webhook, http_client, https_client, root_cause};
+use node_parsers::alert_url::{self, Destination, Encryption, Format, Mail};
+use node_runtime::env::Env;
+use protocol_api::alerts::{Message, NewAlertReceiver};
+use protocol_metadata::metadata::alerts::Receiver;
+use protocol_metadata::metadata::https::SecretBytes;
+use reqwest::{Client, RequestBuilder};
+
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Validates a receiver's settings, without contacting it.
+pub(crate) fn new_receiver(new: NewAlertReceiver) -> Result<Receiver, String> {
+    let NewAlertReceiver { url, format, ca_cert } = new;
+    let Destination { format, encryption, label } = alert_url::parse(&url.0, format.as_deref())?;
+    if ca_cert.is_some() && encryption == Encryption::None {
+        return Err("a CA certificate needs a URL that uses TLS".into());
+    }
+    check_webhook(None, ca_cert.as_deref())?;
+    if let Format::Email(mail) = &format {
+        compose(mail, &Message::default())?;
+    }
+    Ok(Receiver {
+        label,
+        format: format.name().to_owned(),
+        url: SecretBytes(url.0.into()),
+        ca_cert,
+    })
+}
+
+/// Makes one attempt, and returns why it failed.
+pub(crate) async fn send(
+    env: &RealEnv,
+    receiver: &Receiver,
+    message: &Message,
+) -> Result<(), String> {
+    let result = env.within(SEND_TIMEOUT, Box::pin(deliver(env, receiver, message))).await;
+    result.unwrap_or_else(|| Err(format!("no response within {} s", SEND_TIMEOUT.as_secs())))
+}
+
+async fn deliver(env: &RealEnv, receiver: &Receiver, message: &Message) -> Result<(), String> {
+    let url = &*String::from_utf8_lossy(&receiver.url.0);
+    let Destination { format, encryption, .. } = alert_url::parse(url, Some(&receiver.format))?;
+    // Loading the system's roots reads files.
+    let ca_cert = receiver.ca_cert.clone();
+    if let Format::Email(mail) = format {
+        let email = compose(&mail, message)?;
+        let transport = env.compute(move || transport(mail, encryption, ca_cert)).await;
+        return transport.map_err(explain)?.send(email).await.map(drop).map_err(explain);
+    }
+    let client = match encryption {
+        Encryption::None => http_client()?,
+        Encryption::StartTls | Encryption::Tls => {
+            env.compute(move || https_client(ca_cert)).await?
+        }
+    };
+    let status = request(&client, url, &format, message).send().await.map_err(root_cause)?.status();
+    if status.is_success() {
+        return Ok(());
+    }
+    Err(format!("the server responded with {status}; check the URL and the format"))
+}
+
+fn request(client: &Client, url: &str, format: &Format, message: &Message) -> RequestBuilder {
+    match format {
+        Format::Heartbeat => client.get(url),
+        Format::Slack => client.post(url).json(&message.for_slack()),
+        Format::Discord => client.post(url).json(&message.for_discord()),
+        Format::Text | Format::Email(_) => client
+            .post(url)
+            .header("content-type", "text/plain; charset=utf-8")
+            .header("title", message.title_header())
+            .body(message.body.clone()),
+    }
+}
+
+fn compose(mail: &Mail, message: &Message) -> Result<lettre::Message, String> {
+    let address = |text: &str| {
+        text.parse::<Address>()
+            .map_err(|_| "`to` and `from` must be e-mail addresses, such as ann@example.com")
+    };
+    let mut builder = lettre::Message::builder().from(address(&mail.from)?.into());
+    for recipient in &mail.to {
+        builder = builder.to(address(recipient)?.into());
+    }
+    let builder = builder.subject(&message.subject).message_id(None);
+    builder.singlepart(SinglePart::plain(message.body.clone())).map_err(|error| error.to_string())
+}
+
+fn transport(
+    mail: Mail,
+    encryption: Encryption,
+    ca_cert: Option<String>,
+) -> Result<AsyncSmtpTransport<Tokio1Executor>, SmtpError> {
+    let mut trust = TlsParameters::builder(mail.host.clone());
+    if let Some(pem) = ca_cert {
+        let roots = Certificate::from_pem(pem.trim_start_matches('\u{feff}').as_bytes())?;
+        trust = trust.certificate_store(CertificateStore::None).add_root_certificate(roots);
+    }
+    let tls = match encryption {
+        Encryption::None => Tls::None,
+        Encryption::StartTls => Tls::Required(trust.build()?),
+        Encryption::Tls => Tls::Wrapper(trust.build()?),
+    };
+    let mut builder =
+        AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(mail.host).port(mail.port).tls(tls);
+    if let Some((user, password)) = mail.login {
+        builder = builder.credentials(Credentials::new(user, password));
+    }
+    Ok(builder.build())
+}
+
+fn explain(error: SmtpError) -> String {
+    match error.status() {
+        Some(code) if error.is_transient() => {
+            format!("the mail server deferred the message with code {code}")
+        }
+        Some(code) => format!(
+            "the mail server refused with code {code}; check the user, the password and the addresses"
+        ),
+        None if error.is_response() => {
+            "the response is not SMTP; check the port, and use smtps:// for port 465".to_owned()
+        }
+        None => {
+            std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string)
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The record of problems, and of what each receiver was told about them.
+//!
+//! Counters and stages only grow, so peers can merge their ledgers in any order.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::doctor::Topic;
+
+const FORMAT_VERSION: u8 = 1;
+
+/// The most incidents that are kept, because a ledger is part of every statistics response.
+pub(super) const INCIDENTS_MAX: usize = 64;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Stage {
+    #[default]
+    None,
+    Warning,
+    Failure,
+    Over,
+}
+
+/// The latest occurrence of a problem.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Incident {
+    /// Counts the occurrences, from 1.
+    pub(super) episode: u64,
+    /// How many occurrences in a row came soon after the previous one.
+    pub(super) relapses: u32,
+    /// When it began, in Unix milliseconds.
+    pub(super) since_ms: u64,
+    pub(super) stage: Stage,
+    /// Grows while any peer sees the problem, which keeps the others from declaring it over.
+    pub(super) sightings: u64,
+    /// The name of the affected machine, which may be removed before the last message.
+    pub(super) machine: String,
+    /// The finding and its remedy.
+    pub(super) details: String,
+    /// What each receiver has accepted. One that was added after the problem ended has no entry.
+    pub(super) delivered: BTreeMap<u64, Stage>,
+}
+
+impl Incident {
+    fn merge(&mut self, mut other: Self) {
+        if (other.episode, other.stage) > (self.episode, self.stage) {
+            std::mem::swap(self, &mut other);
+        }
+        if other.episode == self.episode {
+            self.sightings = self.sightings.max(other.sightings);
+            for (receiver, stage) in other.delivered {
+                let delivered = self.delivered.entry(receiver).or_default();
+                *delivered = stage.max(*delivered);
+            }
+        }
+    }
+
+    fn is_finished(&self) -> bool {
+        self.stage == Stage::Over && self.delivered.values().all(|stage| *stage == Stage::Over)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ledger(pub(super) BTreeMap<Topic, Incident>);
+
+impl Ledger {
+    pub(super) fn encode(&self) -> String {
+        json!([FORMAT_VERSION, self.0.iter().collect::<Vec<_>>()]).to_string()
+    }
+
+    /// Merges an encoded ledger. Skipping what a later version wrote can only repeat a message.
+    pub(super) fn merge(&mut self, encoded: &str) {
+        let Ok((FORMAT_VERSION, rows)) = serde_json::from_str::<(u8, Vec<Value>)>(encoded) else {
+            return;
+        };
+        for row in rows.into_iter().take(INCIDENTS_MAX) {
+            if let Ok((topic, incident)) = serde_json::from_value::<(Topic, Incident)>(row) {
+                self.0.entry(topic).or_default().merge(incident);
+            }
+        }
+    }
+
+    /// Forgets removed receivers. Beyond the limit, drops the oldest finished incidents, and then
+    /// the least urgent ones.
+    pub(super) fn trim(&mut self, receivers: &[u64]) {
+        let mut rows: Vec<_> = std::mem::take(&mut self.0).into_iter().collect();
+        for (_, incident) in &mut rows {
+            incident.delivered.retain(|id, _| receivers.contains(id));
+            if incident.is_finished() {
+                incident.details.clear();
+            }
+        }
+        rows.sort_by_key(|(_, it)| it.is_finished().then_some(Reverse(it.since_ms)));
+        self.0 = rows.into_iter().take(INCIDENTS_MAX).collect();
+    }
+}

@@ -1,0 +1,219 @@
+//! Runs the trackers of three peers against one receiver, on simulated time.
+
+use protocol_base::{Instant, Prng};
+
+use super::ledger::INCIDENTS_MAX;
+use super::{Message, Tracker};
+use crate::doctor::Snapshot;
+use crate::doctor::tests::{healthy, stats};
+use crate::{CertificateStatus, DiskState, DiskStatus, FollowInfo, FollowState, Status};
+
+const RECEIVER: u64 = 7;
+const HEARTBEAT: u64 = 8;
+
+#[derive(Default)]
+struct World {
+    trackers: [Tracker; 3],
+    is_off: [bool; 3],
+    cannot_send: [bool; 3],
+    /// The pairs of peers that cannot reach each other, in ascending order.
+    cuts: Vec<(usize, usize)>,
+    defect: Option<fn(&mut Status)>,
+    follows: Vec<FollowInfo>,
+    now_ms: u64,
+    heartbeats: u64,
+}
+
+impl World {
+    fn status(&self, own: usize) -> Status {
+        let mut status = healthy();
+        status.time_ms = 1_800_000_000_000 + self.now_ms;
+        status.peer_id = status.peers[own].peer.peer_id.clone();
+        self.defect.inspect(|defect| defect(&mut status));
+        for (other, member) in status.peers.iter_mut().enumerate() {
+            if self.is_off[other] || self.cuts.contains(&(own.min(other), own.max(other))) {
+                member.reachable = false;
+                member.stats = None;
+                status.peer_details.remove(&member.peer.peer_id);
+            } else {
+                let details = status.peer_details.entry(member.peer.peer_id.clone()).or_default();
+                details.alert_ledger = Some(self.trackers[other].shared_ledger());
+            }
+        }
+        status.health.quorum = status.peer_details.len() >= 2;
+        status
+    }
+
+    fn run(&mut self, minutes: u64) -> Vec<Message> {
+        let mut inbox = Vec::new();
+        for own in (0..minutes * 6).flat_map(|_| [2, 0, 1]) {
+            self.now_ms += 3334;
+            if self.is_off[own] {
+                self.trackers[own] = Tracker::restore(&self.trackers[own].saved_ledger());
+                continue;
+            }
+            let snapshot = Snapshot { status: self.status(own), ..Snapshot::default() };
+            let tracker = &mut self.trackers[own];
+            let now = Instant::from_millis(self.now_ms);
+            for (id, message) in
+                tracker.observe(now, &snapshot, Some(&self.follows), &[RECEIVER], &[HEARTBEAT])
+            {
+                if self.cannot_send[own] {
+                    tracker.record(id, &message, Err("refused".into()));
+                    continue;
+                }
+                tracker.record(id, &message, Ok(()));
+                self.heartbeats += u64::from(id == HEARTBEAT);
+                inbox.extend((id == RECEIVER).then_some(message));
+            }
+        }
+        inbox
+    }
+
+    /// Expects exactly one message with each of these texts.
+    #[track_caller]
+    fn expect(&mut self, minutes: u64, texts: &[&str]) {
+        let inbox = self.run(minutes);
+        let matches = inbox.iter().zip(texts).all(|(message, text)| message.body.contains(text));
+        assert!(matches && inbox.len() == texts.len(), "{inbox:#?}");
+    }
+}
+
+#[test]
+fn reboots_send_only_heartbeats() {
+    let mut world = World::default();
+    for peer in 0..3 {
+        world.is_off[peer] = true;
+        world.expect(4, &[]);
+        world.is_off[peer] = false;
+        world.expect(1, &[]);
+    }
+    assert!((13..=15).contains(&world.heartbeats), "{}", world.heartbeats);
+    // After a power cut, one machine starts long before the others.
+    for is_off in [[true; 3], [false, true, true], [false; 3]] {
+        world.is_off = is_off;
+        world.expect(4, &[]);
+    }
+}
+
+#[test]
+fn each_event_is_sent_once_although_the_senders_die() {
+    let mut world = World { is_off: [true, false, false], ..World::default() };
+    world.expect(6, &["Machine a is offline"]);
+    world.is_off[1] = true;
+    world.expect(2, &["no quorum"]);
+    world.expect(20, &[]);
+    world.is_off = [true; 3];
+    world.expect(1, &[]);
+    world.is_off = [true, false, false];
+    world.expect(10, &["respond again"]);
+    world.is_off[0] = false;
+    world.expect(10, &["a is no longer missing"]);
+}
+
+#[test]
+fn a_message_waits_until_any_peer_reaches_the_receiver() {
+    let mut world = World { cannot_send: [true; 3], ..World::default() };
+    world.is_off[2] = true;
+    world.expect(20, &[]);
+    assert_eq!(world.trackers[0].problems()["7"], "refused");
+    world.is_off[2] = false;
+    world.expect(5, &[]);
+    world.cannot_send[2] = false;
+    world.expect(6, &["no response from c"]);
+    world.cannot_send = [false; 3];
+    world.expect(10, &[]);
+    assert!(world.trackers[0].problems().is_empty());
+}
+
+#[test]
+fn missing_data_ends_no_problem() {
+    let lost: fn(&mut Status) = |s| s.health.lost_objects = 1;
+    let disk: fn(&mut Status) = |s| {
+        stats(s).disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }; 2];
+    };
+    let certificate: fn(&mut Status) = |s| {
+        s.peer_details
+            .entry("id-b".into())
+            .or_default()
+            .certificates
+            .push(CertificateStatus::default());
+    };
+    for (defect, minutes, text) in
+        [(lost, 1, "shoal fsck"), (disk, 6, "in b has failed"), (certificate, 6, "Renew")]
+    {
+        let mut world = World { defect: Some(defect), ..World::default() };
+        world.expect(minutes, &[text]);
+        world.is_off[1] = true;
+        world.defect = None;
+        world.expect(4, &[]);
+        world.is_off[1] = false;
+        world.expect(3, &["It is over"]);
+    }
+}
+
+#[test]
+fn a_problem_is_sent_again_only_when_it_becomes_a_failure() {
+    let mut world = World { defect: Some(|s| s.peers[1].peer.used = 85), ..World::default() };
+    world.expect(6, &["b uses 85%"]);
+    world.defect = Some(|s| s.peers[1].peer.used = 90);
+    world.expect(6, &[]);
+    world.defect = Some(|s| s.peers[1].peer.used = 95);
+    world.expect(6, &["b uses 95%"]);
+}
+
+#[test]
+fn peers_that_disagree_declare_nothing_over() {
+    let mut world = World { cuts: vec![(0, 1)], ..World::default() };
+    world.expect(60, &["b is offline", "a is offline"]);
+}
+
+#[test]
+fn random_faults_cause_no_flood_and_every_problem_ends() {
+    for seed in 0..4 {
+        let mut prng = Prng::new(seed);
+        let mut world = World::default();
+        let mut inbox = Vec::new();
+        for round in 0..60 {
+            world.cuts = if round % 2 == 0 { vec![(0, 1), (0, 2)] } else { Vec::new() };
+            world.cannot_send = [(); 3].map(|()| prng.chance(1, 3));
+            inbox.extend(world.run(1 + prng.below(9)));
+            let restarted = &mut world.trackers[prng.index(3).unwrap()];
+            *restarted = Tracker::restore(&restarted.saved_ledger());
+        }
+        world.cannot_send = [false; 3];
+        inbox.extend(world.run(30));
+        // Each side of the link reports at most three episodes.
+        assert!((2..=12).contains(&inbox.len()), "seed {seed}: {inbox:#?}");
+        for topic in inbox.iter().flat_map(|message| &message.topics) {
+            let last = inbox.iter().rfind(|message| message.topics.contains(topic)).unwrap();
+            assert!(!last.body.contains("What to do"), "seed {seed}: {last:?}");
+        }
+    }
+}
+
+#[test]
+fn many_problems_make_one_short_message_in_which_names_stay_text() {
+    let follow = |number| FollowInfo {
+        to: format!("{number}\r\nBcc: é ``` <!channel> =?utf-8?q?x?= \u{202e}"),
+        state: FollowState::OriginSilent,
+        ..FollowInfo::default()
+    };
+    let mut world =
+        World { follows: (0..=INCIDENTS_MAX).map(follow).collect(), ..World::default() };
+    let [message] = &world.run(62)[..] else { panic!("expected one message") };
+    assert!(!message.subject.contains(['\r', '\n', '\u{202e}']) && !message.subject.contains("=?"));
+    assert!(message.title_header().is_ascii());
+    let slack = message.for_slack().to_string();
+    assert!(!slack.contains('<') && slack.matches('`').count() == 6, "{slack}");
+    assert!(message.for_discord()["content"].as_str().unwrap().len() <= 2000);
+}
+
+#[test]
+fn the_ledger_keeps_its_encoding_and_skips_unknown_problems() {
+    let row = r#"[{"concern":"disk","peer":"p","item":"/d"},{"episode":2,"relapses":1,"since_ms":3,
+        "stage":"over","sightings":4,"machine":"m","details":"d","delivered":{"7":"failure"}}]"#;
+    let tracker = Tracker::restore(&format!("[1,[{},{row}]]", row.replace("disk", "later")));
+    let parse = |text: String| text.parse::<serde_json::Value>().unwrap();
+    assert_eq!(parse(tracker.shared_ledger()), parse(format!("[1,[{row}]]")));
+}

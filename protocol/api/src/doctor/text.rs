@@ -1,0 +1,38 @@
+//! Descriptions that the checks share with other views of the status.
+
+use protocol_base::byte_count;
+
+use crate::{ClassStatus, DiskStatus, Peer, PeerStats, Status};
+
+/// Lists the disks of the peers that have several, or a faulty one.
+pub fn notable_disks(status: &Status) -> impl Iterator<Item = (&Peer, &PeerStats, &DiskStatus)> {
+    let peers =
+        status.peers.iter().filter_map(|member| Some((&member.peer, member.stats.as_ref()?)));
+    let is_faulty = |disk: &DiskStatus| disk.error.is_some();
+    let peers =
+        peers.filter(move |(_, stats)| stats.disks.len() > 1 || stats.disks.iter().any(is_faulty));
+    peers.flat_map(|(peer, stats)| stats.disks.iter().map(move |disk| (peer, stats, disk)))
+}
+
+/// Describes the conversions of all buckets, if any versions are pending.
+pub fn conversion(classes: &ClassStatus) -> Option<String> {
+    let (versions, size) = (classes.pending_versions, byte_count::format(classes.pending_bytes));
+    let plural = if versions == 1 { "" } else { "s" };
+    let waiting = classes.waiting_for.as_ref().map(|reason| format!(", waiting for {reason}"));
+    let waiting = waiting.unwrap_or_default();
+    (versions > 0)
+        .then(|| format!("Conversion: {versions} version{plural} ({size}) left{waiting}."))
+}
+
+pub fn name(peer: &Peer) -> &str {
+    if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
+}
+
+/// Formats a duration approximately: `3 minutes`.
+pub(crate) fn duration_text(millis: u64) -> String {
+    let units = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000)];
+    let fitting = units.into_iter().find(|(_, size)| millis >= 2 * size);
+    let (unit, size) = fitting.unwrap_or(("second", 1000));
+    let count = millis.saturating_add(size / 2) / size;
+    format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,108 @@
+"""Three machines from setup tell their owner of failures, by e-mail and over HTTP."""
+
+import json
+import random
+import time
+from pathlib import Path
+
+from harness.processes import run, wait_until
+from harness.suite import Suite
+
+from machines.containers import SUBNET, Host, Lan
+from machines.household import SETUP, install, type_on
+from machines.receivers import Http, Inbox, Smtp
+
+LAPTOP = f"{SUBNET}.1"
+SECRET = "kept-out-of-logs"
+
+
+def test_alerts_arrive(suite: Suite) -> None:
+    check_alerts(suite, speedup=5)
+
+
+def full_test_alert_delays(suite: Suite) -> None:
+    check_alerts(suite, speedup=1)
+
+
+def shoal(host: Host, *arguments: str) -> str:
+    return str(type_on(host, "sudo", "shoal", *arguments))
+
+
+def set_up(suite: Suite, speedup: int) -> list[Host]:
+    lan = Lan(suite)
+    hosts = [lan.add_host(name) for name in ("attic", "cellar", "study")]
+    for host in hosts:
+        drop_in = host.path("/usr/lib/systemd/system/shoald.service.d/alerts.conf")
+        drop_in.write_text(f"[Service]\nEnvironment=SHOALD_TEST_ALERT_SPEEDUP={speedup}\n")
+        install(host)
+    type_on(hosts[0], *SETUP, "--cluster", "family")
+    for host in hosts[1:]:
+        type_on(host, *SETUP, "--join", shoal(hosts[0], "cluster", "invite").split()[0])
+    wait_until("three voters", lambda: shoal(hosts[0], "--json", "cluster", "status").count('"voter"') == 3, 1)
+    return hosts
+
+
+def add_receivers(host: Host) -> tuple[Inbox, Inbox]:
+    mail = Inbox(LAPTOP, Smtp)
+    web = Inbox(LAPTOP, Http)
+    extensions = ["-addext", f"subjectAltName=IP:{LAPTOP}", "-addext", "basicConstraints=CA:FALSE"]
+    run("openssl", "req", "-x509", "-nodes", "-subj", "/CN=mail", *extensions, "-keyout", "key", "-out", "mail.crt")
+    mail.tls.load_cert_chain("mail.crt", "key")
+    host.path("/etc/mail.crt").write_text(Path("mail.crt").read_text())
+    url = f"smtp://ann:{SECRET}%2F@{mail.authority}?to=ann@example.com"
+    shoal(host, "alert", "add", url, "--receiver-ca", "/etc/mail.crt")
+    shoal(host, "alert", "add", f"http://{web.authority}/{SECRET}")
+    shoal(host, "alert", "add", f"http://{web.authority}/{SECRET}", "--format", "heartbeat")
+    return mail, web
+
+
+def check_alerts(suite: Suite, speedup: int) -> None:
+    hosts = set_up(suite, speedup)
+    mail, web = add_receivers(hosts[0])
+    mail.start()
+    assert hosts[0].run("shoal", "alert", "test", status=None).returncode, "the HTTP receiver is still down"
+    assert mail.count("Test message") == 1 and mail.logins == {f"\0ann\0{SECRET}/"}
+
+    def expect(text: str, *inboxes: Inbox) -> None:
+        started = time.monotonic()
+        wait_until(repr(text), lambda: all(inbox.count(text) for inbox in inboxes))
+        print(f"{text!r} arrived after {time.monotonic() - started:.0f} s")
+
+    hosts[1].reboot()
+    status = json.loads(shoal(hosts[0], "--json", "cluster", "status"))
+    names = {peer["peer_id"]: peer["name"] for peer in status["peers"]}
+    # The second machine to die is the one that sent the first message.
+    order = [names[peer] for peer in sorted(names, key=lambda peer: (peer != status["leader"], peer))]
+    leader, second, last = sorted(hosts, key=lambda host: order.index(host.name))
+    leader.kill()
+    expect(f"Machine {leader.name} is offline", mail)
+    wait_until("a failed delivery", lambda: "refused" in shoal(last, "alert", "ls"), 1)
+    web.start()
+    expect(f"Machine {leader.name} is offline", web)
+    second.kill()
+    expect("no quorum", mail, web)
+    shoal(last, "alert", "test")
+    leader.boot()
+    second.boot()
+    expect("Enough machines respond again", mail, web)
+    expect(f"Machine {leader.name} is no longer missing", mail, web)
+    wait_until("a heartbeat besides the test", lambda: web.heartbeats > 1)
+
+    lose_a_file(hosts)
+    expect("Files are lost", mail, web)
+    Path("mail.log").write_text("\n\n".join(mail.messages))
+    assert mail.count("is offline") == mail.count(f"{leader.name} is offline"), mail.messages
+    assert all(mail.count(text) <= 2 for text in ("is offline", "no quorum", "respond again")), mail.messages
+    outputs = [shoal(last, "--json", *command.split()) for command in ("alert ls", "audit", "cluster status")]
+    for output in outputs + [host.journal("--unit=shoald") for host in hosts]:
+        assert SECRET not in output and "alert_ledger" not in output, output
+
+
+def lose_a_file(hosts: list[Host]) -> None:
+    hosts[0].path("/etc/letter").write_bytes(random.Random(1).randbytes(500_000))
+    shoal(hosts[0], "upload", "/etc/letter", "--to", "letters/letter")
+    for host in hosts:
+        host.run("systemctl", "stop", "shoald")
+        host.run("find", "/var/lib/shoal", "-name", "*.segment", "-delete")
+    for host in hosts:
+        host.run("systemctl", "start", "--no-block", "shoald")
