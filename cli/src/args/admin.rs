@@ -189,7 +189,7 @@ pub(crate) struct BucketSettings {
 pub(crate) enum UserCommand {
     /// Create a user; let them sign in with `shoal user invite` or `shoal key create --user NAME`
     #[command(
-        after_help = "Example: shoal user create ann --restricted\n\nWithout --restricted, the user can read every bucket."
+        after_help = "Example: shoal user create ann --restricted\n\nWithout --restricted, the user can read every bucket except the homes of others, and any file whose CID they know."
     )]
     Create {
         /// User name: 1 to 64 letters, digits, `.`, `_` or `-`
@@ -202,7 +202,7 @@ pub(crate) enum UserCommand {
         #[arg(long, conflicts_with = "admin")]
         restricted: bool,
     },
-    /// Restrict an existing user, or lift the restriction
+    /// Restrict a user, lift the restriction, or set their display name
     #[command(after_help = "Example: shoal user set ann --restricted")]
     #[command(group(ArgGroup::new("change").required(true)))]
     Set {
@@ -215,6 +215,9 @@ pub(crate) enum UserCommand {
         /// Let the user read every bucket
         #[arg(long, group = "change")]
         unrestricted: bool,
+        /// The name that people see, such as "Ann Lee"; an empty one removes it
+        #[arg(long, value_name = "TEXT", group = "change")]
+        display_name: Option<String>,
     },
     /// Show what a user stores, or limit it
     #[command(
@@ -236,12 +239,17 @@ pub(crate) enum UserCommand {
     /// List users
     #[command(after_help = "Example: shoal user ls")]
     Ls,
-    /// Remove a user and revoke its tokens and grants; fails if the user owns buckets
-    #[command(after_help = "Example: shoal user rm ann")]
+    /// Remove a user and revoke their tokens and grants
+    #[command(
+        after_help = "Example: shoal user rm ann --to bob\n\nWithout --to, their shares and links end, and the command fails if they own buckets. Repeat an interrupted command to finish it."
+    )]
     Rm {
         /// User name
         #[arg(value_name = "NAME", value_parser = identifier)]
         name: String,
+        /// First pass their buckets, pins, follows, shares and links to this user
+        #[arg(long, value_name = "OTHER", value_parser = identifier)]
+        to: Option<String>,
     },
     /// Show the authenticated user
     #[command(after_help = "Example: shoal user whoami")]

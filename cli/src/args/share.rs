@@ -41,6 +41,16 @@ pub(crate) enum ShareCommand {
         #[arg(value_name = "ID", value_parser = identifier)]
         id: String,
     },
+    /// Hide a share that you received from your Shared folder, timeline and searches
+    #[command(after_help = "Example: shoal share hide 1042")]
+    Hide {
+        /// ID from `shoal share ls --received`
+        #[arg(value_name = "ID", value_parser = identifier)]
+        id: String,
+        /// Show it again
+        #[arg(long)]
+        undo: bool,
+    },
 }
 
 #[derive(Debug, Args)]

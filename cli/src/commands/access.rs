@@ -8,11 +8,12 @@ use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::{
-    Account, NewToken, NewUser, Secret, SetQuota, SetUser, Token, Tokens, User, Users,
+    NewToken, NewUser, Secret, SetDisplayName, SetQuota, SetUser, Token, Tokens, User, Users,
 };
 use reqwest::Method;
 use serde_json::json;
 
+use super::handover;
 use crate::args::{KeyCommand, UserCommand};
 
 /// Runs a `shoal user` subcommand.
@@ -26,6 +27,17 @@ pub(crate) async fn users(
             let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
             show_changed(&request.json(&body).send(endpoints).await?, json)
+        }
+        UserCommand::Set { name, display_name: Some(display_name), .. } => {
+            let path = format!("users/{}/display-name", segment(name));
+            let request = ApiRequest::write(Method::PUT, path, format!("change user {name}"));
+            let body = SetDisplayName { display_name: display_name.clone() };
+            let user: User = request.json(&body).send(endpoints).await?;
+            if json {
+                return output::json(&user);
+            }
+            let shown = user.display_name.as_ref().unwrap_or(name);
+            output::line(&output::plain(&format!("user {name} is shown as {shown}")))
         }
         UserCommand::Set { name, restricted, .. } => {
             let (path, operation) =
@@ -52,26 +64,33 @@ pub(crate) async fn users(
             if json {
                 return output::json(&users);
             }
-            let row = |Account { user, .. }: &Account| {
-                [&user.name, role(user), &user.created].map(str::to_owned)
-            };
-            let rows: Vec<_> = users.users.iter().map(row).collect();
-            output::table(["USER", "ROLE", "CREATED"], &rows)
+            user_table(&users)
         }
-        UserCommand::Rm { name } => {
-            let (path, operation) =
-                (format!("users/{}", segment(name)), format!("remove user {name}"));
-            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
-            if json {
-                return output::json(&json!({ "name": name }));
-            }
-            output::line(&output::plain(&format!("removed user {name}")))
+        UserCommand::Rm { name, to: None } => handover::remove_user(endpoints, name, json).await,
+        UserCommand::Rm { name, to: Some(to) } => {
+            handover::hand_over(endpoints, name, to, json).await
         }
         UserCommand::Whoami => show(
             &ApiRequest::get("whoami", "identify the current user").send(endpoints).await?,
             json,
         ),
     }
+}
+
+/// The state and name columns appear only on a terminal or if someone is disabled, so that existing
+/// scripts keep their columns.
+fn user_table(users: &Users) -> Result<(), Failure> {
+    let users = users.users.iter().map(|account| &account.user);
+    let has_details = output::is_terminal() || users.clone().any(|it| it.disabled_by.is_some());
+    let columns = if has_details { 5 } else { 3 };
+    let row = |user: &User| {
+        let state = if user.disabled_by.is_some() { "disabled" } else { "active" };
+        let display_name = user.display_name.as_deref().unwrap_or("-");
+        let cells = [&user.name, role(user), &user.created, state, display_name];
+        cells.map(str::to_owned)[..columns].to_vec()
+    };
+    let headings = ["USER", "ROLE", "CREATED", "STATE", "NAME"];
+    output::variable_table(&headings[..columns], &users.map(row).collect::<Vec<_>>())
 }
 
 pub(super) fn role(user: &User) -> &str {
@@ -87,8 +106,9 @@ fn show_changed(user: &User, json: bool) -> Result<(), Failure> {
             "{name} can read and delete every file, and manage users and peers"
         )),
         "user" => output::warning(&format!(
-            "{name} can read every bucket, including those of other users; to limit them to their own \
-             and granted buckets, run `shoal user set {name} --restricted`"
+            "{name} can read every bucket, including those of other users but not their homes, and \
+             any file whose CID they know, even after its share has ended; to limit them to their \
+             own and granted buckets, run `shoal user set {name} --restricted`"
         )),
         _ => {}
     }
@@ -152,11 +172,11 @@ pub(crate) async fn keys(
 
 /// The expiry and access key columns appear only if they are needed, so that existing scripts keep
 /// their columns.
-fn token_table(tokens: Vec<Token>) -> Result<(), Failure> {
+pub(super) fn token_table(tokens: Vec<Token>) -> Result<(), Failure> {
     let has_expiry = tokens.iter().any(|token| token.expires.is_some());
     let has_s3_key = tokens.iter().any(|token| token.access_key.is_some());
     let rows = tokens.into_iter().map(|token| {
-        let Token { id, user, created, label, expires, expired, access_key } = token;
+        let Token { id, user, created, label, expires, expired, access_key, .. } = token;
         let expires = if expired { Some("expired".to_owned()) } else { expires };
         let access_key = access_key.unwrap_or_else(|| "-".to_owned());
         [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), access_key, label]

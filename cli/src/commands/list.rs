@@ -43,7 +43,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
         if has_filter || args.recursive || args.limit.is_some() {
             return Err(needs_folder().into());
         }
-        return share_people::list_received(endpoints, json).await;
+        return share_people::list_received(endpoints, false, json).await;
     }
     let shares = received(endpoints).await?;
     let share = path.find(&shares)?;

@@ -2,6 +2,8 @@
 
 mod access;
 mod account;
+mod account_state;
+mod alert;
 mod audit;
 mod backup;
 mod bucket;
@@ -23,12 +25,14 @@ mod friend;
 mod fsck;
 mod grant;
 mod group;
+mod handover;
 mod home;
 mod import;
 mod list;
 mod lock;
 mod login;
 mod lost;
+mod member_removal;
 mod object;
 mod oidc;
 mod patch;
@@ -128,6 +132,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Bucket(subcommand) => bucket::run(endpoints, subcommand, json).await,
         Command::User(subcommand) => access::users(endpoints, subcommand, json).await,
         Command::Group(subcommand) => group::run(endpoints, subcommand, json).await,
+        Command::Alert(subcommand) => alert::run(endpoints, subcommand, json).await,
         Command::Webhook(subcommand) => webhook::run(endpoints, subcommand, json).await,
         Command::Session(subcommand) => account::sessions(endpoints, subcommand, json).await,
         Command::Oidc(subcommand) => oidc::run(endpoints, subcommand, json).await,

@@ -2,14 +2,13 @@
 
 use cli_base::failure::Failure;
 use cli_base::output;
-use cli_base::target::BucketPrefix;
+use cli_base::target::{BucketPrefix, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::ApiRequest;
 use cli_client::shared::{is_folder, received};
 use protocol_api::{
     CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SharedItem,
-    SharedList,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -33,10 +32,16 @@ pub(super) async fn create(
     let request = ApiRequest::write(Method::POST, "file-grants", format!("share {}", args.target));
     let grant: FileGrantInfo =
         request.json(&body).send(endpoints).await.map_err(|fault| with_group_hint(fault, args))?;
+    let FileGrantInfo { id, bucket, key, .. } = &grant;
+    if grant.no_trash {
+        output::warning(&format!(
+            "bucket {bucket} has no trash, so what they delete or overwrite cannot be restored; \
+             to keep it, run `shoal bucket versioning enable {bucket}`"
+        ));
+    }
     if json {
         return output::json(&grant);
     }
-    let FileGrantInfo { id, bucket, key, .. } = &grant;
     let access = access_text(grant.access);
     let line = format!("gave {} {access} access to {bucket}/{key} (share {id})", recipient(&grant));
     output::line(&output::plain(&line))
@@ -79,14 +84,38 @@ pub(super) async fn list_given(
     output::table(["ID", "WITH", "ACCESS", "STATE", "CREATOR", "TARGET"], &rows)
 }
 
-pub(super) async fn list_received(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
-    let shared = received(endpoints).await?;
+pub(super) async fn hide(
+    endpoints: &Endpoints,
+    id: &str,
+    is_hidden: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let (method, state) =
+        if is_hidden { (Method::PUT, "hidden") } else { (Method::DELETE, "shown") };
+    let path = format!("shared/{}/hidden", segment(id));
+    ApiRequest::write(method, path, format!("mark share {id} as {state}"))
+        .execute(endpoints)
+        .await?;
     if json {
-        return output::json(&SharedList { shared });
+        return output::json(&json!({ "id": id, "hidden": is_hidden }));
+    }
+    output::line(&output::plain(&format!("share {id} is {state}")))
+}
+
+pub(super) async fn list_received(
+    endpoints: &Endpoints,
+    with_hidden: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    let mut shared = received(endpoints).await?;
+    shared.retain(|share| with_hidden || !share.hidden);
+    if json {
+        return output::json(&json!({ "shared": shared }));
     }
     let row = |share: SharedItem| {
         let name = format!("{}{}", share.name, if is_folder(&share) { "/" } else { "" });
-        [share.id, share.owner, access_text(share.access).to_owned(), name]
+        let mark = if share.hidden { ",hidden" } else { "" };
+        [share.id, share.owner, format!("{}{mark}", access_text(share.access)), name]
     };
     let rows: Vec<_> = shared.into_iter().map(row).collect();
     output::table(["ID", "OWNER", "ACCESS", "NAME"], &rows)

@@ -98,7 +98,9 @@ fn check_removable(target: &str, shares: &[SharedItem]) -> Result<(), Fault> {
     };
     let SharedItem { id, owner, group, .. } = path.find(shares)?;
     let hint = match group {
-        Some(group) => format!("it is shared with your group {group}"),
+        Some(group) => {
+            format!("it is shared with your group {group}; `shoal share hide {id}` hides it")
+        }
         None => format!("`shoal share rm {id}` leaves the share"),
     };
     let detail = format!("cannot move or remove {target}: it belongs to {owner}; {hint}");

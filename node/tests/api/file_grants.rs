@@ -146,6 +146,12 @@ async fn a_search_covers_exactly_the_shared_files() {
         assert!(!found.to_string().contains("secret"), "{found}");
     }
     assert_eq!(get(&bob, "search?q=secret").await["total"], 0);
+    for (method, total) in [("PUT", 1), ("DELETE", 2)] {
+        bob.request(&format!("{method} shared/{id}/hidden")).expect(204).await;
+        assert_eq!(get(&bob, "search?q=walrus").await["total"], total);
+        assert_eq!(get(&bob, "shared").await["shared"][1]["hidden"] == true, total == 1);
+        bob.request("GET objects/box/plan.txt").expect(200).await;
+    }
     ann.request(&format!("DELETE file-grants/{id}")).expect(204).await;
     assert_eq!(keys(&get(&bob, "search?q=walrus").await["hits"]), ["all/trip/a.txt"]);
 }
@@ -200,4 +206,69 @@ async fn only_an_editor_learns_that_a_file_was_deleted() {
         let reply = s3.request("GET /box/all/trip/gone").expect(404).await;
         assert_eq!(reply.headers.contains_key("x-amz-delete-marker"), access == "write");
     }
+}
+
+#[tokio::test]
+async fn no_route_shows_an_editor_what_was_deleted_before_the_share() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let s3 = S3::new(&daemon, "bob").await;
+    put(&ann, "all/trip/secret").await;
+    let old = ann.request("GET objects/box/all/trip/secret?meta").expect(200).await;
+    let [version, cid, at] = ["version", "cid", "modified"].map(|field| old.text(field));
+    let owners = S3::new(&daemon, "ann").await;
+    let listed = owners.request("GET /box?prefix=all%2Ftrip%2Fs&versions=").expect(200).await;
+    let by_id = format!("/box/all/trip/secret?versionId={}", listed.elements("VersionId")[0]);
+    ann.request("DELETE objects/box/all/trip/secret").expect(200).await;
+    share(&ann, "box/all/trip/", "bob", "write").await;
+    let since = ann.request("PUT objects/box/clock").body("x").expect(201).await.text("modified");
+    bob.request("DELETE objects/box/all/trip/a.txt").expect(200).await;
+
+    for listing in [
+        bob.request("GET trash/box?prefix=all/trip/&limit=1"),
+        bob.request(&format!("GET restore-plan/box?prefix=all/trip/&limit=1&at={since}")),
+        s3.request("GET /box?prefix=all%2Ftrip%2F&versions="),
+    ] {
+        let body = listing.expect(200).await.body;
+        assert!(body.contains("a.txt") && !body.contains("secret"), "{body}");
+    }
+    let key = "all/trip/secret";
+    let by_cid = bob.request(&format!("GET blocks/{cid}")).header("x-shoal-version", &version);
+    for request in [
+        bob.request(&format!("GET versions/box/{key}")),
+        bob.request(&format!("GET objects/box/{key}?version={version}")),
+        bob.request(&format!("GET restore-plan/box?prefix=all/trip/&at={at}")),
+        bob.request("POST trash/box").json(&json!({ "op": "revert", "key": key, "at": at })),
+        bob.request("POST trash/box")
+            .json(&json!({ "op": "restore", "key": key, "version": version })),
+        by_cid.header("x-shoal-object", format!("box/{key}")),
+        s3.request(&format!("GET {by_id}")),
+        s3.with("PUT /box/all/trip/copy", &[("x-amz-copy-source", &by_id)]),
+    ] {
+        assert!(!request.expect(404).await.body.contains("was deleted"));
+    }
+}
+
+#[tokio::test]
+async fn a_handover_resumes_and_keeps_a_share_that_has_no_trash() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let heir = daemon.restricted("heir").await;
+    S3::new(&daemon, "ann").await.request("PUT /plain").expect(200).await;
+    daemon.put("plain/f", "x").await;
+    share(&ann, "plain/f", "bob", "write").await;
+    assert_eq!(get(&ann, "file-grants").await["grants"][0]["no_trash"], true);
+    let hand_over = |to| daemon.admin("POST /api/v1/users/ann/handover").json(&json!({ "to": to }));
+    hand_over("typo").expect(404).await;
+    hand_over("ann").expect(400).await;
+    for (buckets, status) in [(1, 507), (2, 200)] {
+        let quota = json!({ "quota_buckets": buckets });
+        daemon.admin("PATCH /api/v1/users/heir/quota").json(&quota).expect(200).await;
+        hand_over("heir").expect(status).await;
+        heir.request("GET objects/box/plan.txt").expect(200).await;
+        bob.request("GET objects/plain/f").expect(200).await;
+    }
+    daemon.admin("GET /api/v1/users/ann/shares").expect(404).await;
 }

@@ -1,5 +1,7 @@
 //! HTTP API types for home folders, and for the files and folders that are shared with people.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -60,6 +62,9 @@ pub struct FileGrantInfo {
     pub created: String,
     /// `active`, or why the recipient cannot use it now, such as `missing`.
     pub state: String,
+    /// Whether the recipient can delete and overwrite for good, because the bucket keeps no versions.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub no_trash: bool,
 }
 
 /// Response to `GET file-grants`.
@@ -69,6 +74,9 @@ pub struct FileGrantList {
     pub grants: Vec<FileGrantInfo>,
     /// The `after` of the next page; null on the last one.
     pub next: Option<String>,
+    /// Display names of the users in this list, by user name. Omitted if none has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub display_names: BTreeMap<String, String>,
 }
 
 /// A file or folder that was shared with the caller.
@@ -97,6 +105,9 @@ pub struct SharedItem {
     pub owner: String,
     /// Whether the folder seems to be partly moved. Its listing can then lack files that still exist.
     pub moving: bool,
+    /// Whether the caller has hidden it. Its path still works.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub hidden: bool,
 }
 
 /// Response to `GET shared`.
@@ -104,6 +115,9 @@ pub struct SharedItem {
 pub struct SharedList {
     /// Everything that is shared with the caller or their groups, sorted by name.
     pub shared: Vec<SharedItem>,
+    /// Display names of the users in this list, by user name. Omitted if none has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub display_names: BTreeMap<String, String>,
 }
 
 /// Suggested recipients. Response to `GET people`.
@@ -113,4 +127,7 @@ pub struct People {
     pub users: Vec<String>,
     /// Group names, sorted.
     pub groups: Vec<String>,
+    /// Display names of these users, by user name. Omitted if none has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub display_names: BTreeMap<String, String>,
 }

@@ -9,6 +9,7 @@
 
 mod access;
 mod accounts;
+pub mod alerts;
 mod block_lookup;
 mod bucket;
 mod capacity;
@@ -23,6 +24,7 @@ mod copies;
 pub mod dav;
 mod digest;
 mod disk;
+pub mod doctor;
 pub mod documents;
 mod encryption;
 mod endpoints;
@@ -32,8 +34,10 @@ mod follow;
 mod friend;
 mod fsck;
 pub mod gateway;
+mod handover;
 mod health;
 mod listeners;
+mod local_admin;
 mod lock;
 mod object;
 pub mod oidc;
@@ -60,7 +64,10 @@ use protocol_base::error::{Fault, Kind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-pub use access::{NewToken, NewUser, Secret, Session, SetUser, Token, Tokens, User, Users};
+pub use access::{
+    NewToken, NewUser, Secret, Session, SetDisplayName, SetUser, Token, Tokens, User, UserState,
+    Users,
+};
 pub use accounts::{
     AcceptInvitation, Account, BrowserSession, BrowserSessions, CheckInvitation, GROUP_PREFIX,
     Group, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation, SecretText,
@@ -98,8 +105,10 @@ pub use friend::{
     RenameFriend,
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
+pub use handover::{GivenShare, GivenShares, Handover, HandoverRequest};
 pub use health::{Health, HealthState, clock_error, quorum_error};
 pub use listeners::{Listener, Listeners};
+pub use local_admin::{ADMIN_SOCKET, AdminTokenFile};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
 pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,

@@ -105,6 +105,10 @@ pub enum Bug {
     TrustFolderName,
     /// A restore brings an earlier folder's files into a shared one.
     RestoreIntoShare,
+    /// The permission check lets a disabled user act.
+    IgnoreDisabled,
+    /// The editors of a share see versions from before it.
+    ShareAllHistory,
 }
 
 /// A set of bugs, empty by default.

@@ -39,6 +39,20 @@ const NAMED_BUGS: &[NamedBug] = &[
         property: Property::Permitted,
     },
     NamedBug {
+        name: "ignore-disabled",
+        help: "A disabled user can still act (storage)",
+        bug: Bug::IgnoreDisabled,
+        scenario: ScenarioName::Storage,
+        property: Property::Permitted,
+    },
+    NamedBug {
+        name: "share-all-history",
+        help: "The editors of a share see versions from before it (storage)",
+        bug: Bug::ShareAllHistory,
+        scenario: ScenarioName::Storage,
+        property: Property::Permitted,
+    },
+    NamedBug {
         name: "share-outlives-file",
         help: "A share passes to a new file with the name of its deleted one (storage)",
         bug: Bug::ShareOutlivesFile,

@@ -137,8 +137,10 @@ impl DavView<'_> {
     /// Returns the members of `Shared`, sorted by bucket: all shares, and one page of drafts.
     pub(super) fn shared_members(&self) -> Result<Vec<DavPath>> {
         let shares = self.shares()?;
+        let hidden = query::hidden(self.state, &self.request.caller.user().name)?;
+        let shown = shares.iter().filter(|share| !hidden.contains_key(&share.grant.origin()));
         let mut members: Vec<DavPath> =
-            shares.iter().filter_map(|share| path_of(&share.name, &share.grant)).collect();
+            shown.filter_map(|share| path_of(&share.name, &share.grant)).collect();
         if let Some(drafts) = self.drafts()? {
             let page = self.tree(&drafts)?.page(&drafts, false, None)?;
             let keys = page.objects.into_iter().map(|found| String::from(found.name.key));

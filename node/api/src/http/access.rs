@@ -2,6 +2,7 @@
 
 use node_services::meta::Freshness;
 use protocol_base::Fault;
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Operation, Rights};
 use protocol_metadata::metadata::{BucketName, Principal, Source, SourceError};
 
@@ -27,7 +28,8 @@ pub(super) fn check(rights: &Rights, operation: &Operation<'_>) -> Result<(), St
     rights.check(operation).map_err(|refusal| Stop::Refused(Fault::from(refusal).into()))
 }
 
-/// Runs a query with the caller's rights in a bucket. A hidden bucket is reported as missing.
+/// Runs a query with the caller's rights in a bucket. A hidden bucket is reported as missing, and
+/// the query sees only the caller's part of the history.
 pub(super) async fn in_bucket<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
@@ -40,7 +42,7 @@ pub(super) async fn in_bucket<T: Send + 'static>(
         let Some(rights) = principal.visible(state, &name)? else {
             return Ok(Err(missing::bucket(&name)));
         };
-        match query(state, &rights) {
+        match query(&SharedHistory::new(state, &rights), &rights) {
             Ok(found) => Ok(Ok(found)),
             Err(Stop::Refused(failure)) => Ok(Err(failure)),
             Err(Stop::Unreadable(error)) => Err(error),

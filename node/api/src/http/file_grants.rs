@@ -1,5 +1,6 @@
 //! `/api/v1/file-grants` and `/api/v1/shared`: files and folders that are shared with users and groups.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -14,16 +15,18 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::path_grant::{self, PathGrant, PathGrantOp, Received, Recipient};
+use protocol_metadata::metadata::s3::{self, Versioning};
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{
-    BucketName, ListQuery, ObjectName, Op, Outcome, Precondition, Refusal, Source, SourceError,
-    UserName, query,
+    Access, BucketName, ListQuery, ObjectName, Op, Outcome, Precondition, Refusal, Source,
+    SourceError, UserName, query,
 };
 use utoipa_axum::router::OpenApiRouter;
 
 use super::grants::{access_document, access_of};
 use super::groups::group_name;
 use super::objects::name_of;
+use super::people::display_names;
 use super::{documents, id_of, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
@@ -36,6 +39,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(list, create))
         .routes(routes!(revoke))
         .routes(routes!(received))
+        .routes(routes!(hide, unhide))
 }
 
 /// Shares a file or folder with a user or a group, or changes their access to it.
@@ -135,7 +139,10 @@ async fn list(
         found.retain(|it| Some(it.id) > after && key.as_deref().is_none_or(|key| covers(it, key)));
         let next = (found.len() > limit).then(|| found[limit - 1].id.to_string());
         let grants = found.iter().take(limit).map(|grant| describe(state, grant));
-        Ok(api::FileGrantList { grants: grants.collect::<Result<_, _>>()?, next })
+        let grants: Vec<_> = grants.collect::<Result<_, _>>()?;
+        let users = grants.iter().flat_map(|it| it.user.iter().chain([&it.creator]));
+        let display_names = display_names(state, users.map(String::as_str))?;
+        Ok(api::FileGrantList { grants, next, display_names })
     };
     Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
@@ -165,13 +172,44 @@ async fn received(
     State(api): State<Arc<Api>>,
     caller: Caller,
 ) -> Result<Json<api::SharedList>, Failure> {
-    let read = move |state: &dyn Source| path_grant::query::received(state, &caller.principal);
-    let found = api.node.meta().read(GUARDED, read).await?;
     let now = api.node.env().wall();
-    Ok(Json(api::SharedList { shared: found.into_iter().map(|share| item(share, now)).collect() }))
+    let read = move |state: &dyn Source| {
+        let found = path_grant::query::received(state, &caller.principal)?;
+        let hidden = path_grant::query::hidden(state, &caller.user().name)?;
+        let display_names = display_names(state, found.iter().map(|it| it.grant.giver.as_str()))?;
+        let shared = found.into_iter().map(|share| item(share, &hidden, now)).collect();
+        Ok(api::SharedList { shared, display_names })
+    };
+    Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }
 
-fn item(share: Received, now: WallTime) -> api::SharedItem {
+/// Hides a received share from the caller's timeline, searches and WebDAV listing.
+#[utoipa::path(put, path = "/api/v1/shared/{id}/hidden", responses((status = 204)))]
+async fn hide(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = Op::from(PathGrantOp::Hide { id: id_of(&id, "a share")?, is_hidden: true });
+    proposed(&api, &caller, &headers, op).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Shows a hidden share again.
+#[utoipa::path(delete, path = "/api/v1/shared/{id}/hidden", responses((status = 204)))]
+async fn unhide(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Result<StatusCode, Failure> {
+    let op = Op::from(PathGrantOp::Hide { id: id_of(&id, "a share")?, is_hidden: false });
+    proposed(&api, &caller, &headers, op).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn item(share: Received, hidden: &BTreeMap<u64, PathGrant>, now: WallTime) -> api::SharedItem {
     let moving = share.is_moving(now);
     let Received { name, grant, .. } = share;
     let is_group = matches!(grant.recipient, Recipient::Group(_));
@@ -186,12 +224,14 @@ fn item(share: Received, now: WallTime) -> api::SharedItem {
         access: access_document(grant.access),
         owner: grant.giver.to_string(),
         moving,
+        hidden: hidden.contains_key(&grant.origin()),
     }
 }
 
 fn describe(state: &dyn Source, grant: &PathGrant) -> Result<api::FileGrantInfo, SourceError> {
     let is_group = matches!(grant.recipient, Recipient::Group(_));
     let recipient = grant.recipient.name();
+    let mode = s3::query::config(state, &grant.bucket)?.versioning;
     Ok(api::FileGrantInfo {
         id: grant.id.to_string(),
         bucket: grant.bucket.to_string(),
@@ -203,5 +243,7 @@ fn describe(state: &dyn Source, grant: &PathGrant) -> Result<api::FileGrantInfo,
         creator: grant.giver.to_string(),
         created: documents::time_text(grant.created),
         state: grant.state(state)?.name().to_owned(),
+        no_trash: grant.access == Access::Write
+            && matches!(mode, Versioning::Unversioned | Versioning::Suspended),
     })
 }

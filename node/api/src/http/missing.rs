@@ -4,6 +4,7 @@
 
 use node_services::meta::Freshness;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{
     BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query,
@@ -30,6 +31,7 @@ pub(super) async fn object(
         let Some(rights) = principal.visible(state, &name.bucket)? else {
             return Ok(bucket(&name.bucket));
         };
+        let state = &SharedHistory::new(state, &rights);
         let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
         let key = name.key.as_str();
         // The right to list current objects does not cover their history.

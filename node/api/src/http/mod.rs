@@ -2,7 +2,10 @@
 //! `protocol_api` defines the JSON types.
 
 mod access;
+mod account_state;
 mod acl;
+mod admin_socket;
+mod alerts;
 mod audit;
 mod backup;
 mod block_reuse;
@@ -29,6 +32,7 @@ mod friends;
 mod fsck;
 mod grants;
 mod groups;
+mod handover;
 mod headers;
 mod health;
 mod health_socket;
@@ -93,8 +97,10 @@ use super::common::problem::{self, Failure};
 use super::common::route::routes;
 
 pub use super::common::Api;
+pub use admin_socket::AdminSocket;
 pub use health::is_ready;
 pub use health_socket::HealthSocket;
+pub use oidc::renew_accounts;
 pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 pub use trust::plain_router;
 
@@ -228,6 +234,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(locks::show, locks::change))
         .routes(routes!(cluster::set, cluster::remove))
         .routes(routes!(cluster::drain))
+        .routes(routes!(cluster::admin_token))
         .routes(routes!(settings::upgrade))
         .routes(routes!(settings::set_gc))
         .routes(routes!(trust::replace))
@@ -237,6 +244,8 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(users::whoami))
         .routes(routes!(users::list, users::create))
         .routes(routes!(users::show, users::set, users::remove))
+        .merge(account_state::routes())
+        .merge(handover::routes())
         .merge(passwords::routes())
         .merge(invitations::routes())
         .merge(oidc::routes())
@@ -254,6 +263,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
     let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(status::show))
         .routes(routes!(status::events))
+        .merge(alerts::routes())
         .routes(routes!(cluster::show))
         .routes(routes!(settings::show, settings::set))
         .routes(routes!(encryption::show, encryption::set))

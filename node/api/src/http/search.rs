@@ -17,6 +17,8 @@ use protocol_federation::catalog::Reachability;
 use protocol_federation::search::{BestQuery, Clause, Condition, QueryError, Tier};
 use protocol_federation::text::Snippet;
 use protocol_metadata::metadata::friends::{self, Friend};
+use protocol_metadata::metadata::path_grant;
+use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{Principal, Role, Source, SourceError, home};
 
 use super::documents::time_text;
@@ -153,6 +155,7 @@ fn own_shared_and_named(
     let ordinary = principal.clone().without_privileges();
     let mut buckets = Vec::new();
     let mut left_out = 0;
+    let hidden = path_grant::query::hidden(state, &principal.user().name)?;
     for rights in principal.searchable_buckets(state)? {
         let name = &rights.bucket().name;
         let named = Clause { excludes: false, wanted: Condition::Bucket(name.to_string()) };
@@ -162,7 +165,7 @@ fn own_shared_and_named(
             && given.base_access().is_none()
         {
             left_out += 1;
-            buckets.extend(given.is_searchable().then_some(given));
+            buckets.extend(Some(given.without_hidden(&hidden)).filter(Rights::is_searchable));
         } else {
             buckets.push(rights);
         }

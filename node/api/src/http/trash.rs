@@ -11,6 +11,7 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api::{self as api, TrashRequest};
 use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
@@ -128,6 +129,8 @@ async fn plan(
             &Operation::listing(Action::ListBucketVersions, &scope.prefix, None),
         )?;
         query::level(state)?.require(FeatureLevel::DATA_SAFETY).map_err(refused)?;
+        let history = SharedHistory::new(state, rights);
+        history.check_time(&scope.prefix, to)?.map_err(explained).map_err(refused)?;
         trash::check_revertible(state, rights.bucket(), to)?.map_err(explained).map_err(refused)?;
         let page = trash::plan(state, rights.bucket(), &scope, to)?;
         let steps = page.rows.into_iter().map(step).collect();

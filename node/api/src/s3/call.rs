@@ -10,6 +10,7 @@ use node_peer::objects::s3::{self, Staged};
 use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api::s3::Form;
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{
     Acl, Action, Operation, Ownership, RequestContext, Rights,
 };
@@ -300,7 +301,8 @@ impl Call {
         let find = move |state: &dyn Source, opened: Opened| {
             let bucket = &opened.bucket.name;
             let rights = &opened.rights;
-            let mut found = s3_query::find(state, bucket, &key, id)?.filter(|it| {
+            let found = s3_query::find(&SharedHistory::new(state, rights), bucket, &key, id)?;
+            let mut found = found.filter(|it| {
                 !(it.object.is_delete_marker() && rights.hides_deletion(key.as_str()))
             });
             let mut acl = Acl::Private;

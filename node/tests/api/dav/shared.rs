@@ -23,6 +23,9 @@ async fn a_shared_folder_works_under_its_name_and_follows_a_move() {
     assert_eq!(space.elements("D:quota-used-bytes"), ["0"]);
 
     let id = share(&ann, "box/all/trip/", "bob", "write").await;
+    bob.request(&format!("PUT shared/{id}/hidden")).expect(204).await;
+    assert!(drive.list("Shared").await.is_empty());
+    bob.request(&format!("DELETE shared/{id}/hidden")).expect(204).await;
     let lock = drive.lock("Shared/trip/a.txt").expect(200).await;
     assert!(lock.elements("D:href").contains(&"/dav/Shared/trip/a.txt"));
     giver.put("box/all/trip/a.txt", "x").expect(423).await;

@@ -78,6 +78,16 @@ pub(super) fn request(row: &Row) -> Option<Template> {
         ("DELETE /api/v1/file-grants/{id}", _) => {
             send("DELETE /api/v1/file-grants/{file_grant}", "")
         }
+        ("PUT /api/v1/shared/{id}/hidden" | "DELETE /api/v1/shared/{id}/hidden", _) => {
+            send(&row.operation.replace("{id}", "{file_grant}"), "")
+        }
+        ("GET /api/v1/users/{name}/shares", _) => send("GET /api/v1/users/owner/shares", ""),
+        ("POST /api/v1/users/{name}/handover", _) => with_body(
+            "POST /api/v1/users/{user}/handover",
+            "application/json",
+            r#"{ "to": "owner" }"#,
+            "",
+        ),
         ("GET /api/v1/shared", _) => send(row.operation, "{bucket}"),
         ("GET /api/v1/people", "whole name") => send("GET /api/v1/people?prefix={user}", "{user}"),
         ("GET /api/v1/people", _) => send("GET /api/v1/people?prefix=insid", "inside"),

@@ -1,12 +1,15 @@
 //! Commands on shares with users and groups, and the creation of a home.
 
 use protocol_base::limits::*;
-use protocol_metadata::metadata::accounts::{GroupName, GroupOp};
+use protocol_metadata::metadata::accounts::handover::Holding;
+use protocol_metadata::metadata::accounts::{AccountOp, GroupName, GroupOp};
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::Origin;
 use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::trash::TrashOp;
-use protocol_metadata::metadata::{Access, AccessOp, Actor, Grant, ObjectName, Op, SettingOp};
+use protocol_metadata::metadata::{
+    Access, AccessOp, Actor, Grant, ObjectName, Op, Role, SettingOp, UserName,
+};
 
 use super::inputs::*;
 use super::world::World;
@@ -44,6 +47,16 @@ pub(super) fn nested(world: &mut World) {
         world.run_as(admin(), nth(number));
     }
     let id = world.measure_and_run(admin(), nth(0));
+    let links =
+        Vec::from_iter((0..USER_SHARES_MAX).map(|_| world.run_as(admin(), world.drop_box_op())));
+    world.run(Op::CreateUser { name: user(PATH_RECIPIENTS_MAX + 1), role: Role::Admin });
+    let to = user(PATH_RECIPIENTS_MAX + 1);
+    world.run(Op::CreateToken { user: to.clone(), hash: hash(world.index), label: label() });
+    let holding = Holding::Bucket(bucket(0));
+    world.measure(admin(), [AccountOp::HandOver { user: UserName::admin(), to, holding }.into()]);
+    for id in links {
+        world.run(Op::Share(ShareOp::Revoke { id }));
+    }
     let end = Op::Share(ShareOp::End { name: named(&folder), drop_box: None });
     let end_all = Op::Trash(TrashOp::Undelete { name: earlier.clone(), version });
     world.measure(owner(), [Op::from(PathGrantOp::Revoke { id }), end, end_all]);
@@ -78,15 +91,18 @@ pub(super) fn givers(world: &mut World) {
         world.run(Op::Access(AccessOp::Grant(grant)));
     }
     let folder = |number: usize| padded::<String>(number, KEY_BYTES_MAX - 2) + "/";
+    let hide = |id| Op::from(PathGrantOp::Hide { id, is_hidden: true });
+    let mut id = 0;
     for number in 0..RECEIVED_PATH_GRANTS_MAX {
         world.write(&named(&(folder(number) + "f")), &small_object(), 1);
         for recipient in [Recipient::User(name.clone()), Recipient::Group(group.clone())] {
             let giver = Actor::User(user(1 + number % GRANT_PAIRS_MAX));
-            world.run_as(giver, give(named(&folder(number)), recipient));
+            id = world.run_as(giver, give(named(&folder(number)), recipient));
         }
+        world.run_as(Actor::User(name.clone()), hide(id));
     }
     world.run(slow_policy(Subject::Name));
     let rename = move_op(named(&(folder(0) + "f")), named(&(folder(1) + "g")));
-    world.measure(Actor::User(name.clone()), [rename]);
+    world.measure(Actor::User(name.clone()), [rename, hide(id)]);
     world.measure(admin(), [Op::RemoveUser { name }, Op::Group(GroupOp::Remove { group })]);
 }

@@ -13,10 +13,12 @@ use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::limits::cost::{PAGE_COST_MAX, VERSION_COST};
 
 use super::access::{Access, Account};
-use super::accounts::query::group_access;
+use super::accounts::query::{group_access, profile};
+use super::accounts::state::{DisabledBy, Profile};
 use super::command::ObjectName;
 use super::home;
-use super::name::{BucketName, LockName, UserName};
+use super::name::{BucketName, Label, LockName, UserName};
+use super::path_grant::{self, history::SharedHistory};
 use super::policy::{Action, Operation, RequestContext, Rights, any_denies_reading};
 use super::query::{self, NamedObject, Verdict};
 use super::refusal::{Need, Refusal};
@@ -30,13 +32,42 @@ use super::value::{Bucket, Lock, ObjectVersion, Pin, Role, User};
 pub struct Principal {
     user: User,
     account: Account,
+    profile: Profile,
     context: Arc<RequestContext>,
 }
 
 impl Principal {
-    /// Loads the rules for a user. Cost: one read.
+    /// Loads the rules for a user, even a disabled one. Cost: two reads.
     pub fn of(source: &dyn Source, user: User) -> Result<Self, SourceError> {
-        Ok(Self { account: query::account(source, &user.name)?, user, context: Arc::default() })
+        let account = query::account(source, &user.name)?;
+        let profile = profile(source, &user.name)?;
+        Ok(Self { user, account, profile, context: Arc::default() })
+    }
+
+    /// Loads the user of a credential, unless they are disabled.
+    #[doc(hidden)]
+    pub fn active(source: &dyn Source, user: User) -> Result<Option<Self>, SourceError> {
+        Ok(Some(Self::of(source, user)?).filter(Self::is_active))
+    }
+
+    /// Returns whether the user may act. What a disabled user shared with other users keeps
+    /// working, so [`Self::rights`] does not depend on this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.profile.is_active()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn disabled_by(&self) -> Option<DisabledBy> {
+        self.profile.disabled_by()
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn display_name(&self) -> Option<&Label> {
+        self.profile.display_name.as_ref()
     }
 
     /// Sets the request that the conditions of policies are tested against.
@@ -114,7 +145,7 @@ impl Principal {
             || !(self.is_restricted() || any_denies_reading(source, self)?))
     }
 
-    /// Loads a user by name. Cost: two reads.
+    /// Loads a user by name. Cost: three reads.
     pub fn named(source: &dyn Source, name: &UserName) -> Result<Option<Self>, SourceError> {
         query::user(source, name)?.map(|user| Self::of(source, user)).transpose()
     }
@@ -214,6 +245,7 @@ impl Principal {
         version: Option<u64>,
     ) -> Result<bool, SourceError> {
         let Some(rights) = self.rights(source, bucket)? else { return Ok(false) };
+        let source = &SharedHistory::new(source, &rights);
         let is_readable = |action, found: Option<ObjectVersion>| {
             found.is_some_and(|found| {
                 let read = Operation::on_object(action, key.as_str());
@@ -273,11 +305,13 @@ impl Principal {
         })
     }
 
-    /// Returns all listed buckets, and those in which something is shared with the user.
+    /// Returns all listed buckets, and those with a share that the user has not hidden.
     #[doc(hidden)]
     pub fn searchable_buckets(&self, source: &dyn Source) -> Result<Vec<Rights>, SourceError> {
+        let hidden = path_grant::query::hidden(source, &self.user.name)?;
         self.select_buckets(source, None, usize::MAX, |bucket| {
-            Ok(Some(Rights::of_user(source, self, bucket)?).filter(Rights::is_searchable))
+            let rights = Rights::of_user(source, self, bucket)?.without_hidden(&hidden);
+            Ok(Some(rights).filter(Rights::is_searchable))
         })
     }
 

@@ -127,7 +127,7 @@ pub enum Refusal {
     },
     /// The user owns buckets.
     #[error(
-        "user {user} owns {buckets} buckets; remove them or transfer them to another user first"
+        "user {user} owns {buckets} buckets; remove them, or transfer them with `shoal user rm {user} --to OTHER`"
     )]
     UserOwnsBuckets {
         /// The user.

@@ -2,6 +2,8 @@
 
 mod following;
 mod golden;
+mod handover;
+mod history;
 mod homes;
 mod lifetime;
 mod privacy;

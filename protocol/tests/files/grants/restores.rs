@@ -12,7 +12,7 @@ use crate::cluster::{assert_golden, command_line, name};
 use crate::files::{Drive, follow, in_box};
 
 /// Returns a bucket at level 5 after `steps`.
-fn upgraded_with(steps: &str) -> Drive {
+pub(super) fn upgraded_with(steps: &str) -> Drive {
     let mut drive = bucket_with(steps);
     drive.cluster.raise_level(FeatureLevel::RESILIENCE);
     drive

@@ -13,7 +13,7 @@ use protocol_api::s3::{BodyDecoder, FormReader, Rejection};
 use protocol_base::limits::S3_FORM_FIELDS_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::s3::UserMetadata;
-use protocol_metadata::metadata::share::{ShareOp, ShareRefusal, Volume};
+use protocol_metadata::metadata::share::{self, ShareOp, ShareRefusal, Volume};
 use protocol_metadata::metadata::{Actor, Content, FeatureLevel, Op, Refusal, Source, query};
 use tracing::debug;
 
@@ -125,6 +125,11 @@ async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Re
         true => ShareOp::Receive { id: share.id, name, content },
         false => ShareOp::ReceiveWithMetadata { id: share.id, name, content, metadata },
     });
+    // The link may have been handed over during a long upload.
+    let id = share.id;
+    let read = move |state: &dyn Source| share::query::share(state, id);
+    let link = visit.api.node.meta().read(Freshness::Latest, read).await?;
+    let actor = Actor::User(link.map_or_else(|| share.creator.clone(), |link| link.creator));
     s3::commit(&objects, actor, op, Some(staged)).await?.map_err(for_visitor)?;
     Ok(())
 }

@@ -10,6 +10,7 @@ use percent_encoding::utf8_percent_encode;
 use protocol_api::s3::customer_key::Nonce;
 use protocol_base::Cid;
 use protocol_base::limits::S3_PARTS_MAX;
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::s3::{
     Algorithm, Assembly, Attributes, Checksum, ChecksumType, ListedPart, Multipart, Origin, Part,
     PutObject, S3Op, Version, VersionId, query, select_parts,
@@ -62,7 +63,7 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     // An earlier or a concurrent attempt may have succeeded.
     let wanted = name.clone();
     let read = move |state: &dyn Source, opened: Opened| {
-        let version = query::completed(state, &wanted, id)?;
+        let version = query::completed(&SharedHistory::new(state, &opened.rights), &wanted, id)?;
         let version = version.filter(|version| version.attributes.md5 == md5);
         // The response confirms the content, so it is only for its writer and its readers.
         let user = opened.principal.as_ref().map_or("anonymous", |it| it.user().name.as_str());

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use node_runtime::env::Env;
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::s3::{
     Attributes, LifecycleRule, NewObject, Origin, PutObject, ReadCondition, ReadVerdict, S3Op,
@@ -70,7 +71,7 @@ impl CopyFrom {
         let context = Arc::clone(&call.context);
         let read = move |state: &dyn Source, opened: Opened| {
             let source = Opened::open(state, &bucket, opened.principal, &context)?;
-            let found = query::find(state, &bucket, &key, id)?;
+            let found = query::find(&SharedHistory::new(state, &source.rights), &bucket, &key, id)?;
             let get = Operation::on_object(Action::GetObject.versioned(id.is_some()), key.as_str());
             let get = get.with_existing_tags(found.as_ref().map(|found| &found.object.tags));
             source.rights.check_source(&get).map_err(|refusal| source.refused(refusal))?;

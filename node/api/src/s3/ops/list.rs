@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use percent_encoding::utf8_percent_encode;
 use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::s3::{PageQuery, Version, query as s3_query};
 use protocol_metadata::metadata::{ListQuery, Source, query};
 use s3s::dto::*;
@@ -150,7 +151,8 @@ pub(in crate::s3) async fn versions(
     }
     let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
-        Ok((s3_query::versions(state, &opened.bucket.name, &wanted, id)?, opened))
+        let history = SharedHistory::new(state, &opened.rights);
+        Ok((s3_query::versions(&history, &opened.bucket.name, &wanted, id)?, opened))
     };
     let (page, opened) = call.read(read).await?;
     // Clients expect versions and delete markers interleaved in order, but `s3s` keeps them in

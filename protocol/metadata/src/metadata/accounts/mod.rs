@@ -5,12 +5,17 @@
 //! ended while it was in flight.
 
 mod group;
+pub mod handover;
 pub(super) mod keys;
 mod login;
+pub mod maker;
 pub mod oidc;
 pub mod query;
 mod refusal;
+pub(super) mod state;
+pub mod token_file;
 
 pub use group::{Group, GroupGrant, GroupName, GroupOp};
 pub use login::{Invitation, LoginOp, LoginSession, Password, PasswordHash};
 pub use refusal::AccountRefusal;
+pub use state::{AccountOp, AccountState, DisabledBy, clean_display_name};

@@ -65,7 +65,12 @@ impl Step<'_> {
         found: Option<&ObjectVersion>,
     ) -> Result<(), Stop> {
         let operation = on_object(Action::GetObject.versioned(names_version), name, found);
-        self.checked(&name.bucket, |rights| rights.check_source(&operation)).map(drop)
+        let Some(rights) = self.rights(&name.bucket)? else { return Ok(()) };
+        rights.check_source(&operation)?;
+        match found.filter(|_| names_version) {
+            Some(found) => self.check_shared_history(&rights, &name.key, found.version),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn authorize_write(

@@ -64,6 +64,20 @@ impl Step<'_> {
         Ok(())
     }
 
+    /// The caller stores `bucket`.
+    pub(super) fn change_owner(
+        &mut self,
+        bucket: &mut Bucket,
+        owner: &UserName,
+    ) -> Result<(), Stop> {
+        self.own_bucket(owner)?;
+        self.disown_bucket(&bucket.owner)?;
+        self.vacate_home(bucket)?;
+        bucket.owner = owner.clone();
+        self.delete_grant(&bucket.name, owner);
+        Ok(())
+    }
+
     fn own_bucket(&mut self, owner: &UserName) -> Result<(), Stop> {
         let mut user = self.existing_user(owner)?;
         user.buckets += 1;
@@ -130,11 +144,7 @@ impl Step<'_> {
         if let Some(owner) = owner
             && *owner != bucket.owner
         {
-            self.own_bucket(owner)?;
-            self.disown_bucket(&bucket.owner)?;
-            self.vacate_home(&bucket)?;
-            bucket.owner = owner.clone();
-            self.delete_grant(name, owner);
+            self.change_owner(&mut bucket, owner)?;
         }
         if let Some(keep) = keep_versions {
             if keep.is_some_and(|keep| !(1..=KEEP_VERSIONS_MAX).contains(&keep)) {

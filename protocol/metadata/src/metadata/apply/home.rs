@@ -48,7 +48,7 @@ impl Step<'_> {
     }
 
     /// Checks that a user may own another bucket, and returns a free name for their home.
-    fn plan_home(&self, user: &User) -> Result<BucketName, Stop> {
+    pub(super) fn plan_home(&self, user: &User) -> Result<BucketName, Stop> {
         check_limit(Bounded::Buckets, self.totals()?.buckets, BUCKETS_MAX)?;
         let quota = query::user_quota(&self.draft, &user.name)?.buckets;
         if let Some(limit) = quota.filter(|limit| user.buckets >= *limit) {
@@ -69,7 +69,7 @@ impl Step<'_> {
         Err(invalid("cannot find a free name for the home; try again"))
     }
 
-    fn insert_home(&mut self, user: &UserName, name: &BucketName) -> Result<(), Stop> {
+    pub(super) fn insert_home(&mut self, user: &UserName, name: &BucketName) -> Result<(), Stop> {
         self.insert_bucket(name, user.clone())?;
         let trash =
             BucketTrash { keep_ms: Some(HOME_TRASH_MS), ..BucketTrash::of(&self.draft, name)? };

@@ -5,6 +5,8 @@
 //! stored for [`REQUESTS_REMEMBERED`] log entries, so that a client can safely retry.
 
 mod access;
+mod account;
+mod alerts;
 mod audit;
 mod authorize;
 mod bucket;
@@ -22,16 +24,19 @@ mod followed_folder;
 mod friend;
 mod grant;
 mod group;
+mod handover;
 mod history;
 mod home;
 mod https;
 mod leases;
 mod lock;
 mod login;
+mod maker;
 mod member;
 mod notification;
 mod object;
 mod oidc;
+mod oidc_renewal;
 mod path_grant;
 mod pin;
 mod public_bucket;
@@ -49,6 +54,7 @@ mod successor;
 mod tenure;
 mod thinning;
 mod ticket;
+mod token_file;
 mod trash;
 mod upload;
 mod write;

@@ -17,21 +17,54 @@ impl Step<'_> {
     pub(super) fn pin(&mut self, root: &Cid, size: u64, upload: OwnerId) -> Result<Outcome, Stop> {
         let user = self.require_user()?;
         self.check_upload(upload)?;
-        if let Some(since) = query::account(&self.draft, &user)?.since
-            && !query::has_pin(&self.draft, root, &user)?
+        self.insert_pin(&Pin { root: *root, user, size, upload, created: self.at })?;
+        Ok(Outcome::Done)
+    }
+
+    fn insert_pin(&mut self, pin: &Pin) -> Result<(), Stop> {
+        let Pin { root, user, size, upload, .. } = pin;
+        if let Some(since) = query::account(&self.draft, user)?.since
+            && !query::has_pin(&self.draft, root, user)?
         {
-            self.set_aside_pin(root, &user)?;
+            self.set_aside_pin(root, user)?;
             self.set(keys::account_pin(since, root), root)?;
         }
-        let key = keys::pin(root, &user);
+        let key = keys::pin(root, user);
         let before: Option<Pin> = self.get(&key)?;
         // Add the new reference first, so that the count of a re-pinned upload never drops to zero.
-        self.add_reference(upload, *root, size)?;
+        self.add_reference(*upload, *root, *size)?;
         if let Some(before) = before {
             self.remove_reference(before.upload, Release::AfterGrace)?;
         }
-        self.set(key, &Pin { root: *root, user, size, upload, created: self.at })?;
-        Ok(Outcome::Done)
+        Ok(self.set(key, pin)?)
+    }
+
+    /// Gives a user's pin to another user. A published pin stays published.
+    pub(super) fn pass_pin(
+        &mut self,
+        root: &Cid,
+        user: &UserName,
+        to: &UserName,
+    ) -> Result<(), Stop> {
+        if query::has_pin(&self.draft, root, user)?
+            && let Some((pin, is_public)) = query::pin(&self.draft, root, user)?
+        {
+            self.insert_pin(&Pin { user: to.clone(), ..pin })?;
+            if is_public {
+                self.set_flag(keys::public_pin(root, to));
+            }
+            self.delete_pin(&pin)?;
+        }
+        Ok(())
+    }
+
+    fn delete_pin(&mut self, Pin { root, user, upload, .. }: &Pin) -> Result<(), Stop> {
+        if let Some(since) = query::account(&self.draft, user)?.since {
+            self.delete(keys::account_pin(since, root));
+        }
+        self.delete(keys::pin(root, user));
+        self.delete(keys::public_pin(root, user));
+        self.remove_reference(*upload, Release::AfterGrace)
     }
 
     /// Moves a pin that a removed user left under this name, so that the new user can neither
@@ -81,12 +114,7 @@ impl Step<'_> {
             return Err(Refusal::NoPin { root: *root }.into());
         }
         for pin in &pins {
-            if let Some(since) = query::account(&self.draft, &pin.user)?.since {
-                self.delete(keys::account_pin(since, root));
-            }
-            self.delete(keys::pin(root, &pin.user));
-            self.delete(keys::public_pin(root, &pin.user));
-            self.remove_reference(pin.upload, Release::AfterGrace)?;
+            self.delete_pin(pin)?;
         }
         Ok(Outcome::Unpinned { pins: pins.len() as u64, more })
     }

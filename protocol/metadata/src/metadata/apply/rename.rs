@@ -1,5 +1,6 @@
 //! Moves an object to another name. From feature level 3 its older versions move with it.
 
+use bytes::Bytes;
 use protocol_base::limits::MOVE_VERSIONS_MAX;
 
 use super::authorize::on_object;
@@ -12,8 +13,10 @@ use crate::metadata::keys;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
+use crate::metadata::path_grant::rows as grant_rows;
 use crate::metadata::policy::Action;
 use crate::metadata::s3::{Attributes, PackedAttributes, VersionId, Versioning, query};
+use crate::metadata::source::Source;
 use crate::metadata::value::{Bucket, ObjectVersion};
 
 /// A version between its old and its new name.
@@ -21,6 +24,7 @@ struct MovedVersion {
     object: ObjectVersion,
     attributes: PackedAttributes,
     times: VersionTimes,
+    audience: Option<Bytes>,
 }
 
 impl Step<'_> {
@@ -70,10 +74,7 @@ impl Step<'_> {
             return Ok(None);
         }
         let ObjectName { bucket, key } = from;
-        // The recipient of a share must not take the owner's history away.
-        if to.bucket != *bucket
-            && self.rights(bucket)?.is_some_and(|rights| rights.edits_by_share(key.as_str()))
-        {
+        if self.must_leave_history(from, to)? {
             return Ok(None);
         }
         let limit = self.affordable_versions(from, Some(to), MOVE_VERSIONS_MAX)?;
@@ -172,8 +173,9 @@ impl Step<'_> {
         for object in history {
             let times = self.times(bucket, key, object.version)?;
             let attributes = PackedAttributes::of(&self.draft, bucket, key, object.version)?;
+            let audience = self.draft.get(&grant_rows::audience(bucket, key, object.version))?;
             self.drop_version(&mut record, key, &object, Release::AfterGrace)?;
-            taken.push(MovedVersion { object, attributes, times });
+            taken.push(MovedVersion { object, attributes, times, audience });
         }
         self.set_bucket_value(&record)?;
         Ok(taken.into_iter().skip(1).collect())
@@ -192,7 +194,7 @@ impl Step<'_> {
         // Interleaving two histories changes which version replaced which. Restarting the age of
         // one of them keeps lifecycle rules from expiring a version of either early.
         let restart = (!self.newest(bucket, key, 1)?.is_empty()).then(|| self.cluster_time());
-        for MovedVersion { object, mut attributes, times } in versions {
+        for MovedVersion { object, mut attributes, times, audience } in versions {
             // A move that leaves a marker gives the same number to the moved version.
             let marker: Option<ObjectVersion> =
                 self.get(&keys::version(bucket, key, object.version))?;
@@ -204,6 +206,9 @@ impl Step<'_> {
             }
             let object = ObjectVersion { public: false, ..object };
             self.insert_version(&mut record, key, &object)?;
+            if let Some(audience) = audience {
+                self.draft.put(grant_rows::audience(bucket, key, object.version), audience);
+            }
             // A write to the target may replace its null version, so a moved one gets a real id.
             let id = attributes.fields.id.filter(|id| *id != VersionId::NULL);
             attributes.fields = Attributes { id, ..attributes.fields.inherited() };

@@ -9,7 +9,7 @@ use super::object::NewVersion;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::level::FeatureLevel;
-use crate::metadata::name::{BucketName, ObjectKey, Tags};
+use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::reference::DIRECTORY_TYPE;
 use crate::metadata::s3::{self, Attributes};
@@ -223,6 +223,17 @@ impl Step<'_> {
             self.delete_share(&share.ok_or_else(|| table::missing(&keys::share(id)))?)?;
         }
         Ok(())
+    }
+
+    /// Gives a link another creator. Its URL and password stay.
+    pub(super) fn pass_link(&mut self, link: Share, to: &UserName) -> Result<(), Stop> {
+        self.delete(keys::of_user(&link.creator).number(link.id).end());
+        self.decrement(keys::user_count(&link.creator))?;
+        self.set_flag(keys::of_user(to).number(link.id).end());
+        if self.increment(keys::user_count(to))? as u64 > USER_SHARES_MAX {
+            return Err(ShareRefusal::TooManyOfUser.into());
+        }
+        Ok(self.set(keys::share(link.id), &Share { creator: to.clone(), ..link })?)
     }
 
     pub(super) fn delete_share(&mut self, share: &Share) -> Result<(), Stop> {

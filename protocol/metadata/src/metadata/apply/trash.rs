@@ -12,6 +12,7 @@ use crate::metadata::command::{ObjectName, Precondition};
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::{Outcome, Written};
+use crate::metadata::path_grant::history::SharedHistory;
 use crate::metadata::policy::{Acl, Action, Operation};
 use crate::metadata::s3::{self, S3Refusal, Version, Versioning};
 use crate::metadata::trash::rows::{self, BucketTrash};
@@ -194,6 +195,9 @@ impl Step<'_> {
         let ObjectName { bucket, key } = name;
         let listing = Operation::listing(Action::ListBucketVersions, key.as_str(), None);
         let record = self.authorize(bucket, &listing)?;
+        if let Some(rights) = self.rights(bucket)? {
+            SharedHistory::new(&self.draft, &rights).check_time(key.as_str(), to)??;
+        }
         trash::check_revertible(&self.draft, &record, to)??;
         let current = self.current(bucket, key)?;
         check(precondition, current.as_ref())?;

@@ -15,6 +15,7 @@ use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::path_grant;
 use crate::metadata::refusal::{Quota, Refusal};
 use crate::metadata::s3::{Attributes, S3Refusal};
 use crate::metadata::table;
@@ -64,6 +65,9 @@ impl Step<'_> {
         }
         let after = Some(version).filter(|version| !version.is_delete_marker());
         self.set_current(&mut record, key, before.as_ref(), after)?;
+        for past in before.iter().chain(version.is_delete_marker().then_some(version)) {
+            self.record_audience(bucket, key, past.version)?;
+        }
         self.register_version(&mut record, key, version, attributes)?;
         if let Some(keep) = record.keep_versions
             && !spares_history
@@ -157,6 +161,10 @@ impl Step<'_> {
         release: Release,
     ) -> Result<(), Stop> {
         self.delete(keys::version(&record.name, key, version.version));
+        let audience = path_grant::rows::audience(&record.name, key, version.version);
+        if self.draft_has(&audience)? {
+            self.delete(audience);
+        }
         self.delete_attributes(&record.name, key, version.version)?;
         self.set_times(&record.name, key, version.version, VersionTimes::default())?;
         record.versions = record.versions.saturating_sub(1);

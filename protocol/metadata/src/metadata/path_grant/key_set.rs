@@ -54,6 +54,12 @@ impl KeySet {
         row
     }
 
+    /// Returns the set of the selected keys, unless it is empty.
+    pub(in crate::metadata) fn filtered(&self, selects: impl Fn(&str) -> bool) -> Option<Self> {
+        let keys: BTreeMap<_, _> = self.entries().filter(|(key, _)| selects(key)).collect();
+        (!keys.is_empty()).then(|| Self { row: Self::encode(&keys).into(), count: keys.len() })
+    }
+
     fn entry(&self, index: usize) -> Option<(&[u8], Access)> {
         let range = offset(&self.row, index)?..offset(&self.row, index + 1)?;
         let (access, key) = self.row.get(range)?.split_first()?;

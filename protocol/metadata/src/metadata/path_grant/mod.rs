@@ -4,6 +4,7 @@
 //! buckets. The user who creates one is its *giver*. [`Rights`](super::policy::Rights) applies path
 //! grants, and never allows more through one than its giver may do at that moment.
 
+pub mod history;
 pub(super) mod key_set;
 pub(super) mod names;
 pub mod query;
@@ -19,6 +20,7 @@ use super::accounts::GroupName;
 use super::command::Op;
 use super::name::{BucketName, ObjectKey, UserName};
 use super::share::ShareOp;
+use super::trash::lineage::Position;
 
 /// The user or group that a path grant is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -79,6 +81,10 @@ pub struct PathGrant {
     /// The origin of the grants that the path already had. It is stored in [`rows::origin`].
     #[serde(skip)]
     pub(super) inherited_origin: Option<u64>,
+    /// When the grant began to give write access, unless that was below feature level 5. It is
+    /// stored in [`rows::history_start`].
+    #[serde(skip)]
+    pub(super) history_start: Option<Position>,
 }
 
 impl PathGrant {
@@ -153,6 +159,9 @@ pub enum PathGrantOp {
     Revoke { id: u64 },
     /// Like [`ShareOp::Follow`], for all grants on the folder `from`.
     Follow { bucket: BucketName, from: ObjectKey, to: Option<String> },
+    /// Hides a received file or folder from the actor's lists and searches, or shows it again. It
+    /// changes no access. From feature level 5.
+    Hide { id: u64, is_hidden: bool },
 }
 
 impl PathGrantOp {
@@ -162,6 +171,8 @@ impl PathGrantOp {
             Self::Set { bucket, key, recipient, access } => {
                 ("share.grant", format!("give {recipient} {access} access to {bucket}/{key}"))
             }
+            Self::Hide { id, is_hidden: true } => ("share.hide", format!("hide share {id}")),
+            Self::Hide { id, is_hidden: false } => ("share.hide", format!("unhide share {id}")),
             Self::Revoke { id } => ("share.revoke", format!("revoke share {id}")),
             Self::Follow { bucket, from, to: Some(to) } => {
                 ("share.move", format!("move the shares of {bucket}/{from} to {to}"))

@@ -51,10 +51,24 @@ pub(in crate::metadata) fn path_of(
     Ok(table::get(source, &row)?.ok_or_else(|| table::missing(&row))?)
 }
 
-/// Returns a grant, without a permission check. Cost: two reads.
+/// Returns a grant, without a permission check. Cost: three reads.
 pub fn grant(source: &dyn Source, id: u64) -> Result<Option<PathGrant>, SourceError> {
     let Some(grant) = table::get::<PathGrant>(source, &rows::grant(id))? else { return Ok(None) };
-    Ok(Some(PathGrant { inherited_origin: table::get(source, &rows::origin(id))?, ..grant }))
+    let inherited_origin = table::get(source, &rows::origin(id))?;
+    let history_start = table::get(source, &rows::history_start(id))?;
+    Ok(Some(PathGrant { inherited_origin, history_start, ..grant }))
+}
+
+/// Returns the grants that a user has hidden, by origin.
+pub fn hidden(
+    source: &dyn Source,
+    user: &UserName,
+) -> Result<BTreeMap<u64, PathGrant>, SourceError> {
+    let mut grants = BTreeMap::new();
+    for id in table::get::<Vec<u64>>(source, &rows::hidden_by(user))?.unwrap_or_default() {
+        grants.extend(grant(source, id)?.map(|grant| (grant.origin(), grant)));
+    }
+    Ok(grants)
 }
 
 /// Loads the grants that an index refers to.
@@ -80,10 +94,8 @@ pub fn below(
     load(source, paths.iter().flat_map(|path| &path.ids))
 }
 
-pub(in crate::metadata) fn of_giver(
-    source: &dyn Source,
-    giver: &UserName,
-) -> Result<Vec<PathGrant>, SourceError> {
+/// Returns the grants that a user gave, without a permission check.
+pub fn of_giver(source: &dyn Source, giver: &UserName) -> Result<Vec<PathGrant>, SourceError> {
     let mut ids = Vec::new();
     for (key, _) in table::rows(source, &rows::given_by(giver).end(), None, GIVEN_PATH_GRANTS_MAX)?
     {
@@ -199,7 +211,10 @@ pub(in crate::metadata) fn received_ids(
     Ok(ids)
 }
 
-fn recipients_for(source: &dyn Source, name: &UserName) -> Result<Vec<Recipient>, SourceError> {
+pub(in crate::metadata) fn recipients_for(
+    source: &dyn Source,
+    name: &UserName,
+) -> Result<Vec<Recipient>, SourceError> {
     let groups = groups_of(source, name)?.into_iter().map(Recipient::Group);
     Ok(groups.chain([Recipient::User(name.clone())]).collect())
 }

@@ -13,7 +13,7 @@ use super::{PathGrant, Recipient};
 use crate::metadata::files::is_within;
 use crate::metadata::files::rows::Absence;
 use crate::metadata::keys::{Key, table};
-use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::name::{BucketName, ObjectKey, UserName};
 
 /// A file or folder that has grants.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +61,16 @@ impl Departure {
         self.marker == Some(MarkerRemoval::Moved)
             || self.last_move.is_some_and(|then| is_within(then, now, FOLDER_MOVE_GAP_MS))
     }
+}
+
+/// Says who could read a version when it stopped being current, or saw a delete marker written.
+/// The row moves and ends with the version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::metadata) struct Audience {
+    /// The log index of that change.
+    pub(in crate::metadata) index: u64,
+    /// The origins of the shared files and folders that held the version.
+    pub(in crate::metadata) origins: BTreeSet<u64>,
 }
 
 /// The two parties of a grant.
@@ -141,4 +151,19 @@ pub(in crate::metadata) fn predecessor(bucket: &BucketName, successor: &str) -> 
 /// The [`PathGrant::origin`] of the grant with this id. Absent if it equals the id.
 pub(in crate::metadata) fn origin(id: u64) -> Vec<u8> {
     section(10).number(id).end()
+}
+
+/// The timestamp and log index at which a grant's history starts. From feature level 5.
+pub(in crate::metadata) fn history_start(id: u64) -> Vec<u8> {
+    section(11).number(id).end()
+}
+
+/// The [`Audience`] of a version. From feature level 5.
+pub(in crate::metadata) fn audience(bucket: &BucketName, key: &ObjectKey, version: u64) -> Vec<u8> {
+    section(12).terminated(bucket.as_str()).terminated(key.as_str()).number(version).end()
+}
+
+/// The ids of the grants that a user has hidden. Some may have ended. From feature level 5.
+pub(in crate::metadata) fn hidden_by(user: &UserName) -> Vec<u8> {
+    section(13).text(user.as_str()).end()
 }

@@ -193,6 +193,12 @@ impl Condition {
         matches!(self.key, Key::UserName | Key::SourceIp)
     }
 
+    pub(super) fn uses_user_name(&self) -> bool {
+        self.key == Key::UserName
+            || matches!(&self.test, Test::Text(patterns) | Test::TextIgnoringCase(patterns)
+                if patterns.iter().any(Pattern::has_user))
+    }
+
     /// Returns whether only a fixed set of users, a narrow network or a user's own prefix satisfies it.
     pub(super) fn limits_audience(&self) -> bool {
         let is_fixed = match (&self.key, &self.test) {

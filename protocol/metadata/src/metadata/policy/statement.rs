@@ -121,6 +121,12 @@ impl Statement {
             || self.objects.iter().chain(prefixes).any(Pattern::has_user)
     }
 
+    /// Returns whether its resources or conditions depend on the user's name.
+    pub(super) fn uses_user_name(&self) -> bool {
+        self.objects.iter().any(Pattern::has_user)
+            || self.conditions.iter().any(Condition::uses_user_name)
+    }
+
     /// Returns whether its conditions list the users whom it is meant for.
     pub(super) fn names_users_in_condition(&self) -> bool {
         self.conditions.iter().any(|it| it.key == Key::UserName && it.limits_audience())

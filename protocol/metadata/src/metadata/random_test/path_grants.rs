@@ -6,6 +6,8 @@ use serde::Serialize;
 
 use super::side_tables::names;
 use super::{BUCKETS, Generator};
+use crate::metadata::accounts::AccountOp;
+use crate::metadata::accounts::handover::Holding;
 use crate::metadata::path_grant::key_set::KeySet;
 use crate::metadata::path_grant::query::{below, path_of};
 use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
@@ -26,9 +28,23 @@ impl Generator {
         let existing = all(world);
         let bucket = self.object().bucket;
         let key = key(self.pick(&["a", "a/", "a/b", "c"]));
-        Op::from(match self.below(12) {
+        Op::from(match self.below(15) {
             0 => return Op::Setting(SettingOp::CreateHome),
             1 if !existing.is_empty() => PathGrantOp::Revoke { id: self.pick(&existing).id },
+            3 if !existing.is_empty() => {
+                PathGrantOp::Hide { id: self.pick(&existing).id, is_hidden: self.one_in(2) }
+            }
+            4 => {
+                let pins = query::pins(&world.map, None, 8).unwrap();
+                let pins = Holding::Pins(pins.iter().map(|pin| pin.root).collect());
+                let holding = self.pick(&[pins, Holding::Bucket(bucket)]);
+                return AccountOp::HandOver {
+                    user: self.user_name(),
+                    to: self.user_name(),
+                    holding,
+                }
+                .into();
+            }
             2 => {
                 let to = self.pick(&[None, Some("c/"), Some("")]).map(str::to_owned);
                 PathGrantOp::Follow { bucket, from: key, to }
@@ -75,6 +91,7 @@ pub(super) fn check(world: &World) {
             expected.insert(rows::predecessor(bucket, successor), encoded(&key.as_str()));
         }
         expected.insert(rows::grant(*id), encoded(grant));
+        expected.extend(grant.history_start.map(|it| (rows::history_start(*id), encoded(&it))));
         expected.extend(grant.inherited_origin.map(|origin| (rows::origin(*id), encoded(&origin))));
         assert_eq!(*path_by_origin.entry(grant.origin()).or_insert((bucket, key)), (bucket, key));
         expected.insert(rows::path(bucket, key.as_str()), encoded(&path));
@@ -99,7 +116,17 @@ pub(super) fn check(world: &World) {
     expected.extend(counts.into_iter().map(|(row, count)| (row, encoded(&count))));
     expected.extend(pairs.into_iter().map(|(row, pairs)| (row, encoded(&pairs))));
     expected.extend(sets.into_iter().map(|(row, keys)| (row, KeySet::encode(&keys))));
-    assert_eq!(stored(world, keys::table::PATH_GRANT), expected);
+    // These rows can outlast the grants, but not their version or user.
+    let mut found = stored(world, keys::table::PATH_GRANT);
+    for name in names() {
+        for version in world.versions(&name) {
+            found.remove(&rows::audience(&name.bucket, &name.key, version.version));
+        }
+    }
+    for user in query::users(&world.map, None, usize::MAX).unwrap() {
+        found.remove(&rows::hidden_by(&user.name));
+    }
+    assert_eq!(found, expected);
     check_homes(world);
 }
 

@@ -242,7 +242,7 @@ pub enum ShareRefusal {
     CannotGive { bucket: BucketName, access: Access },
     #[error("{0} has already shared this with that recipient; ask them or the owner to change it")]
     GivenByOther(UserName),
-    #[error("this is shared with all of group {0}, so one member cannot leave it; ask its owner")]
+    #[error("this is shared with all of group {0}, so one member cannot leave it; hide it instead")]
     GivenToGroup(GroupName),
     #[error("permission denied: what is shared with you in {bucket} does not allow this request")]
     NotShared { bucket: BucketName },

@@ -83,7 +83,7 @@ pub(in crate::metadata) fn deletion(bucket: &BucketName, key: &ObjectKey) -> Vec
 
 /// The prefix of a bucket's changes. The creation time keeps a later bucket of the same name from
 /// seeing them.
-pub(super) fn changes_in(bucket: &Bucket) -> Key {
+pub(in crate::metadata) fn changes_in(bucket: &Bucket) -> Key {
     section(3).terminated(bucket.name.as_str()).number(bucket.created.as_unix_millis())
 }
 

@@ -146,19 +146,20 @@ pub(super) fn covers(grant: &PathGrant, name: &ObjectName) -> bool {
 }
 
 impl View {
+    pub(super) fn receives(&self, user: &UserName, grant: &PathGrant) -> bool {
+        match &grant.recipient {
+            Recipient::User(recipient) => recipient == user,
+            Recipient::Group(group) => self.groups.get(group).is_some_and(|it| it.contains(user)),
+        }
+    }
+
     /// Returns whether a path grant gives access, and no rule denies it to the sender or the giver.
     pub(super) fn is_shared(&self, sender: Sender<'_>, name: &ObjectName, needed: Access) -> bool {
         let Some((user, bucket)) = sender.user.zip(self.buckets.get(&name.bucket)) else {
             return false;
         };
         let grants = self.path_grants.values().filter(|grant| {
-            let is_recipient = match &grant.recipient {
-                Recipient::User(recipient) => recipient == user,
-                Recipient::Group(group) => {
-                    self.groups.get(group).is_some_and(|it| it.contains(user))
-                }
-            };
-            is_recipient
+            self.receives(user, grant)
                 && covers(grant, name)
                 && grant.access >= needed
                 && !self.missing_grants.contains(&grant.id)

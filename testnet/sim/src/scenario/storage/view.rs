@@ -23,6 +23,7 @@ use protocol_metadata::metadata::{
     UserName, UserQuota, home, query, trash,
 };
 
+use super::checks::recipients::{Seen, editable};
 use super::policy::{Rule, rules_of};
 use super::timeline::Timeline;
 
@@ -93,6 +94,7 @@ pub(super) struct View {
     pub(super) path_grants: BTreeMap<u64, PathGrant>,
     /// The ids of the path grants whose file or folder is gone.
     pub(super) missing_grants: BTreeSet<u64>,
+    pub(super) seen: Seen,
     pub(super) homes: BTreeMap<UserName, BucketName>,
     pub(super) private_buckets: BTreeSet<BucketName>,
     /// The id of each webhook.
@@ -185,6 +187,7 @@ impl View {
             };
             view.buckets.insert(bucket, settings);
         }
+        view.seen = Seen::read(state, &view)?;
         Ok(view)
     }
 
@@ -273,6 +276,8 @@ pub(super) struct Times {
     /// When each object that awaits its purge was deleted, and under which period.
     pub(super) deleted: BTreeMap<ObjectName, (Duration, Duration)>,
     pub(super) timeline: Timeline,
+    /// Each version with the grants that let someone edit it while it was current.
+    pub(super) editable: BTreeSet<(u64, u64)>,
     /// When each upload was last in use. Parts of multipart uploads never are.
     pub(super) used: BTreeMap<OwnerId, Duration>,
     /// The uploads that a conversion replaced or created. They share a grace period by content.
@@ -294,6 +299,7 @@ impl Times {
         let mut next =
             Self { used: self.used.clone(), timeline: self.timeline.clone(), ..Self::default() };
         next.used.extend(before.uploads_in_use().into_iter().map(|upload| (upload, now)));
+        next.editable.extend(self.editable.iter().copied().chain(editable(after)));
         next.converted.clone_from(&self.converted);
         for (from, to) in conversions(before, after) {
             next.converted.extend([from, to]);

@@ -8,6 +8,7 @@ use protocol_base::limits::{
 
 use crate::metadata::access::Access;
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::name::UserName;
 use crate::metadata::path_grant::key_set::KeySet;
 use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
 use crate::metadata::path_grant::{PathGrant, Recipient, names, query};
@@ -65,7 +66,44 @@ impl Step<'_> {
         if let Some(origin) = &grant.inherited_origin {
             self.set(rows::origin(*id), origin)?;
         }
+        if let Some(start) = &grant.history_start {
+            self.set(rows::history_start(*id), start)?;
+        }
         Ok(self.set(rows::grant(*id), grant)?)
+    }
+
+    /// Makes `giver` the giver of all grants that one user gave in one bucket, with at most the
+    /// access `limit`. Their ids, names and histories stay.
+    pub(in crate::metadata::apply) fn pass_path_grants(
+        &mut self,
+        grants: Vec<PathGrant>,
+        giver: &UserName,
+        limit: Access,
+    ) -> Result<(), Stop> {
+        self.disable_path_grants(&grants)?;
+        let pairs: BTreeMap<_, _> =
+            grants.iter().map(|it| (GrantPair::of(it), &it.bucket)).collect();
+        for (pair, bucket) in pairs {
+            let row = rows::pairs(bucket, pair.recipient.user());
+            let mut counts = self.get::<PairCounts>(&row)?.unwrap_or_default();
+            let count = counts.remove(&pair).unwrap_or(0);
+            *counts.entry(GrantPair { giver: giver.clone(), ..pair }).or_default() += count;
+            self.set(row, &counts)?;
+        }
+        let mut present = Vec::new();
+        for old in grants {
+            self.delete(rows::given_by(&old.giver).number(old.id).end());
+            self.decrement(rows::giver_count(&old.giver))?;
+            self.set_flag(rows::given_by(giver).number(old.id).end());
+            let count = self.increment(rows::giver_count(giver))?;
+            check_count(&format!("shares by {giver}"), count, GIVEN_PATH_GRANTS_MAX)?;
+            let grant = PathGrant { giver: giver.clone(), access: old.access.min(limit), ..old };
+            self.set(rows::grant(grant.id), &grant)?;
+            if query::path_of(&self.draft, &grant)?.absence.is_none() {
+                present.push(grant);
+            }
+        }
+        self.enable_path_grants(&present)
     }
 
     /// Removes grants from every row, and the row of each path that has no others.
@@ -78,6 +116,9 @@ impl Step<'_> {
             self.delete(rows::grant(*id));
             if grant.inherited_origin.is_some() {
                 self.delete(rows::origin(*id));
+            }
+            if grant.history_start.is_some() {
+                self.delete(rows::history_start(*id));
             }
             self.delete(rows::named(recipient, name));
             self.delete(rows::given_by(giver).number(*id).end());

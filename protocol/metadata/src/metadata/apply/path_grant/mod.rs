@@ -1,11 +1,12 @@
 //! Applies [`PathGrantOp`], and removes the grants of a user or group that is being removed.
 
 mod follow;
+mod history;
 mod indexes;
 
 use core::slice;
 
-use protocol_base::limits::PATH_RECIPIENTS_MAX;
+use protocol_base::limits::{PATH_RECIPIENTS_MAX, RECEIVED_PATH_GRANTS_MAX};
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::access::Access;
@@ -29,6 +30,7 @@ impl Step<'_> {
                 Outcome::TokenCreated { id: self.set_path_grant(bucket, key, recipient, *access)? }
             }
             PathGrantOp::Revoke { id } => self.revoke_path_grant(*id)?,
+            PathGrantOp::Hide { id, is_hidden } => self.hide_path_grant(*id, *is_hidden)?,
             PathGrantOp::Follow { bucket, from, to } => {
                 return self.follow_shared_folder(bucket, from, to.as_deref());
             }
@@ -52,12 +54,16 @@ impl Step<'_> {
         let mut path = self.get::<SharedPath>(&row)?.unwrap_or_default();
         let existing = query::load(&self.draft, &path.ids)?;
         let inherited_origin = existing.first().map(PathGrant::origin);
+        let has_start = access == Access::Write && self.level()? >= FeatureLevel::RESILIENCE;
+        let history_start = has_start.then_some((self.at, self.index));
         let grant = if let Some(old) = existing.into_iter().find(|it| it.recipient == *recipient) {
             if !self.manages_path_grant(&old)? {
                 return Err(ShareRefusal::GivenByOther(old.giver).into());
             }
             self.remove_path_grants(slice::from_ref(&old))?;
-            PathGrant { access, giver, ..old }
+            let history_start =
+                if old.access == access { old.history_start } else { history_start };
+            PathGrant { access, giver, history_start, ..old }
         } else {
             self.check_share_target(bucket, &scope)?;
             check_count("shares of this file or folder", path.ids.len() + 1, PATH_RECIPIENTS_MAX)?;
@@ -72,6 +78,7 @@ impl Step<'_> {
                 name: String::new(),
                 named_at: self.index,
                 inherited_origin,
+                history_start,
             })?
         };
         path.ids.insert(grant.id);
@@ -138,10 +145,27 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
+    fn hide_path_grant(&mut self, id: u64, is_hidden: bool) -> Result<Outcome, Stop> {
+        self.require_resilience()?;
+        let user = self.require_user()?;
+        let recipients = query::recipients_for(&self.draft, &user)?;
+        let is_received = |grant: &PathGrant| recipients.contains(&grant.recipient);
+        let grant =
+            query::grant(&self.draft, id)?.filter(is_received).ok_or(ShareRefusal::NoGrant(id))?;
+        let mut others = query::hidden(&self.draft, &user)?;
+        others.retain(|origin, other| *origin != grant.origin() && is_received(other));
+        let ids: Vec<u64> =
+            others.values().map(|it| it.id).chain(is_hidden.then_some(id)).collect();
+        check_count("hidden shares", ids.len(), RECEIVED_PATH_GRANTS_MAX)?;
+        self.set_unless_empty(rows::hidden_by(&user), &ids, ids.is_empty())?;
+        Ok(Outcome::Done)
+    }
+
     /// Removes the grants that a user or group has received or given.
     pub(super) fn remove_path_grants_of(&mut self, party: &Recipient) -> Result<(), Stop> {
         let mut grants = query::of_recipient(&self.draft, party)?;
         if let Some(user) = party.user() {
+            self.delete(rows::hidden_by(user));
             // Nobody shares with themselves, so no grant is listed twice.
             grants.extend(query::of_giver(&self.draft, user)?);
         }

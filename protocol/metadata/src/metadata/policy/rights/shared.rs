@@ -1,15 +1,16 @@
 //! What a requester may do through path grants: the files and folders that others shared with them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Rights;
 use crate::metadata::access::Access;
 use crate::metadata::accounts::query::groups_of;
 use crate::metadata::name::UserName;
-use crate::metadata::path_grant::Recipient;
 use crate::metadata::path_grant::key_set::KeySet;
 use crate::metadata::path_grant::query::giver_access;
-use crate::metadata::path_grant::rows::{self, PairCounts};
+use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
+use crate::metadata::path_grant::{PathGrant, Recipient};
 use crate::metadata::policy::operation::Fact;
 use crate::metadata::policy::{Action, Operation};
 use crate::metadata::principal::Principal;
@@ -23,6 +24,7 @@ const CHECKED_GIVERS_MAX: usize = 2;
 /// The keys that one giver has shared with the requester, or with one of the requester's groups.
 #[derive(Clone, Debug)]
 pub(super) struct SharedKeys {
+    pair: GrantPair,
     keys: KeySet,
     /// The giver's own access to the bucket.
     limit: Access,
@@ -54,7 +56,7 @@ impl Rights {
                 && let Some(limit) = giver_access(source, &self.bucket, &pair.giver)?
             {
                 let giver = self.giver_rights(source, &pair.giver)?;
-                self.shares.push(SharedKeys { keys, limit, giver });
+                self.shares.push(SharedKeys { pair, keys, limit, giver });
             }
         }
         Ok(self)
@@ -139,6 +141,53 @@ impl Rights {
     pub(in crate::metadata) fn edits_by_share(&self, key: &str) -> bool {
         self.is_shared(key, Access::Write)
             && !self.allows(&Operation::on_object(Action::DeleteObjectVersion, key))
+    }
+
+    /// Returns whether only a share lets the requester read the earlier versions of a key.
+    pub(in crate::metadata) fn reads_history_by_share(&self, key: &str) -> bool {
+        let read = Operation::on_object(Action::GetObjectVersion, key);
+        self.base_access().is_none()
+            && self.is_shared(key, Access::Write)
+            && !self.is_allowed_by_policy(&Operation { existing_tags: Fact::Unknown, ..read })
+    }
+
+    /// Returns whether a grant in this bucket gives the requester write access.
+    pub(in crate::metadata) fn edits_through(&self, grant: &PathGrant) -> bool {
+        let pair = GrantPair::of(grant);
+        self.shares.iter().any(|it| it.pair == pair && it.limit.min(grant.access) == Access::Write)
+    }
+
+    /// Returns the rights without the files and folders that the requester has hidden.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn without_hidden(mut self, hidden: &BTreeMap<u64, PathGrant>) -> Self {
+        let in_bucket = hidden.values().filter(|grant| grant.bucket == self.bucket.name);
+        let paths: BTreeSet<&str> = in_bucket.map(|grant| grant.key.as_str()).collect();
+        if !paths.is_empty() {
+            let shown = self.shares.into_iter().filter_map(|shared| {
+                let keys = shared.keys.filtered(|key| !paths.contains(key))?;
+                Some(SharedKeys { keys, ..shared })
+            });
+            self.shares = shown.collect();
+        }
+        self
+    }
+
+    /// Returns whether every Deny that can bind a share or link binds both givers alike.
+    pub(in crate::metadata) fn is_denied_like(&self, other: &Self) -> bool {
+        let mut denials = self.statements().filter(|it| {
+            it.is_deny
+                && Action::ALL.iter().any(|one| it.has(*one) && needed_access(*one).is_some())
+        });
+        denials.all(|it| match (self.is_meant_by(it), other.is_meant_by(it)) {
+            (true, true) => !it.uses_user_name(),
+            (binds_self, binds_other) => binds_self == binds_other,
+        })
+    }
+
+    /// Returns whether the policy may allow the requester something.
+    pub(in crate::metadata) fn has_allow(&self) -> bool {
+        self.allowing().next().is_some()
     }
 
     /// Returns how many times one check can evaluate the policy.

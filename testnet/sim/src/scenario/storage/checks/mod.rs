@@ -11,9 +11,11 @@ pub(super) mod options;
 mod path_grants;
 mod permissions;
 mod quotas;
+pub(super) mod recipients;
 mod removals;
 mod settings;
 mod shares;
+mod states;
 pub(super) mod trash;
 
 use std::time::Duration;
@@ -50,6 +52,8 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, files::links),
     (Property::Permitted, path_grants::check),
     (Property::Permitted, path_grants::homes),
+    (Property::Permitted, recipients::check),
+    (Property::Permitted, recipients::handovers),
     (Property::Quota, quotas::buckets),
     (Property::Quota, quotas::users),
 ];

@@ -9,6 +9,7 @@ use protocol_metadata::metadata::{Access, ObjectName, Op, UserName};
 
 use super::Change;
 use super::files::changes_hands;
+use super::recipients::is_handed_over;
 use crate::scenario::storage::policy::covers;
 use crate::scenario::storage::view::View;
 
@@ -65,7 +66,8 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
                 new.is_folder() || before.all_versions().any(|(name, _)| covers(new, name));
             let is_reduced = has_moved && may_meet_history && new.access == Access::Read;
             let is_same = (old.access == new.access || is_reduced) && old.giver == new.giver;
-            let may_change = is_requested(change, new) && is_manager(change, old);
+            let may_change = (is_requested(change, new) && is_manager(change, old))
+                || is_handed_over(change, &old.bucket, &old.giver);
             let is_resumed = before.missing_grants.contains(&old.id) && !is_missing;
             let is_led =
                 destination(change, old) == Some(new.key.as_str()) || may_return(change, old, new);
@@ -100,6 +102,7 @@ fn may_end(change: &Change<'_>, old: &PathGrant) -> bool {
     is_revoked
         || is_replaced
         || is_merged
+        || is_handed_over(change, &old.bucket, &old.giver)
         || (changes_hands(change, &old.bucket, old.key.as_str()) && !is_own_past(change, old))
         || is_folder_moved(change, old)
         || !has_parties(after, old)

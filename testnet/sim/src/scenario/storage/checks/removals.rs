@@ -1,5 +1,6 @@
 //! Nothing disappears unless a user asked for it or a deadline passed.
 
+use protocol_metadata::metadata::accounts::{AccountOp, LoginOp};
 use protocol_metadata::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, BucketName, ObjectKey, ObjectName, Op, QuotaOp};
@@ -135,8 +136,11 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
 /// Only unpinning removes a pin.
 pub(super) fn pins(change: &Change<'_>) -> Result<(), String> {
     for old in &change.before.pins {
-        let stays =
-            change.after.pins.iter().any(|pin| pin.root == old.root && pin.user == old.user);
+        let has_it =
+            |user| change.after.pins.iter().any(|it| it.root == old.root && it.user == user);
+        let stays = has_it(old.user.clone())
+            || matches!(&change.command.op, Op::Login(LoginOp::Account(AccountOp::HandOver { user, to, .. }))
+                if *user == old.user && has_it(to.clone()));
         if !stays && change.command.op != (Op::Unpin { root: old.root }) {
             return Err(format!("the pin of {} by {} disappeared", old.root, old.user));
         }

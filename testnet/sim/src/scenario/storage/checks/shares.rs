@@ -4,6 +4,7 @@ use protocol_metadata::metadata::policy::PublicAccessBlock;
 use protocol_metadata::metadata::share::{Scope, Share, ShareOp, Volume};
 use protocol_metadata::metadata::{ObjectName, Op};
 
+use super::recipients::is_handed_over;
 use super::{Change, files};
 use crate::scenario::storage::policy::Sender;
 
@@ -19,7 +20,12 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
             return Err(format!("{new:?} outlived its bucket or creator"));
         }
         let is_upload = matches!(change.command.op, Op::Share(ShareOp::Receive { id: target, .. } | ShareOp::ReceiveWithMetadata { id: target, .. }) if target == *id);
-        match before.shares.get(id) {
+        let mut old = before.shares.get(id).cloned();
+        if let Some(old) = old.as_mut().filter(|it| is_handed_over(change, &it.bucket, &it.creator))
+        {
+            old.creator.clone_from(&new.creator);
+        }
+        match &old {
             None if !may_begin(change, new) => return Err(format!("{new:?} is not permitted")),
             Some(old) if old != new && !is_upload && !files::has_followed(change, old, new) => {
                 return Err(format!("{old:?} changed"));
@@ -59,6 +65,7 @@ fn may_end(change: &Change<'_>, share: &Share) -> bool {
             || before.buckets.get(&share.bucket).is_some_and(|it| it.record.owner == *user)
     });
     (command.op == Op::Share(ShareOp::Revoke { id: share.id }) && may_revoke)
+        || is_handed_over(change, &share.bucket, &share.creator)
         || (change.is_purge() && share.expires.is_some())
         || !after.buckets.contains_key(&share.bucket)
         || !after.users.contains_key(&share.creator)

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use node_services::meta::Freshness;
 use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::accounts::AccountOp;
+use protocol_metadata::metadata::accounts::handover::Holding;
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::share::ShareOp;
@@ -57,6 +59,27 @@ pub(super) async fn set_path_grant(mut client: Client) -> Result<(), Fault> {
 pub(super) async fn revoke_path_grant(mut client: Client) -> Result<(), Fault> {
     let (grant, _) = pick_grant(&mut client)?;
     client.send(&grant.bucket, Access::Manage, PathGrantOp::Revoke { id: grant.id }.into()).await
+}
+
+pub(super) async fn hide_path_grant(mut client: Client) -> Result<(), Fault> {
+    let (grant, _) = pick_grant(&mut client)?;
+    let view = Arc::clone(&client.view);
+    let user = client.pick(view.users.keys().filter(|it| view.receives(it, &grant)))?;
+    let op = PathGrantOp::Hide { id: grant.id, is_hidden: !client.one_in(3) };
+    client.commit(Actor::User(user.clone()), op.into(), None).await.map(drop)
+}
+
+/// Runs one step of a handover, which is then interrupted.
+pub(super) async fn hand_over(mut client: Client) -> Result<(), Fault> {
+    let view = Arc::clone(&client.view);
+    let grants =
+        view.path_grants.values().map(|it| (&it.giver, Holding::Bucket(it.bucket.clone())));
+    let links = view.shares.values().map(|it| (&it.creator, Holding::Bucket(it.bucket.clone())));
+    let pins = view.pins.iter().map(|it| (&it.user, Holding::Pins(vec![it.root])));
+    let (user, holding) =
+        client.pick(grants.chain(links).chain(pins).filter(|(user, _)| !view.is_admin(user)))?;
+    let op = AccountOp::HandOver { user: user.clone(), to: client.user()?, holding };
+    client.commit(Actor::User(UserName::admin()), op.into(), None).await.map(drop)
 }
 
 /// Reads and changes a shared file as a recipient, who may not be allowed to.
