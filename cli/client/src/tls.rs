@@ -1,8 +1,9 @@
 //! TLS for `https://` endpoints: trust roots, certificate verification and error messages.
 
 use std::error::Error;
+use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::{fs, io};
 
 use protocol_base::{Fault, Kind};
@@ -15,35 +16,41 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
-use crate::trust::{Trust, is_public_name};
+use crate::trust::{ClusterRoot, Trust, is_public_name};
 
-/// Builds a configuration that verifies servers against `trust`.
-pub(crate) fn config(trust: &Trust) -> Result<ClientConfig, Fault> {
-    let mut trusted = match &trust.ca_cert {
-        Some(path) => file_roots(path)?,
-        None if trust.cluster_ca.is_some() => Vec::new(),
-        None => system_roots()?,
-    };
-    trusted.extend(trust.cluster_ca.iter().map(|root| root.0.clone()));
-    let public = (trust.ca_cert.is_none() && trust.cluster_ca.is_some()).then(OnceLock::new);
-    let verifier = Verifier { webpki: webpki_verifier(&trusted)?, trusted, public };
+/// Builds a configuration that verifies servers with `verifier`.
+pub(crate) fn config(verifier: Arc<Verifier>) -> Result<ClientConfig, Fault> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| setup_failed(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_custom_certificate_verifier(verifier)
         .with_no_client_auth())
 }
 
 fn webpki_verifier(
     trusted: &[CertificateDer<'static>],
+    has_name_constraints: bool,
 ) -> Result<Arc<WebPkiServerVerifier>, Fault> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
+    for root in &mut roots.roots {
+        root.name_constraints.take_if(|_| !has_name_constraints);
+    }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
     builder.build().map_err(|error| setup_failed(&error))
+}
+
+fn is_private_address(name: &ServerName<'_>) -> bool {
+    match name.to_str().parse::<IpAddr>() {
+        Ok(IpAddr::V4(ip)) => {
+            ip.is_private() || ip.is_loopback() || matches!(ip.octets(), [100, 64..=127, ..])
+        }
+        Ok(IpAddr::V6(ip)) => ip.is_loopback() || ip.is_unique_local(),
+        Err(_) => false,
+    }
 }
 
 fn setup_failed(error: &dyn Error) -> Fault {
@@ -82,19 +89,87 @@ fn system_roots() -> Result<Vec<CertificateDer<'static>>, Fault> {
 ///
 /// `openssl req -x509` marks self-signed certificates as CAs, and WebPKI alone rejects those.
 #[derive(Debug)]
-struct Verifier {
-    webpki: Arc<WebPkiServerVerifier>,
+pub(crate) struct Verifier {
+    roots: Mutex<Roots>,
+    /// The roots besides that of the cluster.
     trusted: Vec<CertificateDer<'static>>,
     /// The system's roots as a supplement to a cluster's root, loaded on first use.
     public: Option<OnceLock<Option<Arc<WebPkiServerVerifier>>>>,
 }
 
+/// The part of a [`Verifier`] that changes when the cluster replaces its CA.
+#[derive(Debug)]
+struct Roots {
+    webpki: Arc<WebPkiServerVerifier>,
+    cluster: Option<ClusterRoot>,
+    /// Another root that ended a chain from `cluster`. Anyone can append one, so it is only a hint.
+    announced: Option<ClusterRoot>,
+}
+
+impl Roots {
+    fn new(
+        others: &[CertificateDer<'static>],
+        cluster: Option<ClusterRoot>,
+    ) -> Result<Self, Fault> {
+        let all: Vec<_> = others.iter().chain(cluster.iter().map(|it| &it.0)).cloned().collect();
+        Ok(Self { webpki: webpki_verifier(&all, true)?, cluster, announced: None })
+    }
+}
+
 impl Verifier {
+    pub(crate) fn new(trust: &Trust) -> Result<Self, Fault> {
+        let trusted = match &trust.ca_cert {
+            Some(path) => file_roots(path)?,
+            None if trust.cluster_ca.is_some() => Vec::new(),
+            None => system_roots()?,
+        };
+        let public = (trust.ca_cert.is_none() && trust.cluster_ca.is_some()).then(OnceLock::new);
+        let roots = Mutex::new(Roots::new(&trusted, trust.cluster_ca.clone())?);
+        Ok(Self { roots, trusted, public })
+    }
+
+    fn roots(&self) -> MutexGuard<'_, Roots> {
+        self.roots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the cluster's trusted root and its claimed successor, once for each announcement.
+    pub(crate) fn take_announcement(&self) -> Option<(ClusterRoot, ClusterRoot)> {
+        let mut roots = self.roots();
+        let announced = roots.announced.take()?;
+        Some((roots.cluster.clone()?, announced))
+    }
+
+    /// Makes later connections trust `root` instead of the cluster's previous one.
+    pub(crate) fn switch_to(&self, root: ClusterRoot) -> Result<(), Fault> {
+        *self.roots() = Roots::new(&self.trusted, Some(root))?;
+        Ok(())
+    }
+
+    /// Verifies a chain in which the cluster's trusted root vouches for a successor.
+    fn verify_successor(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Option<ServerCertVerified> {
+        let [_, .., last] = intermediates else { return None };
+        let mut roots = self.roots();
+        let old = roots.cluster.clone().filter(|root| root.0.as_ref() != last.as_ref())?;
+        // A connection to an address gets all of the peer's names, and the successor may have added some.
+        // Every root permits private addresses, so skipping its constraints there grants nothing.
+        let webpki = webpki_verifier(&[old.0], !is_private_address(name)).ok()?;
+        let verified =
+            webpki.verify_server_cert(certificate, intermediates, name, &[], now).ok()?;
+        roots.announced = Some(ClusterRoot(last.clone().into_owned()));
+        Some(verified)
+    }
+
     /// Returns the system's roots if they may vouch for `name`. They can include the root of another
     /// cluster, which covers the same private addresses.
     fn public_roots(&self, name: &ServerName<'_>) -> Option<&WebPkiServerVerifier> {
         let public = self.public.as_ref().filter(|_| is_public_name(&name.to_str()))?;
-        public.get_or_init(|| webpki_verifier(&system_roots().ok()?).ok()).as_deref()
+        public.get_or_init(|| webpki_verifier(&system_roots().ok()?, true).ok()).as_deref()
     }
 }
 
@@ -107,12 +182,17 @@ impl ServerCertVerifier for Verifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        match self.webpki.verify_server_cert(certificate, intermediates, name, ocsp, now) {
+        if let Some(verified) = self.verify_successor(certificate, intermediates, name, now) {
+            return Ok(verified);
+        }
+        let roots = self.roots();
+        match roots.webpki.verify_server_cert(certificate, intermediates, name, ocsp, now) {
             // WebPKI reports this only after the validity period has passed its check.
             Err(rustls::Error::InvalidCertificate(CertificateError::Other(error)))
                 if format!("{error:?}").contains("CaUsedAsEndEntity") =>
             {
-                if !self.trusted.iter().any(|root| root.as_ref() == certificate.as_ref()) {
+                let mut trusted = self.trusted.iter().chain(roots.cluster.iter().map(|it| &it.0));
+                if !trusted.any(|root| root.as_ref() == certificate.as_ref()) {
                     return Err(CertificateError::UnknownIssuer.into());
                 }
                 verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
@@ -132,7 +212,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.webpki.verify_tls12_signature(message, certificate, signature)
+        self.roots().webpki.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -141,11 +221,11 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.webpki.verify_tls13_signature(message, certificate, signature)
+        self.roots().webpki.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.roots().webpki.supported_verify_schemes()
     }
 }
 

@@ -18,7 +18,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::access::role;
-use super::{ca, secret};
+use super::{account_state, ca, secret};
 use crate::args::{AccountCommand, SessionCommand};
 
 pub(super) async fn run(
@@ -34,13 +34,22 @@ pub(super) async fn run(
             };
             show(&read(endpoints, &name).await?, json)
         }
-        AccountCommand::Passwd { name: Some(name), remove: true } => {
+        AccountCommand::Passwd { name: Some(name), remove: true, revoke_keys } => {
             let path = format!("users/{}/password", segment(name));
             let operation = format!("remove the password of {name}");
             ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
-            done(name, &format!("removed the password of {name}"), json)
+            done(name, &format!("removed the password of {name}"), json)?;
+            Ok(account_state::after_password_change(endpoints, name, *revoke_keys).await?)
         }
-        AccountCommand::Passwd { name, .. } => set_password(endpoints, name.as_deref(), json).await,
+        AccountCommand::Passwd { name, revoke_keys, .. } => {
+            set_password(endpoints, name.as_deref(), *revoke_keys, json).await
+        }
+        AccountCommand::Disable { name } => {
+            account_state::change(endpoints, name, "disable", json).await
+        }
+        AccountCommand::Enable { name } => {
+            account_state::change(endpoints, name, "enable", json).await
+        }
         AccountCommand::Invite { name, revoke: true, .. } => {
             let path = format!("users/{}/invitation", segment(name));
             let operation = format!("revoke the invitation of {name}");
@@ -84,12 +93,15 @@ fn show(account: &Account, json: bool) -> Result<(), Failure> {
         ("password", or_none("set ", account.password_changed.as_ref())),
         ("invitation", or_none("expires ", account.invitation_expires.as_ref())),
         ("groups", or_none("", Some(&groups).filter(|groups| !groups.is_empty()))),
+        ("name", or_none("", account.user.display_name.as_ref())),
+        ("state", account_state::describe(&account.user).to_owned()),
     ])
 }
 
 async fn set_password(
     endpoints: &Endpoints,
     name: Option<&str>,
+    revoke_keys: bool,
     json: bool,
 ) -> Result<(), Failure> {
     let caller = whoami(endpoints).await?;
@@ -107,7 +119,8 @@ async fn set_password(
     let path = format!("users/{}/password", segment(name));
     let request = ApiRequest::write(Method::PUT, path, format!("set the password of {name}"));
     request.with_password().json(&body).execute(endpoints).await?;
-    done(name, &format!("set the password of {name} and ended their browser sessions"), json)
+    done(name, &format!("set the password of {name} and ended their browser sessions"), json)?;
+    Ok(account_state::after_password_change(endpoints, name, revoke_keys).await?)
 }
 
 async fn invite(
@@ -122,8 +135,9 @@ async fn invite(
     let link: InvitationLink = request.json(&body).send(endpoints).await?;
     let base = link_base(endpoints).await;
     let url = format!("{}{}", base_text(&base), link.path.0);
-    if let Some(page) = Box::pin(ca::trust_page(endpoints, &base)).await {
-        output::warning(&format!("on a new device, {name} must first trust the cluster at {page}"));
+    output::warning(&cli_base::reach::note(&base));
+    if let Some(steps) = Box::pin(ca::trust_instructions(endpoints, &base)).await {
+        output::warning(&format!("send this too: on a new device, {name} must first {steps}"));
     }
     if json {
         let (user, expires) = (link.invitation.user, link.invitation.expires);

@@ -56,6 +56,12 @@ pub(crate) async fn run(
     let saved = if force { partial.persist(path) } else { partial.persist_noclobber(path) };
     let bytes = saved.map_err(|error| failed(error.error))?.metadata().map_err(failed)?.len();
     platform::sync_directory_strictly(directory).map_err(failed)?;
+    if secret.is_none() && endpoints.root().await.is_ok() {
+        output::warning(
+            "this backup holds the key of the cluster's CA, which can impersonate any private address to the devices that trust it. \
+             Encrypt backups with --encryption-key-file. If someone else gets this one, run `shoal cluster ca --replace`",
+        );
+    }
     let BackupHeader { cluster, name, index, .. } = header;
     if json {
         let (file, cluster) = (path.to_string_lossy(), cluster.to_string());

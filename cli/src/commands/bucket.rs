@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::args::{BucketCommand, BucketSettings};
-use crate::commands::{bucket_settings, class, contents, list};
+use crate::commands::{bucket_settings, class, contents, handover, list};
 
 pub(crate) async fn run(
     endpoints: &Endpoints,
@@ -31,7 +31,12 @@ pub(crate) async fn run(
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
-            apply(endpoints, request(Method::PATCH, name, "change"), settings, json).await
+            let given = match settings.owner {
+                Some(_) => handover::given_by_owner(endpoints, name).await?,
+                None => Vec::new(),
+            };
+            apply(endpoints, request(Method::PATCH, name, "change"), settings, json).await?;
+            Ok(handover::report_stopped(endpoints, &given).await?)
         }
         BucketCommand::Classes { class } => class::list(endpoints, *class, json).await,
         BucketCommand::Wait { name, timeout } => class::wait(endpoints, name, *timeout, json).await,
@@ -152,7 +157,7 @@ fn describe(
         "suspended" => {
             "suspended: a write or a delete replaces the version written since the suspension, and keeps older ones"
         }
-        "" => "unknown: the peer runs an older version",
+        "" => "unknown: the peer runs an older version, or a policy hides the mode",
         other => other,
     };
     let yes_no = |applies: bool, detail: &str| {

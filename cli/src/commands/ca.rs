@@ -17,11 +17,11 @@ use crate::args::CaArgs;
 
 pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Result<(), Failure> {
     let mut root = endpoints.root().await?;
-    // After a replacement, this client no longer trusts the peers.
+    // After a replacement, this client may no longer trust the peers.
     let base = https_base(endpoints).await;
     if args.replace {
         if !args.yes {
-            confirm("every device will have to trust the new root, and log in again").await?;
+            confirm("every browser and app will have to trust the new root").await?;
         }
         root = replace(endpoints).await?;
     }
@@ -31,9 +31,7 @@ pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Res
         output::json(&json!({ "pem": root.pem(), "fingerprint": fingerprint, "link": link }))
     } else if args.replace {
         output::line(&format!("replaced the CA; peers switch to {fingerprint} within seconds"))?;
-        link.map_or(Ok(()), |link| {
-            output::line(&format!("on other computers: shoal login '{link}'"))
-        })
+        link.map_or(Ok(()), |link| output::line(&format!("for a new login: shoal login '{link}'")))
     } else if args.link {
         let detail = "no peer reports an https:// endpoint; start one with --tls auto";
         output::line(&link.ok_or_else(|| Fault::new(Kind::NotFound, detail))?)
@@ -61,14 +59,22 @@ async fn replace(endpoints: &Endpoints) -> Result<ClusterRoot, Fault> {
     let created: RootCertificate = request.send(endpoints).await?;
     let root = ClusterRoot::from_pem(created.pem.as_bytes())
         .ok_or_else(|| Fault::new(Kind::Internal, "the peer returned an invalid certificate"))?;
+    output::warning(match created.overlap_ends_ms {
+        Some(_) => {
+            "on every device, remove the old root and trust the new one. A saved login follows by itself if it connects within 90 days. Any ACME keys are being replaced and revoked; check with `shoal doctor`"
+        }
+        None => {
+            "below feature level 5, every saved login must be repeated, and any ACME keys stay valid; to revoke those, run `shoal cluster upgrade` and replace the CA again"
+        }
+    });
     if endpoints.trust().cluster_ca.is_some() && endpoints.last_used().is_https() {
         profile::update_used(endpoints, |saved| saved.cluster_ca = Some(root.clone()));
     }
     Ok(root)
 }
 
-/// Returns the page that installs the cluster's root, if a browser needs that root to open `base`.
-pub(super) async fn trust_page(endpoints: &Endpoints, base: &Url) -> Option<String> {
+/// Says where to get the cluster's root and how to check it, if a browser needs it to open `base`.
+pub(super) async fn trust_instructions(endpoints: &Endpoints, base: &Url) -> Option<String> {
     let host = base.host_str().filter(|_| base.scheme() == "https")?;
     let port = base.port_or_known_default()?;
     let covers =
@@ -79,5 +85,14 @@ pub(super) async fn trust_page(endpoints: &Endpoints, base: &Url) -> Option<Stri
             && (!is_public_name(host) || peer.tls_names.iter().any(covers))
     };
     let details = status::fetch(endpoints).await.ok()?.status.peer_details;
-    details.values().any(uses_own_ca).then(|| format!("http://{host}:{port}/trust"))
+    if !details.values().any(uses_own_ca) {
+        return None;
+    }
+    let fingerprint = match endpoints.root().await {
+        Ok(root) => root.fingerprint(),
+        Err(_) => "the one that `shoal cluster ca --fingerprint` prints".to_owned(),
+    };
+    Some(format!(
+        "trust the cluster at http://{host}:{port}/trust and check that the certificate's SHA-256 fingerprint is {fingerprint}"
+    ))
 }

@@ -23,13 +23,17 @@ struct TlsProxy {
 
 impl TlsProxy {
     fn start(peer: &FakePeer, (certificate, key): &(Certificate, KeyPair)) -> Self {
+        Self::with_chain(peer, &[certificate], key)
+    }
+
+    fn with_chain(peer: &FakePeer, chain: &[&Certificate], key: &KeyPair) -> Self {
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let config = rustls::ServerConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
             .with_single_cert(
-                vec![certificate.der().clone()],
+                chain.iter().map(|certificate| certificate.der().clone()).collect(),
                 PrivateKeyDer::Pkcs8(key.serialize_der().into()),
             )
             .unwrap();
@@ -163,6 +167,14 @@ fn a_login_link_sends_credentials_only_to_a_server_under_its_root() {
 
     assert_exit(&log_in(&good, &own.0), 0, "");
     assert_eq!(text(&shoal(&[], &["cluster", "ca"], home.path())), own.0.pem());
+
+    // A root that only ends the chain does not become the successor.
+    let (leaf, key) = signed_by(&own);
+    let appended = TlsProxy::with_chain(&peer, &[&leaf, &own.0, &other.0], &key);
+    assert_exit(&log_in(&appended, &own.0), 0, "");
+    for _ in 0..2 {
+        assert_exit(&shoal(&[], &["cluster", "ca"], home.path()), 0, "");
+    }
 }
 
 #[test]

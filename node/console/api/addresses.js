@@ -121,6 +121,11 @@ export function trustUrl() {
   return usesOwnCa() ? `http://${hostname}:${port || 443}/trust` : undefined;
 }
 
+/** The trust page is not authenticated, so its visitor must compare this with the download. */
+export function rootFingerprint() {
+  return endpoints?.ca_fingerprint ?? "";
+}
+
 /** The argument of `shoal login`. */
 export function loginLink() {
   return usesOwnCa() ? `${linkOrigin()}/#ca=${endpoints?.ca_fingerprint}` : linkOrigin();

@@ -158,6 +158,23 @@ async fn rules_set_through_s3_select_signed_events() {
 }
 
 #[tokio::test]
+async fn a_form_upload_is_a_post_and_still_reaches_a_rule_for_puts() {
+    let ((daemon, s3), receiver) = (start(&[]).await, Receiver::start().await);
+    create(&daemon, "hook", &receiver.url("/ok")).await;
+    for event in ["Post", "*", "Put"] {
+        let queue = format!(
+            "<QueueConfiguration><Queue>arn:shoal:sqs::hook:webhook</Queue>\
+             <Event>s3:ObjectCreated:{event}</Event></QueueConfiguration>"
+        );
+        s3.request("PUT /box?notification=").body(configuration(&queue)).expect(200).await;
+        s3.form("box", &[("key", "form")], "text").expect(204).await;
+        s3.put("box/plain", "text").await;
+    }
+    let expected = ["Post form", "Post form", "Put plain", "Put form", "Put plain"];
+    assert_eq!(receiver.events(5).await, expected.map(|it| format!("ObjectCreated:{it}")));
+}
+
+#[tokio::test]
 async fn native_and_webdav_writes_arrive_while_another_webhook_hangs() {
     let ((daemon, _), receiver) = (start(&[]).await, Receiver::start().await);
     create(&daemon, "hangs", &receiver.url("/hangs")).await;

@@ -157,6 +157,29 @@ async fn a_deny_binds_the_native_api_search_links_and_cids() {
 }
 
 #[tokio::test]
+async fn a_bucket_summary_shows_no_denied_setting() {
+    let (daemon, s3) = start(&[]).await;
+    let headers = [("x-amz-bucket-object-lock-enabled", "true"), ("x-amz-acl", "public-read")];
+    s3.with("PUT /vault", &headers).expect(200).await;
+    let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule>\
+        <DefaultRetention><Mode>GOVERNANCE</Mode><Days>2</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    s3.request("PUT /vault?object-lock=").body(lock).expect(200).await;
+    let parts = ["governance", r#""object_lock":true"#, r#""public_read":true"#, "enabled"];
+    for (actions, expected) in [
+        ("GetBucketObjectLockConfiguration", [false, false, true, true]),
+        ("GetBucketAcl", [true, true, false, true]),
+        ("*", [false; 4]),
+    ] {
+        s3.put_policy("vault", &[deny("*", actions, "vault")]).expect(204).await;
+        for line in ["GET /api/v1/buckets/vault", "GET /api/v1/buckets"] {
+            let body = daemon.admin(line).expect(200).await.body;
+            assert_eq!(parts.map(|part| body.contains(part)), expected, "{actions}: {body}");
+        }
+    }
+    assert!(daemon.admin("GET /api/v1/cluster/exposure").expect(200).await.body.contains("vault"));
+}
+
+#[tokio::test]
 async fn reading_an_object_shows_no_denied_tags_or_lock() {
     let (daemon, s3) = start(&[]).await;
     s3.with("PUT /vault", &[("x-amz-bucket-object-lock-enabled", "true")]).expect(200).await;

@@ -140,6 +140,26 @@ fn both_apis_have_a_certificate_for_the_clusters_names() {
 }
 
 #[test]
+fn every_configured_name_is_covered_or_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = [
+        "--cluster=reef",
+        "--s3-domain=s3.reef.local",
+        "--website-domain=www.reef.local,sites.test",
+    ];
+    let peer = HttpsPeer::start(dir.path(), &flags);
+    for name in ["box.localhost", "s3.reef.local", "my.box.s3.reef.local", "box.www.reef.local"] {
+        peer.handshake(name).expect(name);
+    }
+    peer.daemon.wait_for("does not cover sites.test");
+    peer.handshake("files.reef.local").unwrap_err();
+    peer.retry("PATCH /api/v1/cluster/options", r#"{"url": "https://files.reef.local"}"#);
+    peer.daemon.wait_until("the URL's name", || peer.handshake("files.reef.local").is_ok());
+    peer.retry("PATCH /api/v1/cluster/options", r#"{"url": "https://nas.test"}"#);
+    peer.daemon.wait_for("does not cover nas.test");
+}
+
+#[test]
 fn plain_http_serves_only_the_trust_page_and_its_files() {
     let dir = tempfile::tempdir().unwrap();
     let peer = HttpsPeer::start(dir.path(), &[]);
@@ -212,7 +232,11 @@ fn a_name_outside_the_constraints_is_reported_until_the_root_is_replaced() {
     });
 
     founder.replace_root();
-    joiner.daemon.wait_until("the old root to fail", || joiner.handshake("localhost").is_err());
+    joiner
+        .daemon
+        .wait_until("the new root", || chain(&joiner.connect()).last() == Some(&founder.root));
+    // The old root vouches for the new one, but only within its own constraints.
+    joiner.handshake(NAME).unwrap_err();
     joiner.root.clone_from(&founder.root);
     for peer in [&founder, &joiner] {
         assert!(peer.retry("GET /metrics", "").contains("\nshoal_tls_problems 0\n"));

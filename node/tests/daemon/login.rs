@@ -82,7 +82,7 @@ fn login_link(daemon: &Daemon) -> String {
 }
 
 #[test]
-fn a_login_link_is_trusted_until_the_ca_is_replaced() {
+fn saved_logins_follow_a_replaced_ca_but_its_link_ends() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), "true", &["--tls", "auto"]);
     let link = login_link(&daemon);
@@ -92,14 +92,32 @@ fn a_login_link_is_trusted_until_the_ca_is_replaced() {
     other.log_in(&daemon, &link, 1);
     assert_eq!(admin.retry(&daemon, "cluster ca --link"), link);
     let page = format!("http://{}/trust", address(&daemon));
+    let fingerprint = link.split_once("#ca=").unwrap().1;
     daemon.wait_until("the trust page in an invitation", || {
-        String::from_utf8_lossy(&admin.run("user invite admin").stderr).contains(&page)
+        let notice = String::from_utf8(admin.run("user invite admin").stderr).unwrap();
+        notice.contains(&page) && notice.contains(fingerprint)
     });
+    let backup = String::from_utf8(admin.run("cluster backup plain").stderr).unwrap();
+    assert!(backup.contains("shoal cluster ca --replace"), "{backup}");
+
+    // The other laptop misses two replacements, of which the second adds a name.
+    admin.retry(&daemon, "cluster ca --replace --yes");
+    let ticket = admin.retry(&daemon, "cluster invite");
+    let shed_dir = tempfile::tempdir().unwrap();
+    let flags = ["--tls=auto", "--tls-name=nas.test", "--join", &ticket];
+    let _shed = Daemon::start(shed_dir.path(), "true", &flags);
+    daemon
+        .wait_until("the new name", || admin.json(&daemon, "top").to_string().contains("nas.test"));
 
     assert_fails(&admin.run("cluster ca --replace"), 2, "--yes");
     let replaced = admin.json(&daemon, "cluster ca --replace --yes");
     assert_eq!(replaced["fingerprint"], admin.retry(&daemon, "cluster ca --fingerprint"));
-    assert_fails(&other.run("ls"), 5, "shoal cluster ca --link");
+    assert!(other.run("ls").status.success());
+    let saved = fs::read_to_string(other.home.path().join(".config/shoal/learned.toml")).unwrap();
+    assert_eq!(
+        saved.parse::<toml::Table>().unwrap()["default"]["cluster-ca"].as_str(),
+        replaced["pem"].as_str()
+    );
     assert_fails(&other.run(&format!("login {link} --token t")), 5, "does not match the link");
     other.log_in(&daemon, replaced["link"].as_str().unwrap(), 1);
 }

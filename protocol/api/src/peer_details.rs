@@ -37,12 +37,20 @@ pub struct PeerDetails {
     pub acme_domain: Option<String>,
     /// Why it lacks a certificate for a configured name.
     pub tls_problems: Vec<String>,
+    /// When a member last left with the key of the current root, in Unix milliseconds.
+    pub root_exposed_ms: Option<u64>,
     /// Which kinds of file get no thumbnails on it for lack of a program, and what to do.
     pub thumbnail_problems: Vec<String>,
     /// The remedy for each system program that fails on a sample file there, by the program's name.
     pub broken_programs: BTreeMap<String, String>,
     /// Why it cannot update the copy of small files and names on a blocks disk, by the path of that disk.
     pub rescue_problems: BTreeMap<String, String>,
+    /// Why it cannot send alerts, by the id of the receiver.
+    pub alert_problems: BTreeMap<String, String>,
+    /// Its record of alerts, which members exchange. Clients never get it.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert_ledger: Option<String>,
 }
 
 /// A member's response to a statistics request. Older members read it as a `PeerStats`.

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Precondition, Tags,
+    Actor, Content, ContentType, FeatureLevel, Label, ObjectName, Op, Outcome, Precondition, Tags,
 };
 use protocol_samples::ops;
 
@@ -157,4 +157,14 @@ fn filters_select_keys_and_overlapping_rules_send_one_event() {
     c.put("ann", "docs/p/refused.jpg").unwrap_err();
     let found: Vec<_> = queued(c).iter().map(|it| format!("{} {}", it.rule, it.key)).collect();
     assert_eq!(found, ["photos p/a.jpg", "puts p/a.png"]);
+}
+
+#[test]
+fn a_rule_for_form_uploads_needs_level_5() {
+    let mut cluster = cluster();
+    let rules = vec![Rule { events: vec!["s3:ObjectCreated:Post".to_owned()], ..rule("forms") }];
+    for (level, is_accepted) in [(FeatureLevel::FILES, false), (FeatureLevel::RESILIENCE, true)] {
+        cluster.raise_level(level);
+        assert_eq!(set_rules(&mut cluster, "bob", "docs", rules.clone()).is_ok(), is_accepted);
+    }
 }

@@ -1,9 +1,10 @@
 //! The revisions, limits and secrecy of certificate records.
 
-use protocol_metadata::metadata::SettingRefusal;
-use protocol_metadata::metadata::https::{self, ACME_DOMAINS_MAX, RECORD_BYTES_MAX};
+use protocol_metadata::metadata::https::{self, ACME_DOMAINS_MAX, AcmePause, RECORD_BYTES_MAX};
+use protocol_metadata::metadata::{SettingRefusal, rescue, s3};
 
 use super::*;
+use crate::cluster::command_line;
 
 #[test]
 fn each_record_accepts_only_its_next_revision() {
@@ -80,4 +81,41 @@ fn keys_reach_neither_the_audit_log_nor_debug_output() {
     assert_eq!(tables, b"++");
     let printed = format!("{:?}", commands());
     assert!(!printed.contains(&KEY[0].to_string()), "{printed}");
+}
+
+#[test]
+fn a_replacement_retires_the_acme_keys_at_level_5_in_a_fixed_encoding() {
+    let mut cluster = cluster();
+    cluster.apply(Actor::System, set_acme(acme("a", 1))).unwrap();
+    let pause = AcmePause { directory: "d".into(), until: WallTime::from_unix_millis(7) };
+    let authority = Box::new(Authority { revision: 1, ..Authority::default() });
+    let [replace, pause, forget] = [
+        (
+            HttpsOp::ReplaceAuthority { authority, cross_certificates: vec![vec![9]] },
+            "020100000000010109",
+        ),
+        (HttpsOp::PauseAcme { domain: "a".into(), pause }, "040161016407"),
+        (HttpsOp::ForgetRetired { revision: 1, domain: "a".into() }, "03010161"),
+    ]
+    .map(|(op, encoding)| {
+        let op = Op::Setting(SettingOp::Https(op));
+        assert!(command_line(op.clone()).ends_with(encoding), "{op:?}");
+        assert!(refusal(&mut cluster, Actor::System, op.clone()).to_string().contains("level 5"));
+        op
+    });
+    cluster.raise_level(FeatureLevel::RESILIENCE);
+    cluster.admin(replace);
+    let served = AcmeRecord { account: None, attempts: 0, ..acme("a", 2) };
+    assert_eq!(https::acme_record(&cluster.state, "a"), Ok(served));
+    cluster.apply(Actor::System, pause).unwrap();
+    let rows = option_rows(&cluster).split_off(2);
+    let lines: Vec<_> =
+        rows.iter().map(|(key, value)| s3::hex(key) + "=" + &s3::hex(value)).collect();
+    let retired = "2b11fffffffffffffffe61=010101610164017504dededede010163";
+    assert_eq!(lines, ["2b10=01010109", retired, "2b1261=01016407"]);
+    assert!(rescue::omit_secrets(rows).unwrap().is_empty());
+
+    refusal(&mut cluster, Actor::User(name("admin")), forget.clone());
+    cluster.apply(Actor::System, forget).unwrap();
+    assert_eq!(https::retired_acme(&cluster.state), Ok(Vec::new()));
 }

@@ -27,6 +27,9 @@ test("share links and public links use the cluster's URL", async ({
     `${CLUSTER_URL}/s/`,
   );
   await expect(ui.dialog.getByRole("alert")).toBeHidden();
+  await expect(ui.dialog).toContainText("works only on your home or office network");
+  await ui.dialog.getByText("Use it from outside").click();
+  await ui.capture("link-reach");
   const { shares } = await cluster.api("GET", "shares?bucket=addressed");
   await cluster.api("DELETE", `shares/${shares[0].id}`);
 });
@@ -52,6 +55,7 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   await ui.click("Invite");
   await ui.submit("Create link");
   await expect(ui.dialog.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
+  await expect(ui.dialog.getByLabel("Fingerprint")).toHaveValue(endpoints.ca_fingerprint);
   expect(await page.getByLabel("Invitation link").inputValue()).toContain(`${CLUSTER_URL}/#/`);
   await ui.complete("Done");
   await ui.click("Revoke invitation");

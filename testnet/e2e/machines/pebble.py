@@ -2,10 +2,14 @@
 
 import json
 import signal
+import ssl
+import threading
 from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from harness import certificates
+from harness.network import fetch
 from harness.processes import eventually, run
 
 from machines.peers import PORT, certificate_of
@@ -54,6 +58,9 @@ class Pebble:
     def point_domain_at(self, address):
         run("curl", "-fsS", "-d", json.dumps({"ip": address}), f"http://{DNS_API}/set-default-ipv4")
 
+    def status(self, certificate: dict) -> str:
+        return read_json(f"https://127.0.0.1:15000/cert-status-by-serial/{certificate['serialNumber']}")["Status"]
+
     def issued(self):
         return self.server.log.read_text().count("Issued certificate serial")
 
@@ -65,6 +72,49 @@ class Pebble:
             yield
         finally:
             self.server.process.send_signal(signal.SIGCONT)
+
+
+def read_json(url: str) -> dict:
+    return json.loads(fetch(url, root=Path("pebble-ca.pem")).body)
+
+
+class Directory(ThreadingHTTPServer):
+    """Adds what Pebble lacks: renewal information, which always says to renew now, and a rate limit."""
+
+    URL = "https://127.0.0.1:14001"
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 14001), DirectoryHandler)
+        self.is_limiting = False
+        self.paths: list[str] = []
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain("pebble.pem", "pebble.key")
+        self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+class DirectoryHandler(BaseHTTPRequestHandler):
+    server: Directory
+
+    def do_GET(self) -> None:
+        if self.path == "/dir":
+            urls = read_json("https://127.0.0.1:14000/dir") | {"renewalInfo": f"{Directory.URL}/renewal"}
+            self.reply(200, urls | ({"newOrder": f"{Directory.URL}/order"} if self.server.is_limiting else {}))
+        else:
+            self.reply(200, {"suggestedWindow": {"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00.5Z"}})
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.reply(429, {"type": "urn:ietf:params:acme:error:rateLimited"})
+
+    def reply(self, status: int, document: dict) -> None:
+        self.server.paths.append(self.path)
+        body = json.dumps(document).encode()
+        self.send_response_only(status)
+        self.send_header("Retry-After", "86400")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
 
 
 def shared_certificate(peers, other_than=None):

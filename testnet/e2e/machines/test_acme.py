@@ -1,12 +1,14 @@
 """Certificates from an ACME server, and the limits of the cluster's own root."""
 
+import base64
 import re
+import time
 
 from harness import certificates
 from harness.cluster import CLUSTER_ROOT, LOCAL_NAME
 from harness.processes import eventually, run, wait_until
 
-from machines.pebble import ACME_ROOT, DOMAIN, Pebble, shared_certificate
+from machines.pebble import ACME_ROOT, DOMAIN, Directory, Pebble, shared_certificate
 from machines.peers import Machines, certificate_of, expiry, never_failing
 
 # The last third must cover an election and the 10 s delay after an interrupted order.
@@ -85,6 +87,57 @@ def test_dns_after_failed_order(suite):
     record = [f"_acme-challenge.{DOMAIN}.", calls[0][-1]]
     assert calls == [["present", *record], ["cleanup", *record]], calls
     eventually(cluster.assert_certificates_are_healthy)
+
+
+def test_lost_machine(suite):
+    pebble = Pebble(suite)
+    cluster = Machines(suite, *pebble.dns_flags)
+    first = shared_certificate(cluster.peers)
+    lost = cluster.peers.pop()
+    lost.daemon.kill()
+    eventually(lambda: cluster.shoal("cluster", "remove", lost.name, "--force"))
+    wait_until("the advice", lambda: "had the key" in str(cluster.certificate_findings()), 0.5)
+
+    def keys():
+        return set(PKCS8_KEY.findall(cluster.http("GET", "/api/v1/cluster/backup")))
+
+    exposed = keys()
+    assert len(exposed) == 3, "expected the keys of the root, the account and the certificate"
+    with never_failing(lambda: certificate_of(cluster.peers[1], DOMAIN, ACME_ROOT)):
+        with pebble.paused():
+            CLUSTER_ROOT.write_text(eventually(lambda: cluster.query("cluster", "ca", "--replace", "--yes"))["pem"])
+            eventually(lambda: certificate_of(cluster.peers[0]))
+            wait_until("the notice", lambda: "not revoked yet" in str(cluster.certificate_findings()), 0.5)
+        second = shared_certificate(cluster.peers, other_than=first)
+    eventually(cluster.assert_certificates_are_healthy)
+    assert [pebble.status(first), pebble.status(second)] == ["Revoked", "Valid"]
+    assert not keys() & exposed
+
+
+def test_server_requests(suite):
+    pebble = Pebble(suite)
+    directory = Directory()
+    flags = [flag.replace("https://127.0.0.1:14000", Directory.URL) for flag in pebble.dns_flags]
+    cluster = Machines(suite, *flags, size=1)
+    first = shared_certificate(cluster.peers)
+
+    def restart():
+        """A peer that has just ordered would otherwise wait an hour for an early renewal."""
+        cluster.stop()
+        cluster.start(*flags)
+
+    restart()
+    shared_certificate(cluster.peers, other_than=first)
+    (asked,) = (path for path in directory.paths if path.startswith("/renewal/"))
+    assert int(base64.urlsafe_b64decode(asked.split(".")[1] + "==").hex(), 16) == int(first["serialNumber"], 16)
+
+    directory.is_limiting = True
+    restart()
+    wait_until("the refusal", lambda: "asks to wait until" in str(cluster.certificate_findings()), 0.5)
+    restart()
+    # Without the server's delay, the next order would come after 10 s.
+    time.sleep(15)
+    assert (directory.paths.count("/order"), pebble.issued()) == (1, 2), directory.paths
 
 
 def test_name_constraints(suite):

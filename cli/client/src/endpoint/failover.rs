@@ -80,6 +80,9 @@ impl Endpoints {
                     Ok(done) => {
                         peer.has_failed.store(false, Ordering::Relaxed);
                         self.last.store(index, Ordering::Relaxed);
+                        if let Some(following) = self.follow_new_root(peer) {
+                            following.await;
+                        }
                         return Ok(done);
                     }
                     Err(EndpointError::Final(fault)) => return Err(fault),

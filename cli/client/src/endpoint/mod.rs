@@ -9,6 +9,7 @@ mod window;
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use tokio::sync::Semaphore;
 use self::bandwidth::Bandwidth;
 use self::window::DownloadWindow;
 use crate::error::EndpointError;
+use crate::local_peer::Socket;
 use crate::response::{root_cause, send_request};
 use crate::tls;
 use crate::token::Token;
@@ -57,6 +59,8 @@ const LOOPBACK: [SocketAddr; 2] = [
 #[derive(Debug)]
 pub struct Endpoint {
     url: Url,
+    /// The local peer's socket. With it, `url` is only a placeholder.
+    socket: Option<Socket>,
     /// The `Authorization` header, marked sensitive so that `Debug` hides it.
     token: Option<HeaderValue>,
     /// The message for a 401 response.
@@ -83,6 +87,7 @@ pub struct Endpoints {
     bandwidth: Bandwidth,
     token: Token,
     trust: Trust,
+    verifier: Option<Arc<tls::Verifier>>,
     /// The name of the profile that supplied the endpoints or their credentials.
     pub profile: Option<String>,
 }
@@ -116,9 +121,11 @@ impl Endpoints {
             }
         }
         let mut builder = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT);
+        let mut verifier = None;
         if peers.iter().any(Endpoint::is_https) {
+            let verifier = verifier.insert(Arc::new(tls::Verifier::new(trust)?));
             builder = builder
-                .use_preconfigured_tls(tls::config(trust)?)
+                .use_preconfigured_tls(tls::config(Arc::clone(verifier))?)
                 .connect_timeout(TLS_CONNECT_TIMEOUT);
         } else if trust.ca_cert.is_some() {
             output::warning("--ca-cert has no effect because no endpoint starts with https://");
@@ -136,12 +143,29 @@ impl Endpoints {
             bandwidth: Bandwidth::default(),
             token: token.clone(),
             trust: trust.clone(),
+            verifier,
             profile: None,
         })
     }
 
+    /// Creates a client for the peer on this machine.
+    pub(crate) fn open_socket(socket: Socket, trust: &Trust) -> Result<Self, Fault> {
+        let mut endpoints = Self::open(&[address::DEFAULT.to_owned()], &[], &Token::None, trust)?;
+        endpoints.http = http_client(socket.attach(reqwest::Client::builder()))?;
+        endpoints.peers[0].socket = Some(socket);
+        Ok(endpoints)
+    }
+
+    /// Returns whether requests go to the local peer's socket, and so can reach no other peer.
+    pub fn uses_socket(&self) -> bool {
+        self.peers[0].socket.is_some()
+    }
+
     /// Returns a client that also has the endpoints which the last used one has listed.
     pub fn with_learned(&self, advertised: &[String], trust: &Trust) -> Result<Self, Fault> {
+        if let Some(socket) = &self.peers[0].socket {
+            return Self::open_socket(socket.clone(), &Trust::default());
+        }
         let mut token = self.token.clone();
         if let Token::Saved { endpoints: allowed, .. } = &mut token
             && allowed.contains(&self.last_used().url)
@@ -222,6 +246,7 @@ impl Endpoint {
             token: token.header_for(&url),
             rejection: token.rejection(&url),
             url,
+            socket: None,
             is_learned: false,
             is_probed: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
@@ -256,7 +281,9 @@ impl Endpoint {
             return EndpointError::Unreachable(Fault::new(Kind::Denied, detail));
         }
         let reason = root_cause(error);
-        let hint = if error.is_connect() && self.url.port().is_none() {
+        let hint = if error.is_connect() && self.socket.is_some() {
+            " (the peer is stopped, still starting, or has not been restarted since an upgrade)"
+        } else if error.is_connect() && self.url.port().is_none() {
             " (the URL has no port; shoald listens on 4780 by default)"
         } else if !self.is_https() && reason.contains("invalid HTTP") {
             " (if the peer uses TLS, use https://)"
@@ -275,6 +302,9 @@ impl Endpoint {
 
 impl Display for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.url.as_str().trim_end_matches('/'))
+        match &self.socket {
+            Some(socket) => socket.path.display().fmt(f),
+            None => f.write_str(self.url.as_str().trim_end_matches('/')),
+        }
     }
 }

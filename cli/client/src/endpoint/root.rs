@@ -1,10 +1,13 @@
 //! Downloads a cluster's root certificate. These requests carry no credentials.
 
+use std::pin::Pin;
+
 use protocol_base::{Fault, Kind};
 use reqwest::Url;
 
 use super::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing, TLS_CONNECT_TIMEOUT, http_client};
 use crate::error::EndpointError;
+use crate::profile;
 use crate::response::{body, send_request};
 use crate::token::Token;
 use crate::trust::ClusterRoot;
@@ -16,6 +19,27 @@ impl Endpoints {
     /// Returns the root that the cluster has now.
     pub async fn root(&self) -> Result<ClusterRoot, Fault> {
         self.with_failover(Routing::InOrder, async |peer| download(&self.http, peer).await).await
+    }
+
+    /// If a handshake announced a new root, confirms it over a verified connection and saves it.
+    /// After a failure, the next handshake announces it again. Every request has this future, so
+    /// it is boxed.
+    pub(super) fn follow_new_root<'a>(
+        &'a self,
+        peer: &'a Endpoint,
+    ) -> Option<Pin<Box<dyn Future<Output = ()> + Send + 'a>>> {
+        let verifier = self.verifier.as_ref().filter(|_| peer.is_https())?;
+        let (old, new) = verifier.take_announcement()?;
+        Some(Box::pin(async move {
+            let is_confirmed = download(&self.http, peer).await.is_ok_and(|root| root == new);
+            if is_confirmed && verifier.switch_to(new.clone()).is_ok() {
+                profile::update_used(self, |saved| {
+                    if saved.cluster_ca == Some(old) {
+                        saved.cluster_ca = Some(new);
+                    }
+                });
+            }
+        }))
     }
 }
 

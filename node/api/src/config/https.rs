@@ -29,6 +29,10 @@ pub struct HttpsSettings {
     pub is_automatic: bool,
     /// `tls-name`, in lower case.
     pub names: Vec<String>,
+    /// `s3-domain` and `website-domain`, whose subdomains name buckets.
+    pub bucket_domains: Vec<String>,
+    /// Whether `trusted-proxy` is set. A proxy may have its own certificates for other names.
+    pub has_proxy: bool,
     /// `tls-lifetime`
     pub lifetime: Duration,
     /// `acme-domain` and the settings that go with it.
@@ -77,6 +81,8 @@ impl HttpsSettings {
         Self {
             is_automatic,
             names,
+            bucket_domains: Vec::new(),
+            has_proxy: false,
             lifetime: reader.take("tls-lifetime", lifetime).unwrap_or(LIFETIME),
             acme,
             endpoint: reader.take("client-url", |value| parse_base_url(&value::text(value)?)),

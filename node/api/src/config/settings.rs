@@ -196,7 +196,7 @@ impl Config {
         let encryption_key_file = reader.take("encryption-key-file", value::key_path);
         let tls = reader.take("tls-cert", value::path).zip(reader.take("tls-key", value::path));
         let tls = tls.map(|(cert, key)| TlsFiles { cert, key });
-        let https = HttpsSettings::parse(&mut reader, &settings);
+        let mut https = HttpsSettings::parse(&mut reader, &settings);
         let ocr = reader.take("ocr", extraction::languages).flatten();
         let extract_timeout =
             reader.take("extract-timeout", extraction::timeout).unwrap_or(EXTRACT_CPU_MAX);
@@ -218,6 +218,8 @@ impl Config {
         let s3 = S3Settings::parse(&mut reader);
         let (website, website_domains) = website::parse(&mut reader);
         let trusted_proxies = reader.take("trusted-proxy", networks).unwrap_or_default();
+        https.bucket_domains = [s3.domains.as_slice(), &website_domains].concat();
+        https.has_proxy = !trusted_proxies.is_empty();
         let announce = reader.take("announce", announced).unwrap_or_default();
         let upnp = reader.take("upnp", value::boolean).unwrap_or(false);
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);

@@ -35,7 +35,8 @@ pub(super) async fn show(
         let read = move |state: &dyn Source| {
             let page = principal.listed_buckets(state, after.as_ref(), BUCKETS_PER_READ)?;
             let last = page.last().map(|rights| rights.bucket().name.clone());
-            let buckets = page.iter().map(|rights| info::bucket(state, rights, false));
+            let buckets =
+                page.iter().map(|rights| info::bucket_with_all_settings(state, rights, false));
             Ok((buckets.collect::<Result<Vec<_>, _>>()?, last))
         };
         let (buckets, last) = api.node.meta().read(GUARDED, read).await?;

@@ -83,9 +83,41 @@ pub(super) fn pin(state: &dyn Source, pin: &(Pin, bool)) -> Result<api::Object, 
     Ok(info)
 }
 
+/// Describes a bucket, without the settings that their own routes would refuse to show.
+pub(super) fn bucket(
+    state: &dyn Source,
+    rights: &Rights,
+    with_rules: bool,
+) -> Result<api::Bucket, SourceError> {
+    let mut info = bucket_with_all_settings(state, rights, with_rules)?;
+    let allows = |action| rights.allows(&Operation::on_bucket(action));
+    let shows_policy = allows(Action::GetBucketPolicyStatus) || allows(Action::GetBucketPolicy);
+    info.policy &= shows_policy;
+    info.public_read &= allows(Action::GetBucketAcl);
+    info.public_access &= match rights.settings().has_public_policy() {
+        true => shows_policy,
+        false => allows(Action::GetBucketAcl),
+    };
+    info.website &= allows(Action::GetBucketWebsite);
+    if !allows(Action::GetBucketObjectLockConfiguration) {
+        info.object_lock = false;
+        info.default_retention = None;
+    }
+    if !allows(Action::GetBucketVersioning) {
+        info.keep_deleted_ms = None;
+        // A client that works with some of the files must know whether a change can be undone.
+        let denies = |action| rights.denies(&Operation::on_bucket(action));
+        if denies(Action::GetBucketVersioning) && denies(Action::ListBucket) {
+            info.versioning.clear();
+            info.trash_period_ms = None;
+        }
+    }
+    Ok(info)
+}
+
 /// Describes a bucket. Listings leave out the rules, because a bucket can have many. A user who
 /// may list only part of it learns neither its usage nor its rules.
-pub(super) fn bucket(
+pub(super) fn bucket_with_all_settings(
     state: &dyn Source,
     rights: &Rights,
     with_rules: bool,
@@ -173,23 +205,10 @@ pub(super) fn bucket(
         info.quota_objects = None;
     }
     if rights.has_shares() && !rights.is_listed() {
-        conceal_settings(&mut info);
+        info.scanning = false;
+        info.conversion = None;
     }
     Ok(info)
-}
-
-/// Leaves the recipient of a share only what says how the shared files are stored and kept, and
-/// whether they are published.
-fn conceal_settings(info: &mut api::Bucket) {
-    info.scanning = false;
-    info.conversion = None;
-    info.keep_deleted_ms = None;
-    info.public_read = false;
-    info.policy = false;
-    info.public_access = false;
-    info.website = false;
-    info.object_lock = false;
-    info.default_retention = None;
 }
 
 fn mode_name(mode: RetentionMode) -> String {

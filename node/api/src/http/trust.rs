@@ -13,13 +13,16 @@ use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
-use protocol_metadata::metadata::{Command, Op, RequestParams, SettingOp};
+use protocol_metadata::metadata::{
+    Command, FeatureLevel, Op, RequestParams, SettingOp, Source, query,
+};
 
 use super::visitor::html::{HtmlPage, escape};
 use super::{headers, named, request_id};
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
+use crate::tls::validity::Validity;
 use crate::tls::{AutomaticTls, COMMIT_TIMEOUT, authority};
 
 /// Returns the routes that need neither a token nor a quorum. Every handshake shows the root anyway.
@@ -78,8 +81,9 @@ async fn page(State(api): State<Arc<Api>>, request: HeaderMap) -> Result<Respons
 
 /// Replaces the cluster's CA with one that covers the `tls-name` settings of all members.
 ///
-/// Peers switch within seconds, and every device must then trust the new root. Fails with 409 unless
-/// every member is online. Requires an administrator.
+/// Peers switch within seconds, and every device must then trust the new root. From feature level 5,
+/// saved logins follow by themselves, and the ACME keys are replaced and revoked. Fails with 409
+/// unless every member is online. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/ca", responses((status = 200, body = api::RootCertificate)))]
 pub(super) async fn replace(
     State(api): State<Arc<Api>>,
@@ -88,7 +92,7 @@ pub(super) async fn replace(
     request: HeaderMap,
 ) -> Result<Json<api::RootCertificate>, Failure> {
     caller.must_be_admin()?;
-    let revision = stored(&api, Freshness::Latest).await?.revision + 1;
+    let old = stored(&api, Freshness::Latest).await?;
     let snapshot = services.monitor.status().await?;
     if let Some(silent) = snapshot.peers.iter().find(|it| it.stats.is_none()) {
         let name = &silent.peer.name;
@@ -98,8 +102,16 @@ pub(super) async fn replace(
     let names: Vec<String> =
         snapshot.peer_details.values().flat_map(|it| it.tls_names.clone()).collect();
     let local = AutomaticTls::local_names(&api.node).await?;
-    let root = authority::create(&local, &names, revision, api.node.env().wall())?;
-    let op = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::new(root))));
+    let now = api.node.env().wall();
+    let root = Box::new(authority::create(&local, &names, old.revision + 1, now)?);
+    let read = |state: &dyn Source| Ok((query::level(state)?, https::cross_certificates(state)?));
+    let (level, earlier) = api.node.meta().read(Freshness::Local, read).await?;
+    let op = Op::Setting(SettingOp::Https(if level >= FeatureLevel::RESILIENCE {
+        let cross_certificates = authority::cross_sign(&old, &root, earlier, now)?;
+        HttpsOp::ReplaceAuthority { authority: root, cross_certificates }
+    } else {
+        HttpsOp::SetAuthority(root)
+    }));
     // A retry has another key. Leaving the root out of its id makes the retry a replay.
     let actor = caller.actor();
     let stable = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::default())));
@@ -111,5 +123,7 @@ pub(super) async fn replace(
     let mut response = api::RootCertificate::default();
     response.pem = authority::pem(&root);
     response.fingerprint = api::certificate_fingerprint(&root.certificate);
+    let cross = api.node.meta().read(Freshness::Local, https::cross_certificates).await?;
+    response.overlap_ends_ms = cross.first().and_then(|der| Some(Validity::of(der)?.end_ms));
     Ok(Json(response))
 }

@@ -26,6 +26,12 @@ const ROOT_START_MS: u64 = 1_767_225_600_000;
 
 const ROOT_LIFETIME_MS: u64 = 20 * 365 * DAY_MS;
 
+/// How long a replaced root vouches for its successor.
+const OVERLAP_MS: u64 = 90 * DAY_MS;
+
+/// The most replacements that a client can miss. WebPKI accepts six intermediate certificates.
+const CROSS_CERTIFICATES_MAX: usize = 4;
+
 /// How far a client's clock may be behind the peer's.
 pub(super) const BACKDATING_MS: u64 = DAY_MS;
 
@@ -64,15 +70,54 @@ pub(crate) fn create(
     })
 }
 
+/// Returns whether the root existed at `time`, judged to the second from its expiry.
+pub(super) fn existed_at(authority: &Authority, time: WallTime) -> bool {
+    Validity::of(&authority.certificate)
+        .is_some_and(|it| it.end_ms / 1000 < (time.as_unix_millis() + ROOT_LIFETIME_MS) / 1000)
+}
+
+/// Signs the key of `new` with that of `old`, and puts the result before the `earlier` ones.
+///
+/// This gives a thief of the old key nothing, because it convinces only clients that trust that key.
+pub(crate) fn cross_sign(
+    old: &Authority,
+    new: &Authority,
+    earlier: Vec<Vec<u8>>,
+    now: WallTime,
+) -> Result<Vec<Vec<u8>>, Fault> {
+    let mut params = root_params(&new.subject);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_before = date(ROOT_START_MS);
+    params.not_after = date(now.as_unix_millis() + OVERLAP_MS);
+    let key = KeyPair::try_from(new.key.0.as_slice()).map_err(signing_fault)?;
+    let signed = sign(old, params, &key).map_err(signing_fault)?;
+    Ok([signed.to_vec()].into_iter().chain(earlier).take(CROSS_CERTIFICATES_MAX).collect())
+}
+
+fn sign(
+    authority: &Authority,
+    mut params: CertificateParams,
+    key: &KeyPair,
+) -> Result<CertificateDer<'static>, rcgen::Error> {
+    let root_key = KeyPair::try_from(authority.key.0.as_slice())?;
+    // Signing takes only the subject and the key identifier from this copy of the root.
+    let root = root_params(&authority.subject).self_signed(&root_key)?;
+    params.use_authority_key_identifier_extension = true;
+    Ok(params.signed_by(key, &root, &root_key)?.der().clone())
+}
+
+/// Returns whether `name` is `domain` or a subdomain of it.
+pub(super) fn is_within(name: &str, domain: &str) -> bool {
+    name.strip_suffix(domain).is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'))
+}
+
 /// Returns whether the root's constraints permit a name. One that they do not would make clients
 /// reject the whole certificate.
 pub(super) fn permits(authority: &Authority, name: &str) -> bool {
     if let Ok(address) = name.parse::<IpAddr>() {
         return is_private(address) || authority.names.iter().any(|it| it == name);
     }
-    let domains = authority.names.iter().filter(|it| it.parse::<IpAddr>().is_err());
-    let mut prefixes = domains.filter_map(|domain| name.strip_suffix(domain.as_str()));
-    prefixes.any(|prefix| prefix.is_empty() || prefix.ends_with('.'))
+    authority.names.iter().any(|it| it.parse::<IpAddr>().is_err() && is_within(name, it))
 }
 
 /// Signs a server certificate for a new key.
@@ -81,10 +126,7 @@ pub(super) fn issue(
     names: Vec<String>,
     validity: Validity,
 ) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), Fault> {
-    let sign = || -> Result<_, rcgen::Error> {
-        let root_key = KeyPair::try_from(authority.key.0.as_slice())?;
-        // Signing takes only the subject and the key identifier from this copy of the root.
-        let root = root_params(&authority.subject).self_signed(&root_key)?;
+    let create = || -> Result<_, rcgen::Error> {
         let mut params = CertificateParams::new(names)?;
         // Some clients check a common name against the constraints, so the subject has none.
         params.distinguished_name = DistinguishedName::new();
@@ -93,12 +135,10 @@ pub(super) fn issue(
         params.not_after = date(validity.end_ms);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &root, &root_key)?;
-        Ok((certificate.der().clone(), pkcs8_key(key.serialized_der())))
+        Ok((sign(authority, params, &key)?, pkcs8_key(key.serialized_der())))
     };
-    sign().map_err(signing_fault)
+    create().map_err(signing_fault)
 }
 
 /// Returns the root certificate in PEM.

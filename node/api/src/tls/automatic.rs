@@ -11,7 +11,7 @@ use node_peer::node::Node;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::LocalNames;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
 use protocol_metadata::metadata::{Actor, FeatureLevel, Op, Refusal, SettingOp, Source, query};
 use rustls::ServerConfig;
@@ -24,9 +24,10 @@ use tokio_rustls::server::TlsStream;
 use tracing::{debug, info, warn};
 
 use super::addresses::own_addresses;
-use super::authority::{self, BACKDATING_MS, signing_fault};
+use super::authority::{self, BACKDATING_MS};
+use super::issuer::{Identity, Issuer};
 use super::validity::Validity;
-use super::{CHECK_INTERVAL, COMMIT_TIMEOUT, acme, server_config};
+use super::{CHECK_INTERVAL, COMMIT_TIMEOUT, acme};
 use crate::config::HttpsSettings;
 
 /// A certificate that is ready to be served.
@@ -39,9 +40,7 @@ pub(super) struct LoadedCertificate {
 /// The certificates in use, and what they were made from.
 #[derive(Clone, Debug)]
 struct CertificateSet {
-    authority: Authority,
-    own_names: BTreeSet<String>,
-    own: LoadedCertificate,
+    own: Arc<Issuer>,
     acme_records: Vec<AcmeRecord>,
     by_domain: BTreeMap<String, LoadedCertificate>,
 }
@@ -96,12 +95,15 @@ impl AutomaticTls {
             handshake.into_stream(config).await?.shutdown().await?;
             return Err(io::Error::other("the connection was an ACME challenge"));
         }
-        handshake.into_stream(self.config_for(&domain)).await
+        handshake.into_stream(self.config_for(&domain).map_err(io::Error::other)?).await
     }
 
-    fn config_for(&self, domain: &str) -> Arc<ServerConfig> {
+    fn config_for(&self, domain: &str) -> Result<Arc<ServerConfig>, Fault> {
         let current = self.current.borrow();
-        Arc::clone(&current.by_domain.get(domain).unwrap_or(&current.own).config)
+        match current.by_domain.get(domain) {
+            Some(public) => Ok(Arc::clone(&public.config)),
+            None => current.own.config_for(domain),
+        }
     }
 }
 
@@ -159,14 +161,26 @@ impl Renewer {
     }
 
     async fn refresh(&self, previous: Option<&CertificateSet>) -> Result<CertificateSet, Fault> {
-        let read = |state: &dyn Source| Ok((https::authority(state)?, https::acme_records(state)?));
-        let (authority, acme_records) = self.node.meta().read(Freshness::Local, read).await?;
+        let meta = self.node.meta();
+        let now_ms = self.node.env().wall().as_unix_millis();
+        let read =
+            |state: &dyn Source| Ok((https::authority(state)?, https::cross_certificates(state)?));
+        let (authority, mut cross_certificates) = meta.read(Freshness::Local, read).await?;
         let authority = authority.ok_or(Refusal::NotFounded)?;
-        let own_names = self.own_names(&authority);
-        let own = match previous.filter(|it| it.authority == authority && it.own_names == own_names)
-        {
-            Some(previous) if self.is_fresh(previous.own.validity) => previous.own.clone(),
-            Some(_) | None => self.issue(&authority, &own_names)?,
+        cross_certificates.retain(|der| Validity::of(der).is_some_and(|it| now_ms < it.end_ms));
+        let acme_records = meta.read(Freshness::Local, https::acme_records).await?;
+        let url = meta.read(Freshness::Local, query::cluster_url).await?;
+        let hosts: Vec<String> =
+            url.iter().chain(&self.settings.endpoint).filter_map(|url| https_host(url)).collect();
+        let names = self.own_names(&authority, &hosts);
+        let bucket_domains = self.settings.bucket_domains.clone();
+        let identity = Identity { authority, cross_certificates, names, bucket_domains };
+        let own = match previous.map(|it| &it.own) {
+            Some(own) if own.identity == identity && self.is_fresh(own.validity) => Arc::clone(own),
+            Some(_) | None => {
+                let end_ms = now_ms + millis(self.settings.lifetime);
+                Arc::new(Issuer::new(identity, Validity { start_ms: now_ms, end_ms })?)
+            }
         };
         let mut by_domain = match previous.filter(|it| it.acme_records == acme_records) {
             Some(previous) => previous.by_domain.clone(),
@@ -178,10 +192,10 @@ impl Renewer {
             }
         };
         // Once its ACME certificate has expired, a domain can move to the cluster's own CA.
-        let now_ms = self.node.env().wall().as_unix_millis();
+        let own_names = &own.identity.names;
         by_domain.retain(|domain, it| now_ms < it.validity.end_ms || !own_names.contains(domain));
-        let current = CertificateSet { authority, own_names, own, acme_records, by_domain };
-        self.report(&current);
+        let current = CertificateSet { own, acme_records, by_domain };
+        self.report(&current, &hosts).await?;
         Ok(current)
     }
 
@@ -192,39 +206,42 @@ impl Renewer {
     }
 
     /// Any peer may serve the cluster's names, so its certificate has all those of the root.
-    fn own_names(&self, authority: &Authority) -> BTreeSet<String> {
+    fn own_names(&self, authority: &Authority, hosts: &[String]) -> BTreeSet<String> {
         let addresses = own_addresses(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
         let addresses = addresses.into_iter().chain([IpAddr::V4(Ipv4Addr::LOCALHOST), self.bound]);
-        let names = authority.names.iter().chain(&self.settings.names).cloned();
+        let names = authority.names.iter().chain(&self.settings.names).chain(hosts).cloned();
         let all = names.chain(addresses.map(|address| address.to_string()));
         all.filter(|name| authority::permits(authority, name)).collect()
     }
 
-    fn issue(
-        &self,
-        root: &Authority,
-        names: &BTreeSet<String>,
-    ) -> Result<LoadedCertificate, Fault> {
-        let start_ms = self.node.env().wall().as_unix_millis();
-        let validity = Validity { start_ms, end_ms: start_ms + millis(self.settings.lifetime) };
-        let names: Vec<String> = names.iter().cloned().collect();
-        info!(names = %names.join(","), "issuing this peer's TLS certificate");
-        let (certificate, key) = authority::issue(root, names, validity)?;
-        // The chain includes the root, for clients that know only its fingerprint.
-        let chain = vec![certificate, root.certificate.clone().into()];
-        Ok(LoadedCertificate {
-            config: server_config(chain, key).map_err(signing_fault)?,
-            validity,
-        })
+    /// Reports the bucket domains and the `hosts` of URLs for which no certificate can be issued.
+    fn uncovered_names(&self, current: &CertificateSet, hosts: &[String]) -> Vec<String> {
+        if self.settings.has_proxy {
+            return Vec::new();
+        }
+        let is_public = |host: &String| current.acme_records.iter().any(|it| it.domain == *host);
+        let names =
+            hosts.iter().filter(|host| !is_public(host)).chain(&self.settings.bucket_domains);
+        names
+            .filter(|name| !authority::permits(&current.own.identity.authority, name))
+            .filter(|name| !self.settings.names.contains(name))
+            .map(|name| format!(
+                "the cluster's CA does not cover {name}; add it to tls-name and run `shoal cluster ca --replace`, or set trusted-proxy if a proxy serves it"
+            ))
+            .collect()
     }
 
     /// Publishes expiry times and problems for the status, `shoal doctor` and the metrics.
-    fn report(&self, current: &CertificateSet) {
+    async fn report(&self, current: &CertificateSet, hosts: &[String]) -> Result<(), Fault> {
+        let read =
+            |state: &dyn Source| Ok((https::last_removal(state)?, https::retired_acme(state)?));
+        let (removal, retired) = self.node.meta().read(Freshness::Local, read).await?;
+        let Identity { authority, names, .. } = &current.own.identity;
+        let exposed = removal.filter(|time| authority::existed_at(authority, *time));
         let now_ms = self.node.env().wall().as_unix_millis();
         let own_domain = self.settings.acme.as_ref().map(|acme| &acme.domain);
         let mut certificates = vec![current.own.validity.status("peer")];
-        certificates
-            .extend(Validity::of(&current.authority.certificate).map(|it| it.status("root")));
+        certificates.extend(Validity::of(&authority.certificate).map(|it| it.status("root")));
         for (domain, loaded) in &current.by_domain {
             // The warning about a domain that was given up ends when its certificate expires.
             if own_domain == Some(domain) || now_ms < loaded.validity.end_ms {
@@ -233,14 +250,21 @@ impl Renewer {
                 certificates.push(status);
             }
         }
-        let refused = self.settings.names.iter().filter(|name| !current.own_names.contains(*name));
+        let refused = self.settings.names.iter().filter(|name| !names.contains(*name));
         let mut problems: Vec<String> = refused
             .map(|name| {
                 format!("the cluster's CA does not cover {name}; run `shoal cluster ca --replace`")
             })
             .collect();
+        problems.extend(self.uncovered_names(current, hosts));
+        for keys in retired.iter().filter(|it| acme::is_unexpired(it, now_ms)) {
+            problems.push(format!(
+                "the previous certificate for {} is not revoked yet; a peer with that acme-domain does so once it has a new one",
+                keys.domain
+            ));
+        }
         let advertised = own_addresses(self.bound).first().map(ToString::to_string);
-        if let Some(address) = advertised.filter(|it| !current.own_names.contains(it))
+        if let Some(address) = advertised.filter(|it| !names.contains(it))
             && self.settings.endpoint.is_none()
             && !self.settings.names.contains(&address)
         {
@@ -248,7 +272,10 @@ impl Renewer {
         }
         let record = current.acme_records.iter().find(|record| own_domain == Some(&record.domain));
         if let Some(AcmeRecord { domain, error: Some(error), .. }) = record {
-            problems.push(format!("cannot get a certificate for {domain}: {error}"));
+            problems.push(match error.starts_with(acme::REVOCATION_FAILED) {
+                true => format!("{domain}: {error}"),
+                false => format!("cannot get a certificate for {domain}: {error}"),
+            });
         }
         self.node.peers().stats().update_details(|details| {
             for problem in problems.iter().filter(|it| !details.tls_problems.contains(it)) {
@@ -258,10 +285,17 @@ impl Renewer {
             details.tls_problems = problems;
             details.tls_names.clone_from(&self.settings.names);
             details.acme_domain = own_domain.cloned();
+            details.root_exposed_ms = exposed.map(WallTime::as_unix_millis);
         });
+        Ok(())
     }
 }
 
 fn millis(time: Duration) -> u64 {
     time.as_secs() * 1000
+}
+
+fn https_host(url: &str) -> Option<String> {
+    let url = reqwest::Url::parse(url).ok().filter(|url| url.scheme() == "https")?;
+    Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
 }

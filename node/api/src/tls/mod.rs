@@ -8,6 +8,7 @@ mod acme;
 mod addresses;
 pub(crate) mod authority;
 mod automatic;
+mod issuer;
 pub(crate) mod validity;
 
 use std::sync::Arc;

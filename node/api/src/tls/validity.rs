@@ -9,7 +9,7 @@ pub(super) const DAY_MS: u64 = 86_400_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Validity {
     pub(super) start_ms: u64,
-    pub(super) end_ms: u64,
+    pub(crate) end_ms: u64,
 }
 
 impl Validity {

@@ -1,11 +1,11 @@
 // The dialog that creates an invitation link.
 
 import { createInvitation } from "../../api/access.js";
-import { linkOrigin, refreshAddresses, trustUrl } from "../../api/addresses.js";
+import { linkOrigin, refreshAddresses, rootFingerprint, trustUrl } from "../../api/addresses.js";
 import { html, nothing } from "../../lib/lit.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
-import { loopbackNotice } from "../../ui/elements.js";
 import { copyField, select } from "../../ui/forms.js";
+import { linkReach } from "../../ui/reach.js";
 
 const DAY_MS = 86_400_000;
 
@@ -39,7 +39,7 @@ export async function inviteDialog(user) {
       title: "Invitation created",
       hint: `Send this link to ${user}. Whoever opens it first gets the account.`,
       label: "Invitation link",
-      usage: () => [trustStep(), loopbackNotice()],
+      usage: () => [trustStep(), linkReach({ explainsTrust: true })],
       secret: linkOrigin() + path,
     });
   }
@@ -49,8 +49,8 @@ function trustStep() {
   const url = trustUrl();
   if (!url) return nothing;
   return html`<p>
-      Send this address too. They open it first, once on each device, so that their browser trusts
-      the cluster.
+      Send these too. They open the page first, once on each device, and check that the certificate
+      has this fingerprint.
     </p>
-    ${copyField("Trust page", url)}`;
+    ${copyField("Trust page", url)} ${copyField("Fingerprint", rootFingerprint())}`;
 }

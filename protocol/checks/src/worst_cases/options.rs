@@ -1,7 +1,8 @@
 //! Commands on the cluster's URL, degraded writes and certificate records.
 
+use protocol_metadata::metadata::alerts::{AlertOp, RECEIVER_BYTES_MAX, RECEIVERS_MAX, Receiver};
 use protocol_metadata::metadata::https::{
-    ACME_DOMAINS_MAX, AcmeRecord, Authority, HttpsOp, RECORD_BYTES_MAX,
+    ACME_DOMAINS_MAX, AcmeAccount, AcmePause, AcmeRecord, Authority, HttpsOp, RECORD_BYTES_MAX,
 };
 use protocol_metadata::metadata::{Actor, Op, SettingOp};
 
@@ -21,9 +22,23 @@ fn set_authority(revision: u64) -> Op {
 }
 
 fn add_domain(number: usize) -> Op {
-    let error = Some("e".repeat(FIELD_BYTES));
-    let record = AcmeRecord { revision: 1, domain: domain(number), error, ..AcmeRecord::default() };
+    let account = Some(AcmeAccount { url: "u".repeat(FIELD_BYTES), ..AcmeAccount::default() });
+    let record =
+        AcmeRecord { revision: 1, domain: domain(number), account, ..AcmeRecord::default() };
     Op::Setting(SettingOp::Https(HttpsOp::SetAcme(Box::new(record))))
+}
+
+pub(super) fn most_alert_receivers(world: &mut World) {
+    world.state = "most and largest receivers of alerts";
+    let add = |number: usize| {
+        let label = format!("{number:0width$}", width = RECEIVER_BYTES_MAX - 16);
+        Op::from(AlertOp::Add(Box::new(Receiver { label, ..Receiver::default() })))
+    };
+    let id = world.run_as(Actor::System, add(0));
+    for number in 2..RECEIVERS_MAX {
+        world.run_as(Actor::System, add(number));
+    }
+    world.measure(Actor::System, [add(1), AlertOp::Remove { id }.into()]);
 }
 
 pub(super) fn largest_records(world: &mut World) {
@@ -42,4 +57,13 @@ pub(super) fn largest_records(world: &mut World) {
             Op::Setting(SettingOp::WaitForZones(false)),
         ],
     );
+    let revision = 2;
+    let authority = Box::new(Authority { revision, ..Authority::default() });
+    let pause = AcmePause { directory: "d".repeat(FIELD_BYTES), ..AcmePause::default() };
+    let ops = [
+        HttpsOp::ReplaceAuthority { authority, cross_certificates: vec![vec![]; FIELD_BYTES] },
+        HttpsOp::ForgetRetired { revision, domain: domain(1) },
+        HttpsOp::PauseAcme { domain: domain(1), pause },
+    ];
+    world.measure(Actor::System, ops.map(|op| Op::Setting(SettingOp::Https(op))));
 }

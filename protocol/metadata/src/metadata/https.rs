@@ -9,13 +9,16 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::source::{Source, SourceError};
-use super::{keys, table};
+use super::{FeatureLevel, keys, table};
 
 /// The maximum encoded size of a record. A certificate chain has a few KiB.
 pub const RECORD_BYTES_MAX: usize = 32 << 10;
 
 /// The most domains that have an ACME record. A further one replaces the least recently ordered.
 pub const ACME_DOMAINS_MAX: usize = 8;
+
+/// The most removed members that [`last_removal`] reads.
+const REMOVALS_MAX: usize = 1024;
 
 /// A private key or account credential. `Debug` hides it.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +57,7 @@ pub struct AcmeCertificate {
 }
 
 /// An account on an ACME server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcmeAccount {
     /// The server's directory URL.
     pub directory: String,
@@ -82,7 +85,26 @@ pub struct AcmeRecord {
     pub error: Option<String>,
 }
 
-/// A command that stores the next revision of a record. Variants are only appended.
+/// The ACME keys that were in use when the CA was replaced, until the server has invalidated them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetiredAcme {
+    /// The revision of the new root.
+    pub revision: u64,
+    pub domain: String,
+    pub account: AcmeAccount,
+    /// The certificate's chain, in PEM.
+    pub chain: Option<String>,
+}
+
+/// An ACME server's `Retry-After`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcmePause {
+    /// The server's directory URL.
+    pub directory: String,
+    pub until: WallTime,
+}
+
+/// A command that changes the CA or the ACME state. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum HttpsOp {
@@ -90,6 +112,23 @@ pub enum HttpsOp {
     SetAuthority(Box<Authority>),
     /// For peers.
     SetAcme(Box<AcmeRecord>),
+    /// Like [`Self::SetAuthority`], and retires all ACME keys, which leak together with the root's.
+    ReplaceAuthority { authority: Box<Authority>, cross_certificates: Vec<Vec<u8>> },
+    /// Deletes a [`RetiredAcme`]. For peers.
+    ForgetRetired { revision: u64, domain: String },
+    /// For peers.
+    PauseAcme { domain: String, pause: AcmePause },
+}
+
+impl HttpsOp {
+    pub(super) const fn required_level(&self) -> FeatureLevel {
+        match self {
+            Self::SetAuthority(_) | Self::SetAcme(_) => FeatureLevel::FILES,
+            Self::ReplaceAuthority { .. } | Self::ForgetRetired { .. } | Self::PauseAcme { .. } => {
+                FeatureLevel::RESILIENCE
+            }
+        }
+    }
 }
 
 /// Returns the cluster's CA.
@@ -106,4 +145,25 @@ pub fn acme_record(source: &dyn Source, domain: &str) -> Result<AcmeRecord, Sour
 /// Returns all ACME records, by domain.
 pub fn acme_records(source: &dyn Source) -> Result<Vec<AcmeRecord>, SourceError> {
     Ok(table::values(source, &keys::acme(""), None, ACME_DOMAINS_MAX)?)
+}
+
+/// Returns the DER certificates with which earlier roots vouch for their successors, newest first.
+pub fn cross_certificates(source: &dyn Source) -> Result<Vec<Vec<u8>>, SourceError> {
+    Ok(table::get(source, keys::CROSS_CERTIFICATES)?.unwrap_or_default())
+}
+
+/// Returns the newest ACME keys that await revocation. Older ones appear as these are deleted.
+pub fn retired_acme(source: &dyn Source) -> Result<Vec<RetiredAcme>, SourceError> {
+    Ok(table::values(source, keys::RETIRED_ACME, None, 2 * ACME_DOMAINS_MAX)?)
+}
+
+/// Returns the last delay that a domain's ACME server asked for.
+pub fn acme_pause(source: &dyn Source, domain: &str) -> Result<Option<AcmePause>, SourceError> {
+    Ok(table::get(source, &keys::acme_pause(domain))?)
+}
+
+/// Returns when a member last left the cluster, with the keys of that time on its disk.
+pub fn last_removal(source: &dyn Source) -> Result<Option<WallTime>, SourceError> {
+    let times: Vec<WallTime> = table::values(source, &[keys::table::REMOVED], None, REMOVALS_MAX)?;
+    Ok(times.into_iter().max())
 }

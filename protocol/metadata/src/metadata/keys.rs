@@ -54,6 +54,21 @@ pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
 /// The audience of published content, absent until it is first set.
 pub(super) const AUDIENCE: &[u8] = &[table::OPTION, 6];
 
+/// The certificates with which earlier roots vouch for their successors.
+pub(super) const CROSS_CERTIFICATES: &[u8] = &[table::OPTION, 16];
+/// The prefix of the ACME keys that await revocation.
+pub(super) const RETIRED_ACME: &[u8] = &[table::OPTION, 17];
+
+/// The ACME keys that a root's revision retired, newest first.
+pub(super) fn retired_acme(revision: u64, domain: &str) -> Vec<u8> {
+    Key::of(table::OPTION).bytes(&RETIRED_ACME[1..]).number(!revision).text(domain).end()
+}
+
+/// The delay that a domain's ACME server has asked for.
+pub(super) fn acme_pause(domain: &str) -> Vec<u8> {
+    Key::of(table::OPTION).bytes(&[18]).text(domain).end()
+}
+
 /// The ACME record of a domain.
 pub(super) fn acme(domain: &str) -> Vec<u8> {
     Key::of(table::OPTION).bytes(&[3]).text(domain).end()

@@ -5,6 +5,7 @@ use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
 use super::notification::NotificationOp;
+use super::path_grant::PathGrantOp;
 use super::quota::QuotaOp;
 use super::setting::{BucketSetting, SettingOp};
 use super::share::ShareOp;
@@ -25,6 +26,7 @@ impl Op {
             }
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
+            Self::Setting(SettingOp::Https(op)) => op.required_level(),
             Self::Setting(SettingOp::Bucket {
                 setting: BucketSetting::Policy(Some((policy, _))),
                 ..
@@ -33,7 +35,6 @@ impl Op {
                 SettingOp::Bucket { setting: BucketSetting::IndexContents(_), .. }
                 | SettingOp::ClusterUrl(_)
                 | SettingOp::DegradedWrites(_)
-                | SettingOp::Https(_)
                 | SettingOp::CreateHome
                 | SettingOp::MarkSingleCopies { .. }
                 | SettingOp::ClearSingleCopies { .. },
@@ -42,6 +43,7 @@ impl Op {
                 SettingOp::WaitForZones(_)
                 | SettingOp::Bucket { setting: BucketSetting::ThinHistory(_), .. }
                 | SettingOp::Friend(_)
+                | SettingOp::Alert(_)
                 | SettingOp::Audience(_)
                 | SettingOp::PublishFolder { .. }
                 | SettingOp::Follow(_),
@@ -52,12 +54,14 @@ impl Op {
             Self::Class(ClassOp::Announce { .. }) => FeatureLevel::FILES,
             Self::Quota(_) | Self::Class(_) | Self::Setting(_) => FeatureLevel::DATA_SAFETY,
             Self::Trash(_) => FeatureLevel::DATA_SAFETY,
-            Self::Login(LoginOp::Oidc(_)) => FeatureLevel::FILES,
+            Self::Login(LoginOp::Oidc(op)) => op.required_level(),
+            Self::Login(LoginOp::Account(_)) => FeatureLevel::RESILIENCE,
             Self::Login(_) | Self::Group(_) => FeatureLevel::DATA_SAFETY,
             Self::Notification(
                 NotificationOp::CreateAuthorized { .. } | NotificationOp::ChangeAuthorized { .. },
             ) => FeatureLevel::FILES,
             Self::Share(ShareOp::ReceiveWithMetadata { .. }) => FeatureLevel::FILES,
+            Self::Share(ShareOp::Grant(PathGrantOp::Hide { .. })) => FeatureLevel::RESILIENCE,
             Self::Share(ShareOp::Follow { .. } | ShareOp::Grant(_)) => FeatureLevel::FILES,
             Self::Share(ShareOp::End { .. } | ShareOp::Return { .. }) => FeatureLevel::RESILIENCE,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,

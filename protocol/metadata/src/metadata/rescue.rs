@@ -24,8 +24,13 @@ pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
         vec![NOTIFICATION],
         keys::AUTHORITY.to_vec(),
         keys::acme(""),
+        keys::RETIRED_ACME.to_vec(),
+        keys::CROSS_CERTIFICATES.to_vec(),
+        keys::acme_pause(""),
         Section::Password.prefix().end(),
         oidc_provider(),
+        Section::OidcRenewal.prefix().end(),
+        Section::OidcRefreshToken.prefix().end(),
         share::keys::secrets().end(),
     ];
     let links = share::keys::shares().end();

@@ -7,6 +7,8 @@
 mod challenge;
 mod client;
 mod order;
+mod renewal_info;
+mod revoke;
 
 use std::time::Duration;
 
@@ -16,8 +18,11 @@ use node_peer::node::Node;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::fetch_stats;
-use protocol_base::{Fault, Kind, PeerId};
-use protocol_metadata::metadata::https::{self, AcmeCertificate, AcmeRecord, HttpsOp};
+use protocol_base::date::extended_format;
+use protocol_base::{Fault, Kind, PeerId, WallTime};
+use protocol_metadata::metadata::https::{
+    self, AcmeCertificate, AcmePause, AcmeRecord, HttpsOp, RetiredAcme,
+};
 use protocol_metadata::metadata::{Actor, Op, SettingOp, Source};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -29,7 +34,15 @@ use super::validity::Validity;
 use super::{CHECK_INTERVAL, COMMIT_TIMEOUT, pkcs8_key, server_config};
 use crate::config::AcmeSettings;
 pub(super) use challenge::{ALPN_PROTOCOL, challenge_config};
-use client::AcmeClient;
+use client::{AcmeClient, AcmeError, PAUSE_MS_MAX};
+use renewal_info::RenewalInfo;
+pub(super) use revoke::is_unexpired;
+
+/// How the stored error of a revocation begins.
+pub(super) const REVOCATION_FAILED: &str = "cannot revoke the previous keys";
+
+/// The least time between orders, if the server asks to renew every certificate at once.
+const EARLY_RENEWAL_GAP_MS: u64 = 3_600_000;
 
 /// Seconds to wait after each number of unsuccessful orders. Let's Encrypt allows five failed
 /// validations an hour.
@@ -54,11 +67,16 @@ pub(super) fn load(certificate: &AcmeCertificate) -> Result<LoadedCertificate, S
     Ok(LoadedCertificate { config: config.map_err(|error| error.to_string())?, validity })
 }
 
+fn leaf_of(chain: &str) -> Option<CertificateDer<'static>> {
+    CertificateDer::from_pem_slice(chain.as_bytes()).ok()
+}
+
 /// Orders and renews the certificate of this peer's `acme-domain`.
 pub(super) struct Orderer {
     node: Node<RealEnv>,
     settings: AcmeSettings,
     client: AcmeClient,
+    renewal_info: RenewalInfo,
     /// Until its first order, a peer waits only briefly, because the operator may have just
     /// corrected its settings.
     has_ordered: bool,
@@ -66,9 +84,15 @@ pub(super) struct Orderer {
 
 impl Orderer {
     pub(super) fn new(node: &Node<RealEnv>, settings: &AcmeSettings) -> Result<Self, Fault> {
-        let client = AcmeClient::new(settings.ca_cert.as_deref());
+        let client = AcmeClient::new(node.env().clone(), settings.ca_cert.as_deref());
         let client = client.map_err(|error| Fault::new(Kind::Invalid, error))?;
-        Ok(Self { node: node.clone(), settings: settings.clone(), client, has_ordered: false })
+        Ok(Self {
+            node: node.clone(),
+            settings: settings.clone(),
+            client,
+            renewal_info: RenewalInfo::default(),
+            has_ordered: false,
+        })
     }
 
     pub(super) async fn run(mut self) {
@@ -81,15 +105,25 @@ impl Orderer {
     }
 
     async fn order_if_due(&mut self) -> Result<(), Fault> {
-        let mut record = self.read(Freshness::Local).await?;
+        let domain = self.settings.domain.clone();
+        let read = move |state: &dyn Source| {
+            let record = https::acme_record(state, &domain)?;
+            Ok((record, https::acme_pause(state, &domain)?, https::retired_acme(state)?))
+        };
+        let (mut record, pause, mut retired) =
+            self.node.meta().read(Freshness::Local, read).await?;
+        retired.retain(|it| it.domain == record.domain);
+        let pause = pause.filter(|it| it.directory == self.settings.directory).unwrap_or_default();
         let now = self.node.env().wall();
         let steps_max = if self.has_ordered { BACKOFF_S.len() - 1 } else { 1 };
         let backoff_ms = 1000 * BACKOFF_S[steps_max.min(record.attempts as usize)];
         // Another peer's clock may be ahead, so the order of the two times does not matter.
-        let is_waiting =
-            now.as_unix_millis().abs_diff(record.ordered_at.as_unix_millis()) < backoff_ms;
-        let is_current = record.certificate.as_ref().is_some_and(|it| self.is_current(it));
-        if is_current || is_waiting || !self.is_responsible().await {
+        let elapsed_ms = now.as_unix_millis().abs_diff(record.ordered_at.as_unix_millis());
+        if elapsed_ms < backoff_ms || self.is_paused(pause.until.max(self.client.paused_until())) {
+            return Ok(());
+        }
+        let needs_order = self.needs_order(&record, &retired, elapsed_ms).await;
+        if (!needs_order && retired.is_empty()) || !self.is_responsible().await {
             return Ok(());
         }
         record.ordered_at = now;
@@ -97,15 +131,24 @@ impl Orderer {
         // A stale record fails here, before the server is contacted.
         self.store(record.clone()).await?;
         self.has_ordered = true;
-        info!(domain = %record.domain, attempt = record.attempts, "ordering an ACME certificate");
-        let outcome = timeout(ORDER_TIMEOUT, Box::pin(self.order(record.account))).await;
-        let saved = match outcome.unwrap_or_else(|_| Err("the order timed out".into())) {
-            Ok(certificate) => self.save(certificate).await.map_err(|fault| fault.detail),
-            Err(error) => Err(error.to_string()),
+        // Revoking before the new certificate is stored would lock every client out.
+        let outcome = match needs_order {
+            true => self.renew(record).await,
+            false => Box::pin(self.revoke_all(&retired, record)).await,
         };
-        let Err(error) = saved else { return Ok(()) };
-        let error: String =
+        let Err(error) = outcome else { return Ok(()) };
+        let error = error.to_string();
+        let mut error: String =
             error.replace(char::is_control, " ").chars().take(ERROR_CHARS_MAX).collect();
+        let until = self.client.paused_until();
+        if self.is_paused(until) {
+            error += &format!("; the server asks to wait until {}", extended_format(until));
+            let pause = AcmePause { directory: self.settings.directory.clone(), until };
+            let op = HttpsOp::PauseAcme { domain: self.settings.domain.clone(), pause };
+            if let Err(err) = self.commit(op).await {
+                debug!(%err, "only this peer knows of the ACME server's delay");
+            }
+        }
         // A later order by another peer owns the challenge and the error.
         self.update(|record| {
             if record.ordered_at == now {
@@ -114,6 +157,54 @@ impl Orderer {
             }
         })
         .await
+    }
+
+    /// A time far beyond the longest pause came from a wrong clock.
+    fn is_paused(&self, until: WallTime) -> bool {
+        let now_ms = self.node.env().wall().as_unix_millis();
+        (1..=2 * PAUSE_MS_MAX).contains(&until.as_unix_millis().saturating_sub(now_ms))
+    }
+
+    async fn needs_order(
+        &mut self,
+        record: &AcmeRecord,
+        retired: &[RetiredAcme],
+        elapsed_ms: u64,
+    ) -> bool {
+        let Some(certificate) = &record.certificate else { return true };
+        let is_retired = retired.iter().any(|it| it.chain.as_ref() == Some(&certificate.chain));
+        if is_retired || record.account.is_none() || !self.is_current(certificate) {
+            return true;
+        }
+        let now_ms = self.node.env().wall().as_unix_millis();
+        (!self.has_ordered || record.attempts > 0 || elapsed_ms >= EARLY_RENEWAL_GAP_MS)
+            && self.renewal_info.is_due(&self.client, certificate, now_ms).await
+    }
+
+    async fn renew(&self, record: AcmeRecord) -> Result<(), AcmeError> {
+        info!(domain = %record.domain, attempt = record.attempts, "ordering an ACME certificate");
+        let outcome = timeout(ORDER_TIMEOUT, Box::pin(self.order(record.account))).await;
+        let certificate = outcome.map_err(|_| "the order timed out")??;
+        self.save(certificate).await.map_err(|fault| fault.detail.into())
+    }
+
+    /// Tries all retired keys, so that one which the server refuses does not keep the others valid.
+    async fn revoke_all(
+        &self,
+        retired: &[RetiredAcme],
+        record: AcmeRecord,
+    ) -> Result<(), AcmeError> {
+        let mut outcome = Ok(());
+        for keys in retired.iter().rev() {
+            let revoked = self.revoke(keys, record.account.clone()).await;
+            outcome = outcome.and(revoked);
+        }
+        outcome.map_err(|error| format!("{REVOCATION_FAILED}: {error}"))?;
+        let reset = |record: &mut AcmeRecord| {
+            record.attempts = 0;
+            record.error = None;
+        };
+        Ok(self.update(reset).await?)
     }
 
     async fn save(&self, certificate: AcmeCertificate) -> Result<(), Fault> {
@@ -132,8 +223,7 @@ impl Orderer {
     }
 
     fn is_current(&self, certificate: &AcmeCertificate) -> bool {
-        let leaf = CertificateDer::from_pem_slice(certificate.chain.as_bytes());
-        let validity = leaf.ok().and_then(|leaf| Validity::of(&leaf));
+        let validity = leaf_of(&certificate.chain).and_then(|leaf| Validity::of(&leaf));
         certificate.directory == self.settings.directory
             && validity.is_some_and(|validity| !validity.is_due(self.node.env().wall()))
     }
@@ -161,7 +251,11 @@ impl Orderer {
 
     async fn store(&self, mut record: AcmeRecord) -> Result<(), Fault> {
         record.revision += 1;
-        let op = Op::Setting(SettingOp::Https(HttpsOp::SetAcme(Box::new(record))));
+        self.commit(HttpsOp::SetAcme(Box::new(record))).await
+    }
+
+    async fn commit(&self, op: HttpsOp) -> Result<(), Fault> {
+        let op = Op::Setting(SettingOp::Https(op));
         self.node.meta().propose(op, Actor::System, COMMIT_TIMEOUT).await.map(drop)
     }
 

@@ -16,14 +16,22 @@ use super::{Orderer, load};
 
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_mins(3));
 
+pub(super) fn problem_kind(error: &Error) -> Option<&str> {
+    let Error::Api(problem) = error else { return None };
+    problem.r#type.as_deref()?.rsplit(':').next()
+}
+
 /// Returns whether the server has forgotten or deactivated the account.
-fn is_account_gone(error: &Error) -> bool {
-    let Error::Api(problem) = error else { return false };
-    let kind = problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next());
-    matches!(kind, Some("accountDoesNotExist" | "unauthorized"))
+pub(super) fn is_account_gone(error: &Error) -> bool {
+    matches!(problem_kind(error), Some("accountDoesNotExist" | "unauthorized"))
 }
 
 impl Orderer {
+    pub(super) async fn open(&self, stored: AcmeAccount) -> Result<Account, Error> {
+        let builder = Account::builder_with_http(Box::new(self.client.clone()));
+        builder.from_parts(stored.url, stored.key.0.into(), stored.directory).await
+    }
+
     pub(super) async fn order(
         &self,
         stored: Option<AcmeAccount>,
@@ -56,11 +64,17 @@ impl Orderer {
     async fn begin(&self, stored: Option<AcmeAccount>) -> Result<Order, AcmeError> {
         let identifiers = [Identifier::Dns(self.settings.domain.clone())];
         let request = NewOrder::new(&identifiers);
-        let builder = || Account::builder_with_http(Box::new(self.client.clone()));
+        let builder = Account::builder_with_http(Box::new(self.client.clone()));
         let directory = self.settings.directory.clone();
         if let Some(stored) = stored.filter(|stored| stored.directory == directory) {
-            let account =
-                builder().from_parts(stored.url, stored.key.0.into(), stored.directory).await?;
+            let account = self.open(stored).await?;
+            if let Some(id) = self.renewal_info.replaces() {
+                match account.new_order(&NewOrder::new(&identifiers).replaces(id)).await {
+                    // An interrupted order may already have claimed the replacement.
+                    Err(_) if !self.is_paused(self.client.paused_until()) => {}
+                    order => return Ok(order?),
+                }
+            }
             match account.new_order(&request).await {
                 Err(error) if is_account_gone(&error) => {}
                 order => return Ok(order?),
@@ -68,7 +82,7 @@ impl Orderer {
         }
         let terms =
             NewAccount { contact: &[], terms_of_service_agreed: true, only_return_existing: false };
-        let (account, credentials) = builder().create(&terms, directory.clone(), None).await?;
+        let (account, credentials) = builder.create(&terms, directory.clone(), None).await?;
         let key = SecretBytes(credentials.private_key().secret_pkcs8_der().to_vec());
         let stored = AcmeAccount { directory, url: account.id().to_owned(), key };
         self.update(|record| record.account = Some(stored.clone())).await?;

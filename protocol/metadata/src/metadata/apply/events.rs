@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::step::{Step, Stop};
 use crate::metadata::command::Op;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey, Tags};
 use crate::metadata::notification::{Event, EventKind, Rule, keys, query};
 use crate::metadata::s3::{self, Origin, S3Op, Versioning};
@@ -67,7 +68,9 @@ impl Step<'_> {
         key: &ObjectKey,
         version: &ObjectVersion,
     ) -> Result<(), Stop> {
-        self.notify(self.cause.creation(), bucket, key, Some(version))
+        let is_post = self.client.is_form_upload() && self.level()? >= FeatureLevel::RESILIENCE;
+        let kind = if is_post { EventKind::Post } else { self.cause.creation() };
+        self.notify(kind, bucket, key, Some(version))
     }
 
     /// Reports a key that was just deleted. S3 clients see the marker only in a versioned bucket.
@@ -102,14 +105,22 @@ impl Step<'_> {
         key: &ObjectKey,
         version: Option<&ObjectVersion>,
     ) -> Result<(), Stop> {
-        let mut rules = query::effective_rules(&self.draft, bucket)?;
+        let rules = query::effective_rules(&self.draft, bucket)?;
         let mut webhooks = BTreeSet::new();
-        rules.retain(|(id, rule)| rule.matches(kind, key.as_str()) && webhooks.insert(*id));
-        if rules.is_empty() {
-            return Ok(());
+        // Below feature level 5 a form upload is a `Put`, and rules from then must still get it.
+        let fallback = (kind == EventKind::Post).then_some(EventKind::Put);
+        for kind in [kind].into_iter().chain(fallback) {
+            let mut selected: Vec<_> = rules.iter().collect();
+            selected.retain(|(id, rule)| rule.matches(kind, key.as_str()) && webhooks.insert(*id));
+            if selected.is_empty() {
+                continue;
+            }
+            let event = self.event(kind, bucket, key, version)?;
+            for (id, rule) in selected {
+                self.queue_event(*id, rule.clone(), &event)?;
+            }
         }
-        let event = self.event(kind, bucket, key, version)?;
-        rules.into_iter().try_for_each(|(id, rule)| self.queue_event(id, rule, &event))
+        Ok(())
     }
 
     fn event(

@@ -6,7 +6,7 @@ use super::step::{Step, Stop, invalid};
 use crate::metadata::address::is_domain;
 use crate::metadata::command::Op;
 use crate::metadata::https::{
-    self, ACME_DOMAINS_MAX, AcmeRecord, Authority, HttpsOp, RECORD_BYTES_MAX,
+    self, ACME_DOMAINS_MAX, AcmeRecord, Authority, HttpsOp, RECORD_BYTES_MAX, RetiredAcme,
 };
 use crate::metadata::setting::{SettingOp, SettingRefusal};
 use crate::metadata::{keys, table};
@@ -20,10 +20,39 @@ fn check_revision(stored: u64, new: u64) -> Result<(), Stop> {
 
 impl Step<'_> {
     pub(super) fn https(&mut self, op: &HttpsOp) -> Result<(), Stop> {
+        self.level()?.require(op.required_level()).map_err(|fault| invalid(fault.detail))?;
         match op {
             HttpsOp::SetAuthority(authority) => self.set_authority(authority),
+            HttpsOp::ReplaceAuthority { authority, cross_certificates } => {
+                self.set_authority(authority)?;
+                self.set_https_record(keys::CROSS_CERTIFICATES.to_vec(), cross_certificates)?;
+                self.retire_acme_keys(authority.revision)
+            }
+            _ if self.user().is_some() => Err(invalid("only a peer can order a certificate")),
             HttpsOp::SetAcme(record) => self.set_acme(record),
+            HttpsOp::ForgetRetired { revision, domain } => {
+                self.delete(keys::retired_acme(*revision, domain));
+                Ok(())
+            }
+            HttpsOp::PauseAcme { domain, pause } => match self.draft_has(&keys::acme(domain))? {
+                true => self.set_https_record(keys::acme_pause(domain), pause),
+                false => Err(invalid("the ACME domain has no record")),
+            },
         }
+    }
+
+    /// Each certificate stays in its record, so that peers serve it until they have a new one.
+    fn retire_acme_keys(&mut self, revision: u64) -> Result<(), Stop> {
+        for mut record in https::acme_records(&self.draft)? {
+            let Some(account) = record.account.take() else { continue };
+            let chain = record.certificate.as_ref().map(|it| it.chain.clone());
+            let retired = RetiredAcme { revision, domain: record.domain.clone(), account, chain };
+            self.set(keys::retired_acme(revision, &record.domain), &retired)?;
+            record.revision += 1;
+            record.attempts = 0;
+            self.set(keys::acme(&record.domain), &record)?;
+        }
+        Ok(())
     }
 
     fn set_authority(&mut self, authority: &Authority) -> Result<(), Stop> {
@@ -35,9 +64,6 @@ impl Step<'_> {
     }
 
     fn set_acme(&mut self, record: &AcmeRecord) -> Result<(), Stop> {
-        if self.user().is_some() {
-            return Err(invalid("only a peer can order a certificate"));
-        }
         if !is_domain(&record.domain) {
             return Err(invalid("the ACME domain is not a lower-case host name"));
         }
@@ -51,6 +77,9 @@ impl Step<'_> {
             && records.len() >= ACME_DOMAINS_MAX
         {
             self.delete(keys::acme(&oldest.domain));
+            if self.draft_has(&keys::acme_pause(&oldest.domain))? {
+                self.delete(keys::acme_pause(&oldest.domain));
+            }
         }
         self.set_https_record(keys::acme(&record.domain), record)
     }

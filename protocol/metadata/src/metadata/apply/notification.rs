@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::limits::{PURGE_STEP, S3_RULES_MAX};
 
 use super::step::{Step, Stop, invalid};
+use crate::metadata::accounts::maker::Issued;
 use crate::metadata::command::Op;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
@@ -79,6 +80,7 @@ impl Step<'_> {
             gap: 0,
             error: None,
         };
+        self.record_maker(Issued::Id(outbox.id))?;
         self.store_webhook(webhook, &outbox)
     }
 
@@ -98,6 +100,9 @@ impl Step<'_> {
             max_backlog: change.max_backlog.unwrap_or(old.max_backlog),
         };
         outbox.max_backlog = new.max_backlog;
+        if change.url.is_some() {
+            self.record_maker(Issued::Id(outbox.id))?;
+        }
         if change.reset_dropped {
             outbox.dropped = 0;
         }
@@ -146,6 +151,7 @@ impl Step<'_> {
         self.delete(keys::webhook(name));
         self.delete(keys::authorization(name));
         self.delete(keys::outbox(name));
+        self.forget_maker(Issued::Id(outbox.id))?;
         self.discard_outbox(outbox)
     }
 
@@ -196,7 +202,8 @@ impl Step<'_> {
         if rules.len() > S3_RULES_MAX {
             return Err(invalid(format!("a configuration can have at most {S3_RULES_MAX} rules")));
         }
-        if let Some(defect) = rules.iter().find_map(Rule::defect) {
+        let level = self.level()?;
+        if let Some(defect) = rules.iter().find_map(|rule| rule.defect(level)) {
             return Err(invalid(defect));
         }
         if rules.iter().map(|rule| &rule.id).collect::<BTreeSet<_>>().len() < rules.len() {

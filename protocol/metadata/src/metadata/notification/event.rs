@@ -23,10 +23,12 @@ pub enum EventKind {
     PutTags,
     DeleteTags,
     PutAcl,
+    /// A form upload, from feature level 5.
+    Post,
 }
 
 impl EventKind {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::Put,
         Self::Copy,
         Self::CompleteMultipart,
@@ -37,6 +39,7 @@ impl EventKind {
         Self::PutTags,
         Self::DeleteTags,
         Self::PutAcl,
+        Self::Post,
     ];
 
     /// Returns its name in S3, without `s3:`.
@@ -44,6 +47,7 @@ impl EventKind {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Put => "ObjectCreated:Put",
+            Self::Post => "ObjectCreated:Post",
             Self::Copy => "ObjectCreated:Copy",
             Self::CompleteMultipart => "ObjectCreated:CompleteMultipartUpload",
             Self::Delete => "ObjectRemoved:Delete",

@@ -5,6 +5,7 @@ use protocol_base::limits::KEY_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::{EventKind, WebhookName};
+use crate::metadata::FeatureLevel;
 
 const TEXT_BYTES_MAX: usize = 255;
 
@@ -45,8 +46,11 @@ impl Rule {
     }
 
     /// Returns why the rule is invalid, or `None` if it is valid.
-    pub(in crate::metadata) fn defect(&self) -> Option<String> {
-        let is_known = |name: &str| EventKind::ALL.into_iter().any(|kind| selects(name, kind));
+    pub(in crate::metadata) fn defect(&self, level: FeatureLevel) -> Option<String> {
+        let exists =
+            |kind: &EventKind| *kind != EventKind::Post || level >= FeatureLevel::RESILIENCE;
+        let is_known =
+            |name: &str| EventKind::ALL.into_iter().filter(exists).any(|kind| selects(name, kind));
         Some(if self.id.is_empty() || self.id.len() > TEXT_BYTES_MAX {
             format!("the ID of a notification rule needs 1 to {TEXT_BYTES_MAX} bytes")
         } else if self.arn.len() > TEXT_BYTES_MAX || self.webhook().is_none() {

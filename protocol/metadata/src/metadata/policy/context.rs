@@ -96,6 +96,11 @@ impl RequestContext {
         self.header(Header::Drive).is_some()
     }
 
+    /// Returns whether the request is an S3 form upload. Every form is signed.
+    pub(in crate::metadata) fn is_form_upload(&self) -> bool {
+        self.header(Header::AuthType) == Some("POST")
+    }
+
     /// Returns the part that every member of a cluster at feature level 3 can decode.
     #[must_use]
     #[doc(hidden)]

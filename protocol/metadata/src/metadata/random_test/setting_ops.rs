@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Generator;
-use crate::metadata::https::{AcmeRecord, Authority, HttpsOp};
+use crate::metadata::https::{AcmePause, AcmeRecord, Authority, HttpsOp};
 use crate::metadata::policy::{self, Acl, Ownership, PublicAccessBlock};
 use crate::metadata::s3::Website;
 use crate::metadata::testing::member;
@@ -47,7 +47,7 @@ impl Generator {
         let revision = self.pick(&[1, 1, 2]);
         let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
         let holder = member(self.below(3)).peer;
-        match self.below(7) {
+        match self.below(10) {
             0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
             1 => SettingOp::DegradedWrites(is_set),
             2 => {
@@ -57,6 +57,12 @@ impl Generator {
             3 => SettingOp::MarkSingleCopies { holder },
             4 => SettingOp::ClearSingleCopies { holder, index: self.below(100) },
             5 => SettingOp::WaitForZones(is_set),
+            6 => SettingOp::Https(HttpsOp::ReplaceAuthority {
+                authority: Box::new(Authority { revision, ..Authority::default() }),
+                cross_certificates: Vec::new(),
+            }),
+            7 => SettingOp::Https(HttpsOp::ForgetRetired { revision, domain }),
+            8 => SettingOp::Https(HttpsOp::PauseAcme { domain, pause: AcmePause::default() }),
             _ => {
                 let record = AcmeRecord { revision, domain, ..AcmeRecord::default() };
                 SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))

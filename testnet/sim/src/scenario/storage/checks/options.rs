@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::PeerId;
+use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
 use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
 use protocol_metadata::metadata::{Command, Op, SettingOp, Source, SourceError, UserName, query};
 
 use super::oidc::{self, OidcView};
+use super::states::{self, States};
 
 /// The cluster's options after one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +18,9 @@ pub(in crate::scenario::storage) struct OptionsView {
     waits_for_zones: bool,
     authority: Authority,
     acme: BTreeMap<String, AcmeRecord>,
+    alerts: Vec<(u64, Receiver)>,
     oidc: OidcView,
+    states: States,
     pub(in crate::scenario::storage) sole_holders: BTreeSet<PeerId>,
 }
 
@@ -29,7 +33,9 @@ impl OptionsView {
             waits_for_zones: query::waits_for_zones(state)?,
             authority: https::authority(state)?.unwrap_or_default(),
             acme: records.map(|record| (record.domain.clone(), record)).collect(),
+            alerts: alerts::receivers(state)?,
             oidc: OidcView::read(state)?,
+            states: states::read(state)?,
             sole_holders: query::single_copies(state)?.into_keys().collect(),
         })
     }
@@ -45,10 +51,12 @@ pub(in crate::scenario::storage) fn check(
     let is_peer = command.actor.user().is_none();
     let is_admin = is_peer || command.actor.user() == Some(&UserName::admin());
     oidc::check(command, is_accepted, &before.oidc, &after.oidc)?;
+    states::check(command, is_accepted, &before.states, &after.states)?;
     // `witness::check_copies` compares the marks with the disks.
     let mut expected = OptionsView {
         sole_holders: after.sole_holders.clone(),
         oidc: after.oidc.clone(),
+        states: after.states.clone(),
         ..before.clone()
     };
     if is_accepted && let Op::Setting(op) = &command.op {
@@ -69,9 +77,27 @@ pub(in crate::scenario::storage) fn check(
                 expected.authority = Authority::clone(authority);
                 is_admin && authority.revision == before.authority.revision + 1
             }
+            SettingOp::Https(HttpsOp::ReplaceAuthority { authority, .. }) => {
+                expected.authority = Authority::clone(authority);
+                for record in expected.acme.values_mut() {
+                    record.revision += u64::from(record.account.take().is_some());
+                }
+                is_admin && authority.revision == before.authority.revision + 1
+            }
             SettingOp::Https(HttpsOp::SetAcme(record)) => {
                 let old = expected.acme.insert(record.domain.clone(), AcmeRecord::clone(record));
                 is_peer && record.revision == old.map_or(0, |old| old.revision) + 1
+            }
+            SettingOp::Alert(AlertOp::Add(new)) => {
+                if before.alerts.iter().all(|(_, old)| *old != **new) {
+                    let id = after.alerts.last().map_or(0, |(id, _)| *id);
+                    expected.alerts.push((id, Receiver::clone(new)));
+                }
+                is_admin
+            }
+            SettingOp::Alert(AlertOp::Remove { id }) => {
+                expected.alerts.retain(|(stored, _)| stored != id);
+                is_admin && expected.alerts != before.alerts
             }
             SettingOp::MarkSingleCopies { .. } => is_peer && before.degraded_writes,
             _ => true,

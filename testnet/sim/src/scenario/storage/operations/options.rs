@@ -2,7 +2,8 @@
 
 use node_services::meta::Freshness;
 use protocol_base::Fault;
-use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
+use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
+use protocol_metadata::metadata::https::{self, AcmeAccount, Authority, HttpsOp};
 use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, UserName};
 
 use crate::scenario::storage::client::Client;
@@ -32,6 +33,16 @@ pub(super) async fn set_wait_for_zones(mut client: Client) -> Result<(), Fault> 
     send(client, Actor::User(UserName::admin()), op).await
 }
 
+pub(super) async fn change_alerts(mut client: Client) -> Result<(), Fault> {
+    let stored = client.node.meta().read(Freshness::Local, alerts::receivers).await?;
+    let label = client.pick(["a", "b", "c"])?.to_owned();
+    let op = match stored.first() {
+        Some((id, _)) if client.one_in(2) => AlertOp::Remove { id: *id },
+        _ => AlertOp::Add(Box::new(Receiver { label, ..Receiver::default() })),
+    };
+    send(client, Actor::User(UserName::admin()), SettingOp::Alert(op)).await
+}
+
 pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
     let stored = client.node.meta().read(Freshness::Local, https::authority).await?;
     let authority = Authority {
@@ -39,7 +50,12 @@ pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
         certificate: client.prng.next_u64().to_be_bytes().to_vec(),
         ..Authority::default()
     };
-    send(client, Actor::System, SettingOp::Https(HttpsOp::SetAuthority(Box::new(authority)))).await
+    let authority = Box::new(authority);
+    let op = match authority.revision.is_multiple_of(2) {
+        true => HttpsOp::ReplaceAuthority { authority, cross_certificates: Vec::new() },
+        false => HttpsOp::SetAuthority(authority),
+    };
+    send(client, Actor::System, SettingOp::Https(op)).await
 }
 
 pub(super) async fn set_acme_record(mut client: Client) -> Result<(), Fault> {
@@ -47,6 +63,7 @@ pub(super) async fn set_acme_record(mut client: Client) -> Result<(), Fault> {
     let read = move |state: &dyn Source| https::acme_record(state, &domain);
     let mut record = client.node.meta().read(Freshness::Local, read).await?;
     record.revision += client.pick(REVISION_STEPS)?;
+    record.account = Some(AcmeAccount::default());
     record.error = Some(client.prng.next_u64().to_string());
     send(client, Actor::System, SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))).await
 }
