@@ -74,7 +74,8 @@ export function shell({ user, cluster }, section, content) {
       </nav>
       <div class="account">
         <div class="grow">
-          <strong>${user.name}</strong>${isAdmin() ? html`<small>Administrator</small>` : nothing}
+          <strong>${userText(user.display_name ?? user.name)}</strong
+          >${isAdmin() ? html`<small>Administrator</small>` : nothing}
         </div>
         ${iconButton(isDark() ? "sun" : "moon", isDark() ? "Use light theme" : "Use dark theme", toggleTheme)}
         ${iconButton("signOut", "Sign out", confirmSignOut)}

@@ -11,5 +11,6 @@ pub mod moment;
 pub mod output;
 pub mod pattern;
 pub mod platform;
+pub mod reach;
 pub mod target;
 pub mod value;

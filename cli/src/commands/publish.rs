@@ -54,6 +54,9 @@ pub(crate) async fn run(
         command.note(&Box::pin(readers(endpoints)).await);
     }
     result.unwrap_or_else(|fault| report.fail(fault));
+    if let Some(base) = command.base.as_ref().filter(|_| !json && report.status().is_ok()) {
+        output::warning(&cli_base::reach::note(base));
+    }
     for (bucket, (key, count)) in &command.public_by_policy {
         let others = if *count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         report.warn(&format!(

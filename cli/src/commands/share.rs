@@ -1,9 +1,8 @@
 //! `shoal share`: creates, lists and revokes links, and dispatches shares with people.
 
-use cli_base::address::is_loopback;
 use cli_base::failure::Failure;
-use cli_base::output;
 use cli_base::target::{BucketPrefix, segment};
+use cli_base::{output, reach};
 use cli_client::discovery::{base_text, link_base};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
@@ -49,12 +48,13 @@ pub(super) async fn run(
         }
         ShareCommand::Create(args) => create(endpoints, args, json).await,
         ShareCommand::Ls { received: true, .. } => {
-            share_people::list_received(endpoints, json).await
+            share_people::list_received(endpoints, true, json).await
         }
         ShareCommand::Ls { target, people: true, .. } => {
             share_people::list_given(endpoints, target.as_ref(), json).await
         }
         ShareCommand::Ls { target, .. } => list(endpoints, target.as_ref(), json).await,
+        ShareCommand::Hide { id, undo } => share_people::hide(endpoints, id, !undo, json).await,
         ShareCommand::Rm { id } => revoke(endpoints, id, json).await,
     }
 }
@@ -89,10 +89,9 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
     let info: ShareInfo = request.json(&body).send(endpoints).await?;
     let base = link_base(endpoints).await;
     let link = Link::new(&base, info);
-    if is_loopback(&base) {
-        output::warning(
-            "this URL works only on this machine; for others, replace its host with a peer's address, or set `shoal cluster config --url`",
-        );
+    output::warning(&reach::note(&base));
+    if let Some(steps) = Box::pin(super::ca::trust_instructions(endpoints, &base)).await {
+        output::warning(&format!("a visitor gets a certificate warning until they {steps}"));
     }
     if json {
         return output::json(&link);
@@ -122,6 +121,9 @@ async fn list(
     let headings =
         ["ID", "KIND", "STATE", "EXPIRES", "PASSWORD", "USED", "CREATOR", "URL", "TARGET", "LABEL"];
     output::table(headings, &rows)?;
+    if !rows.is_empty() {
+        output::warning(&reach::note(&base));
+    }
     output::warning("--people lists shares with users and groups, and --received those with you");
     Ok(())
 }

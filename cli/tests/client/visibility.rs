@@ -124,7 +124,8 @@ fn unpublish_warns_about_a_public_policy() {
         "policy still lets anyone download b/p/k over",
     );
     assert_exit(&f.run("unpublish -r b/p/"), 0, "download b/p/k and 1 more");
-    assert!(f.run("publish b/p/k").stderr.is_empty());
+    assert!(f.run("publish b/p/k --json").stderr.is_empty());
+    assert_exit(&f.run("publish b/p/k"), 0, "works only on this machine");
     respond(&f, "DELETE buckets/box/public", &bucket(&json!({ "public_access": true })));
     assert_exit(&f.run("unpublish --bucket box"), 0, "the policy of bucket box still");
 }

@@ -2,8 +2,8 @@
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { Account, BrowserSession, Group, Invitation } from "./accounts.js" */
-/** @import { AuditRecord, Grant, PageOf, Quota, Token } from "./types.js" */
+/** @import { Account, BrowserSession, Given, Group, Invitation } from "./accounts.js" */
+/** @import { AuditRecord, DisplayNames, Grant, PageOf, Quota, Token, User } from "./types.js" */
 
 /** Precedes a group's name wherever a grant names a user. */
 export const GROUP_PREFIX = "@";
@@ -44,6 +44,50 @@ export function getQuota(name) {
  */
 export function setQuota(name, body) {
   return request("PATCH", apiUrl(["users", name, "quota"]), { body });
+}
+
+/**
+ * @param {string} name
+ * @param {"disable" | "enable"} action
+ * @returns {Promise<{ user: User, issued_keys: Token[] }>}
+ */
+export function changeState(name, action) {
+  return request("POST", apiUrl(["users", name, action]));
+}
+
+/**
+ * @param {string} name
+ * @param {string} display_name
+ */
+export function setDisplayName(name, display_name) {
+  return request("PUT", apiUrl(["users", name, "display-name"]), { body: { display_name } });
+}
+
+/**
+ * @param {string} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ shares: Given[] }>}
+ */
+export function listSharesOf(name, signal) {
+  return request("GET", apiUrl(["users", name, "shares"]), { signal });
+}
+
+/**
+ * Passes on a user's files, shares and links, and deletes the user.
+ * @param {string} name
+ * @param {string} to
+ * @returns {Promise<{ buckets: string[], passed: Given[], ended: Given[] }>}
+ */
+export function handOver(name, to) {
+  return request("POST", apiUrl(["users", name, "handover"]), { body: { to } });
+}
+
+/**
+ * Revokes all of a user's tokens and keys, except the one in use.
+ * @param {string} name
+ */
+export function revokeTokensOf(name) {
+  return request("DELETE", apiUrl(["users", name, "tokens"]));
 }
 
 /** @param {string} name */
@@ -127,7 +171,7 @@ export function listGroups(signal) {
 /**
  * @param {string} name
  * @param {AbortSignal} signal
- * @returns {Promise<Group & { members: string[] }>}
+ * @returns {Promise<Group & DisplayNames & { members: string[] }>}
  */
 export function getGroup(name, signal) {
   return request("GET", apiUrl(["groups", name]), { signal });
@@ -170,10 +214,11 @@ export function listTokens(after, signal) {
 
 /**
  * @param {{ user: string, label: string, expires_in_ms?: number }} body
+ * @param {{ device?: boolean }} [query] What a device password creates ends with it.
  * @returns {Promise<{ token: string, expires?: string | null }>}
  */
-export function createToken(body) {
-  return request("POST", apiUrl(["tokens"]), { body });
+export function createToken(body, query) {
+  return request("POST", apiUrl(["tokens"], query), { body });
 }
 
 /**
@@ -192,7 +237,7 @@ export function revokeToken(id) {
 /**
  * @param {{ bucket: string, user: string }} scope Empty names are left out.
  * @param {AbortSignal} signal
- * @returns {Promise<{ grants: Grant[] }>}
+ * @returns {Promise<{ grants: Grant[] } & DisplayNames>}
  */
 export function listGrants(scope, signal) {
   return request("GET", apiUrl(["grants"], scope), { signal });

@@ -29,3 +29,11 @@ export interface Group {
   created: string;
   member_count: number;
 }
+
+/** A share or a link that depends on a user's account. */
+export interface Given {
+  kind: "share" | "link";
+  bucket: string;
+  key: string;
+  recipient?: string;
+}

@@ -9,6 +9,9 @@ import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js"
 /** The most rows that a peer returns at once. */
 export const LISTING_ROWS_MAX = 1000;
 
+/** Dispatches `change` when the open folder must be loaded again. */
+export const folderEvents = new EventTarget();
+
 /**
  * @param {string | undefined} after
  * @param {AbortSignal} signal

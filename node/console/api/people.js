@@ -1,7 +1,9 @@
 // Files and folders that are shared with users and groups.
 
+import { personName } from "../lib/format.js";
 import { apiUrl, request } from "./client.js";
 
+/** @import { DisplayNames } from "./types.js" */
 /** @typedef {{ user: string | null, group: string | null }} Recipient */
 
 /**
@@ -13,18 +15,25 @@ import { apiUrl, request } from "./client.js";
  * @property {"read" | "write"} access
  */
 
-/** @typedef {SharedEntry & { name: string, owner: string, group?: string }} ReceivedShare */
-/** @typedef {SharedEntry & Recipient & { creator: string, state: string }} GivenShare */
+/** @typedef {SharedEntry & { name: string, owner: string, ownerName: string, group?: string, hidden?: boolean }} ReceivedShare */
+/** @typedef {SharedEntry & Recipient & { creator: string, state: string, userName: string | null, no_trash?: boolean }} GivenShare */
 
 /**
  * @param {AbortSignal} [signal]
  * @returns {Promise<ReceivedShare[]>}
  */
 export async function listReceived(signal) {
-  /** @type {{ shared: ReceivedShare[] }} */
-  const { shared } = await request("GET", apiUrl(["shared"]), { signal });
-  // Copying throws if the document has no list.
-  return [...shared];
+  /** @type {{ shared: ReceivedShare[] } & DisplayNames} */
+  const list = await request("GET", apiUrl(["shared"]), { signal });
+  return list.shared.map((share) => ({ ...share, ownerName: personName(share.owner, list) }));
+}
+
+/**
+ * @param {string} id
+ * @param {boolean} isHidden
+ */
+export function setHidden(id, isHidden) {
+  return request(isHidden ? "PUT" : "DELETE", apiUrl(["shared", id, "hidden"]));
 }
 
 /**
@@ -38,9 +47,11 @@ export async function listGiven(filter, signal) {
   /** @type {string | null} */
   let after = null;
   do {
-    /** @type {{ grants: GivenShare[], next: string | null }} */
+    /** @type {{ grants: GivenShare[], next: string | null } & DisplayNames} */
     const page = await request("GET", apiUrl(["file-grants"], { ...filter, after }), { signal });
-    shares.push(...page.grants);
+    for (const share of page.grants) {
+      shares.push({ ...share, userName: share.user && personName(share.user, page) });
+    }
     after = page.next;
   } while (after);
   return shares;
@@ -62,7 +73,7 @@ export function revokeAccess(id) {
 /**
  * @param {string} prefix
  * @param {AbortSignal} [signal]
- * @returns {Promise<{ users: string[], groups: string[] }>}
+ * @returns {Promise<{ users: string[], groups: string[] } & DisplayNames>}
  */
 export function suggestPeople(prefix, signal) {
   return request("GET", apiUrl(["people"], { prefix }), { signal });

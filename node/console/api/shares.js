@@ -29,6 +29,22 @@ export function listShares(filter, signal) {
 }
 
 /**
+ * @param {{ bucket: string, key?: string }} filter
+ * @param {AbortSignal} signal
+ */
+export async function listAllShares(filter, signal) {
+  const links = [];
+  /** @type {string | undefined} */
+  let after;
+  do {
+    const page = await listShares({ ...filter, after }, signal);
+    links.push(...page.shares);
+    after = page.next ?? undefined;
+  } while (after);
+  return links;
+}
+
+/**
  * @param {{ bucket: string, key: string, label: string, expires_in_ms?: number, password?: string,
  *   upload?: { max_bytes: number, max_files: number } }} body
  * @returns {Promise<Share>}

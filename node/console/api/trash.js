@@ -13,6 +13,7 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string} deleted_by
  * @property {number | null} left_ms Null if there is no limit.
  */
+/** @typedef {Pick<TrashEntry, "key" | "version">} DeletedVersion */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
 /** @typedef {{ key: string, action: "restore" | "delete" | "lost", current: string | null }} Step */
 /** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null, notices?: string[] }} Forecast */
@@ -40,8 +41,9 @@ export async function listTrash(bucket, query, signal) {
  * @param {string} bucket
  * @param {string} prefix
  * @param {AbortSignal} signal
+ * @param {number} limit The listing stops once it has more files than this.
  */
-export async function readTrash(bucket, prefix, signal) {
+export async function readTrash(bucket, prefix, signal, limit = Infinity) {
   const entries = [];
   /** @type {string | null} */
   let after = null;
@@ -49,7 +51,7 @@ export async function readTrash(bucket, prefix, signal) {
     const page = await listTrash(bucket, { prefix, after, limit: 1000 }, signal);
     entries.push(...page.objects);
     after = page.next;
-  } while (after);
+  } while (after && entries.length <= limit);
   return entries;
 }
 
@@ -103,7 +105,7 @@ export async function checkPlan(bucket, steps, at, signal) {
 /**
  * Returns sentences about the shares and links that restoring these files would end.
  * @param {string} bucket
- * @param {TrashEntry[]} entries
+ * @param {DeletedVersion[]} entries
  * @param {AbortSignal} [signal]
  */
 export async function checkDeleted(bucket, entries, signal) {
@@ -128,7 +130,7 @@ function change(bucket, body) {
 
 /**
  * @param {string} bucket
- * @param {TrashEntry} entry
+ * @param {DeletedVersion} entry
  */
 export function restoreDeleted(bucket, { key, version }) {
   return change(bucket, { op: "restore", key, version });

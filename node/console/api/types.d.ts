@@ -4,12 +4,15 @@ import type { ReceivedShare } from "./people.js";
 
 export type { ReceivedShare };
 export type PageOf<Field extends string, Row> = Record<Field, Row[]> & { next: string | null };
+export type DisplayNames = { display_names?: Record<string, string> };
 export type Tags = Record<string, string>;
 
 export interface User {
   name: string;
   role: "admin" | "user";
   restricted: boolean;
+  display_name?: string;
+  disabled_by?: "administrator" | "provider";
   created: string;
 }
 
@@ -35,6 +38,8 @@ export interface Token {
   expires: string | null;
   expired: boolean;
   access_key?: string;
+  device?: boolean;
+  made_by?: string;
 }
 
 export interface Grant {
@@ -345,6 +350,7 @@ export interface Status {
 export interface Safety {
   state: string;
   summary: string;
+  failures_tolerated: number;
   single_copies: boolean;
   settled: boolean;
 }

@@ -56,6 +56,15 @@ export function visible(text) {
   );
 }
 
+/**
+ * Anyone can choose any display name, so the user name stays beside it.
+ * @param {string} user
+ * @param {import("../api/types.js").DisplayNames} list The document that named the user.
+ */
+export function personName(user, { display_names = {} } = {}) {
+  return Object.hasOwn(display_names, user) ? `${display_names[user]} (${user})` : user;
+}
+
 /** @param {string} key */
 export function baseName(key) {
   return key.split("/").findLast(Boolean) ?? key;

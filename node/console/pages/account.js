@@ -7,6 +7,8 @@ import {
   revokeInvitation,
   revokeSession,
   revokeSessions,
+  revokeTokensOf,
+  setDisplayName,
   setPassword,
 } from "../api/access.js";
 import { checkSession, currentSession, isAdmin, isTechnical } from "../api/session.js";
@@ -25,6 +27,7 @@ import {
   pageHeader,
   userText,
 } from "../ui/elements.js";
+import { checkbox, field } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
@@ -60,6 +63,8 @@ export function accountPage(params, signal) {
     ];
     return html`${facts({
         "User name": name,
+        "Display name": userText(account.display_name ?? "None"),
+        ...(account.disabled_by && { State: badge(`Disabled by ${account.disabled_by}`, "bad") }),
         Password: password_changed ? `Set on ${date(password_changed)}` : "None",
         ...(invitation_expires && { Invitation: `Open until ${date(invitation_expires)}` }),
         Groups: groups.join(", ") || "None",
@@ -69,6 +74,8 @@ export function accountPage(params, signal) {
       })}
       <div class="actions padded">
         ${sso.isLinked() ? nothing : action(password_changed ? "Change password" : "Set password", () => passwordDialog(account))}
+        ${action("Change display name", () => displayNameDialog(account))}
+        ${action("Sign out other devices", () => signOutDevicesDialog(name))}
         ${isAdmin() ? administration : nothing}
       </div>`;
   }
@@ -119,25 +126,62 @@ function clientOf({ client }) {
 }
 
 /** @param {Account} account */
-async function passwordDialog({ name, password_changed }) {
+function passwordDialog({ name, password_changed }) {
   const needsCurrent = password_changed && !isAdmin();
-  const isDone = await formDialog({
+  return formDialog({
     title: password_changed ? "Change password" : "Set password",
     action: "Save",
     body: () => [
       needsCurrent ? passwordField("Current password", "current") : nothing,
       newPasswordFields(name),
       name === currentSession()?.user.name
-        ? html`<p>This signs you out of all other browsers. Your tokens stay valid.</p>`
-        : html`<p>This signs <b>${name}</b> out of every browser. Their tokens stay valid.</p>`,
+        ? html`<p>This signs you out of all other browsers.</p>`
+        : html`<p>This signs <b>${name}</b> out of every browser.</p>`,
+      checkbox("Also sign out devices, and revoke tokens and S3 keys", "devices", false),
     ],
-    submit: (value) =>
-      setPassword(name, {
+    async submit(value) {
+      await setPassword(name, {
         password: chosenPassword(value),
         current_password: needsCurrent ? value("current") : undefined,
-      }),
+      });
+      toast("Password saved");
+      if (!value("devices")) return;
+      await revokeTokensOf(name).catch((error) =>
+        toastError("Password saved, but not every device is signed out", error),
+      );
+    },
   });
-  if (isDone) toast("Password saved");
+}
+
+/** @param {Account} account */
+function displayNameDialog({ name, display_name }) {
+  const hint = "Other people see it beside the user name.";
+  return formDialog({
+    title: "Change display name",
+    action: "Save",
+    body: () => field("Display name", "name", { value: display_name, optional: true, hint }),
+    submit: (value) => setDisplayName(name, value("name").trim()),
+  });
+}
+
+/** @param {string} name */
+function signOutDevicesDialog(name) {
+  return formDialog({
+    title: "Sign out other devices",
+    action: "Sign out",
+    danger: true,
+    body: () =>
+      html`<p>
+        Revoke the sessions, device passwords, tokens and S3 keys of <b>${name}</b>? This browser
+        stays signed in. If a device knows the account's own password, change that too.
+      </p>`,
+    async submit(_value, signal) {
+      const { sessions } = await listSessions(name, signal);
+      for (const { id, current } of sessions) if (!current) await revokeSession(id);
+      await revokeTokensOf(name);
+      toast("Other devices are signed out");
+    },
+  });
 }
 
 /** @param {string} name */

@@ -2,7 +2,7 @@
 // A device password is an API token whose label is the device's name.
 
 import { createToken } from "../api/access.js";
-import { linkOrigin, loginLink, trustUrl } from "../api/addresses.js";
+import { linkOrigin, loginLink, rootFingerprint, trustUrl } from "../api/addresses.js";
 import { homeBucket } from "../api/places.js";
 import { currentSession } from "../api/session.js";
 import { commandLine } from "../lib/command.js";
@@ -10,8 +10,9 @@ import { date } from "../lib/format.js";
 import { html, keyed, nothing } from "../lib/lit.js";
 import { redraw } from "../lib/view.js";
 import { formDialog } from "../ui/dialog.js";
-import { button, card, loopbackNotice, notice, pageHeader } from "../ui/elements.js";
+import { button, card, notice, pageHeader } from "../ui/elements.js";
 import { copyField, field } from "../ui/forms.js";
+import { linkReach } from "../ui/reach.js";
 
 /** @type {import("../lib/routes.js").Page} */
 export function devicesPage() {
@@ -68,7 +69,7 @@ export function devicesPage() {
 
   return () => html`
     ${pageHeader("Connect a device", html`<p>Give each device its own password. If you lose one, <a href="#/tokens">revoke its password</a>.</p>`)}
-    ${loopbackNotice()}
+    ${linkReach({ explainsTrust: true })}
     ${linkOrigin().startsWith("https:") ? trustStep() : notice("warn", "Without HTTPS, passwords and files are sent unencrypted.")}
     <div class="halves">${syncedFolder()} ${networkDrive()} ${cameraUpload()} ${homeScreen()}</div>
   `;
@@ -80,7 +81,7 @@ function trustStep() {
   return instructions(
     "Before you start",
     "Open this page once on each new phone or computer, so that it trusts the connection.",
-    [setting("Trust page", url)],
+    [setting("Trust page", url), setting("Fingerprint", rootFingerprint())],
   );
 }
 
@@ -121,7 +122,10 @@ function devicePassword(user, suggestedName) {
       action: "Create",
       body: () => field("Device name", "label", { value: suggestedName }),
       async submit(value) {
-        const { token, expires } = await createToken({ user, label: value("label") });
+        const { token, expires } = await createToken(
+          { user, label: value("label") },
+          { device: true },
+        );
         password = token;
         lifetime = expires
           ? `It works until ${date(expires)}. Each sign-in here extends that.`

@@ -24,6 +24,7 @@ function open(title, view) {
   dialog.showModal();
   const input = dialog.querySelector("input");
   input?.select();
+  if (input?.dataset.selected) input.setSelectionRange(0, Number(input.dataset.selected));
   // Shows the start of a link or a secret that is wider than its field.
   if (input?.readOnly) {
     input.setSelectionRange(0, input.value.length, "backward");

@@ -1,10 +1,8 @@
 // Small building blocks shared by all pages.
 
-import { linkOrigin } from "../api/addresses.js";
 import { ApiError } from "../api/client.js";
 import { isTechnical } from "../api/session.js";
 import { errorText, visible } from "../lib/format.js";
-import { isLoopback } from "../lib/listeners.js";
 import { html, nothing } from "../lib/lit.js";
 import { icon } from "./icons.js";
 
@@ -88,15 +86,6 @@ export function success(content) {
  */
 export function waiting(text) {
   return html`<p class="waiting" role="status">${text}</p>`;
-}
-
-/** Warns that links are useless to others, if they start with a loopback address. */
-export function loopbackNotice() {
-  if (!isLoopback(new URL(linkOrigin()).hostname)) return nothing;
-  return notice(
-    "warn",
-    "This address works only on this computer. For others, replace its host with a peer's address.",
-  );
 }
 
 /**

@@ -8,7 +8,8 @@ import { icon } from "./icons.js";
  * @param {string} label
  * @param {string} name
  * @param {{ value?: string | number | null, hint?: string, placeholder?: string, optional?: boolean,
- *   type?: "number", step?: "any", list?: string }} options
+ *   type?: "number", step?: "any", list?: string, selected?: number }} options
+ *   `selected` is how many characters a dialog selects when it opens, if not all.
  */
 export function field(label, name, options = {}) {
   const id = `field-${name}`;
@@ -21,6 +22,7 @@ export function field(label, name, options = {}) {
       .defaultValue=${options.value ?? ""}
       min=${options.type === "number" ? 0 : nothing}
       step=${options.step ?? nothing}
+      data-selected=${options.selected ?? nothing}
       list=${options.list ?? nothing}
       placeholder=${options.placeholder ?? nothing}
       ?required=${!options.optional}

@@ -3,12 +3,13 @@
 import { errorText, visible } from "../lib/format.js";
 import { html } from "../lib/lit.js";
 import { redraw } from "../lib/view.js";
-import { iconButton } from "./elements.js";
+import { button, iconButton } from "./elements.js";
 
 const SHOWN_MS = 5000;
+const UNDO_SHOWN_MS = 20_000;
 const WARNINGS_MAX = 4;
 
-/** @typedef {{ text: string, tone: "good" | "warn" | "bad" }} Message */
+/** @typedef {{ text: string, tone: "good" | "warn" | "bad", undo?: () => unknown }} Message */
 
 /** @type {Message | undefined} */
 let current;
@@ -28,11 +29,14 @@ function dismissToast() {
   show(undefined);
 }
 
-/** @param {string} text */
-export function toast(text) {
+/**
+ * @param {string} text
+ * @param {() => unknown} [undo]
+ */
+export function toast(text, undo) {
   const tone = warnings.size ? "warn" : "good";
-  show({ text: visible([text, ...warnings].filter(Boolean).join(". ")), tone });
-  if (!warnings.size) timer = setTimeout(dismissToast, SHOWN_MS);
+  show({ text: visible([text, ...warnings].filter(Boolean).join(". ")), tone, undo });
+  if (!warnings.size) timer = setTimeout(dismissToast, undo ? UNDO_SHOWN_MS : SHOWN_MS);
 }
 
 /**
@@ -57,7 +61,8 @@ export function toastError(what, error) {
 }
 
 export function toastView() {
+  const undo = current?.undo && button("Undo", current.undo, { style: "small" });
   return html`<div aria-live="polite">
-    ${current && html`<div class="toast ${current.tone}"><span>${current.text}</span>${iconButton("close", "Dismiss", dismissToast)}</div>`}
+    ${current && html`<div class="toast ${current.tone}"><span>${current.text}</span>${undo}${iconButton("close", "Dismiss", dismissToast)}</div>`}
   </div>`;
 }

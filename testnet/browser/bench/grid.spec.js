@@ -46,7 +46,7 @@ test(`first screen of a grid of ${PHOTOS} photos`, async ({ ui, page, cluster })
   await fill(cluster, page);
   await cluster.api("PUT", "buckets/empty");
   async function measure(peer) {
-    await peer.open("files");
+    await peer.open("places");
     await expect(page.getByText("Owned by").first()).toBeVisible();
     return page.evaluate(openGrid);
   }
@@ -62,7 +62,7 @@ test(`first screen of a grid of ${PHOTOS} photos`, async ({ ui, page, cluster })
     const times = [];
     for (let round = 0; round < ROUNDS; round += 1) {
       // A reload drops the images that the page holds in memory.
-      await peer.open("files");
+      await peer.open("places");
       await page.reload();
       times.push((await measure(peer)).ms);
     }

@@ -66,8 +66,8 @@ test(`folder page in a bucket of ${OBJECTS} objects`, async ({ ui, page, cluster
   await ui.signIn();
   for (const [label, prefix] of Object.entries({ subfolders: "", files: "flat/" })) {
     const median = await medianOf(`open a folder of ${label}`, async () => {
-      await ui.open("files");
-      await expect(page.getByText("Owned by")).toBeVisible();
+      await ui.open("places");
+      await expect(page.getByText("Owned by").first()).toBeVisible();
       return page.evaluate(async (hash) => {
         const start = performance.now();
         location.hash = hash;

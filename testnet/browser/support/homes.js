@@ -30,9 +30,6 @@ await runSteps({
   async publishFolder(directory) {
     const name = `${basename(directory)}/`;
     await ui.link("Files").click();
-    const setUp = ui.button("Set up My files");
-    await expect(setUp.or(ui.button("Upload files"))).toBeVisible();
-    if (await setUp.isVisible()) await setUp.click();
     await ui.choose("Upload folder", directory);
     await expect(ui.uploads).toContainText(/\b([\d,]+) of \1 files? uploaded/, TRANSFER);
     await ui.click("Close uploads");

@@ -27,6 +27,7 @@ await runSteps({
   acceptInvitation: (link, password) => acceptInvitation(owner, link, password),
 
   async createBucket(name) {
+    await owner.link("Other folders").click();
     await owner.click("New bucket");
     await owner.submit("Create", { Name: name });
     await expect(owner.button("Upload files")).toBeVisible();

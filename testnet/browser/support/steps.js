@@ -19,6 +19,7 @@ export async function acceptInvitation(ui, link, password) {
   await ui.page.getByLabel("Repeat it").fill(password);
   await ui.click("Set password");
   await expect(ui.page.getByRole("banner")).toContainText("admin");
+  await expect(ui.page.getByRole("heading", { level: 1 })).toHaveText("My files");
 }
 
 /** Runs steps until the input ends. After a failure, prints what each page shows. */

@@ -43,7 +43,7 @@ test("pages are accessible and fit the screen", async ({ ui, page, cluster, expe
     await ui.inspect(name);
   }
 
-  await ui.open("files");
+  await ui.open("places");
   await inspect("sign-in", "API token");
   await ui.enterToken(cluster.token);
   await inspect("files", bucket);

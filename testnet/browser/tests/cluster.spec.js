@@ -15,7 +15,7 @@ threePeers(
     }
     const [victim] = await cluster.followers();
 
-    await ui.signIn();
+    await ui.signIn("places");
     await ui.click("New bucket");
     await ui.complete("Create", { Name: "survey" });
     // Holding one file back guarantees that the peer dies before the upload ends.

@@ -124,18 +124,18 @@ test("rename and delete ask first and touch only what was chosen", async ({
   for (const key of ["a", "b", "dir/1", "dir/sub/2", "dir2/1"]) await cluster.put("tidy", key, key);
   await ui.signIn("folder", { bucket: "tidy" });
   await ui.act("Rename", "a");
-  await ui.submit("Rename", { "New path": "b" });
+  await ui.submit("Rename", { "New name": "b" });
   await expect(ui.dialog).toContainText("already exists");
   expect(await cluster.text("tidy", "b")).toBe("b");
   await ui.complete("Replace");
   expect(await cluster.text("tidy", "b")).toBe("a");
 
   await ui.act("Rename", "dir/");
-  await ui.submit("Rename", { "New path": "dir/inner" });
-  await expect(ui.dialog).toContainText("inside the folder being moved");
-  await ui.submit("Rename", { "New path": "dir2" });
+  await ui.submit("Rename", { "New name": "dir/inner" });
+  await expect(ui.dialog).toContainText("cannot contain a slash");
+  await ui.submit("Rename", { "New name": "dir2" });
   await expect(ui.dialog).toContainText("dir2/1 already exists");
-  await ui.complete("Rename", { "New path": "new" });
+  await ui.complete("Rename", { "New name": "new" });
 
   await ui.button("Actions for new/").press("Enter");
   for (const key of ["End", "Enter"]) await page.keyboard.press(key);

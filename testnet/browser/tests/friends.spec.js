@@ -161,7 +161,7 @@ test("a published folder that is renamed or deleted leaves no public name behind
   }
   await ui.signIn("folder", { bucket: "vacated" });
   await ui.act("Rename", "a/");
-  await ui.submit("Rename", { "New path": "c/" });
+  await ui.submit("Rename", { "New name": "c" });
   await ui.complete("Stop and continue");
   expect(await published()).toEqual(["b/"]);
   await ui.act("Delete", "b/");

@@ -171,7 +171,7 @@ test("a drop box follows its renamed folder", async ({ ui, cluster }) => {
   await share(cluster, { bucket: "renamed", key: "inbox/", upload: {} });
   await ui.signIn("folder", { bucket: "renamed" });
   await ui.act("Rename", "inbox/");
-  await ui.complete("Rename", { "New path": "wedding" });
+  await ui.complete("Rename", { "New name": "wedding" });
   const { shares } = await cluster.api("GET", "shares?bucket=renamed");
   expect(shares).toMatchObject([{ key: "wedding/", state: "active" }]);
 });

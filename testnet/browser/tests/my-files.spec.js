@@ -187,8 +187,8 @@ test("a recipient starts at the share and is offered only what it allows", async
   await ui.upload("map.txt", "north");
   await expectMenu("map.txt", ["Download", "Copy", "Move", "Rename", "Delete"]);
   await ui.act("Rename", "map.txt");
-  await ui.complete("Rename", { "New path": "route.txt" });
-  expect(await olga.text(bucket, "Personal/Trip/route.txt")).toBe("north");
+  await ui.complete("Rename", { "New name": "route.txt" });
+  expect(await olga.text(bucket, "Personal/Trip/Day 1/route.txt")).toBe("north");
 
   await test.step("the share follows a move of its folder", async () => {
     await ui.link("Files").click();
@@ -206,7 +206,7 @@ test("a recipient starts at the share and is offered only what it allows", async
     );
     await visitor.complete("Move here");
     expect(events.slice(0, 2), "the marker moves first").toEqual(["Personal/Trip/", "response"]);
-    await ui.open("folder", { bucket, prefix: "Trip/" });
+    await ui.open("folder", { bucket, prefix: "Trip/Day 1/" });
     await expect(ui.link("route.txt")).toBeVisible();
   });
 });

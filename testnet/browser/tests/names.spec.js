@@ -18,6 +18,9 @@ const BAD_FILES = [
 ];
 const KEYS = ["dir/1", "other", "plain"];
 
+const asNames = (cases) =>
+  cases.map(([path, reason]) => [path, path.includes("/") ? "cannot contain a slash" : reason]);
+
 async function expectRefused(ui, action, label, cases) {
   for (const [path, reason] of cases) {
     await ui.submit(action, { [label]: path });
@@ -32,9 +35,9 @@ test("renames, new folders and uploads refuse such names", async ({ ui, cluster 
   await ui.act("Rename", "other");
   await expect(ui.dialog).toContainText("whole version history moves with it");
   await ui.capture("rename");
-  await expectRefused(ui, "Rename", "New path", BAD_FILES);
+  await expectRefused(ui, "Rename", "New name", asNames(BAD_FILES));
   await ui.act("Rename", "dir/");
-  await expectRefused(ui, "Rename", "New path", BAD_FOLDERS);
+  await expectRefused(ui, "Rename", "New name", asNames(BAD_FOLDERS));
   await ui.click("New folder");
   await expectRefused(ui, "Create", "Name", BAD_FOLDERS);
 
@@ -46,15 +49,16 @@ test("renames, new folders and uploads refuse such names", async ({ ui, cluster 
   await ui.upload("b", "x");
   await expect(ui.uploads).toContainText("two slashes");
   expect(await cluster.keys("naming")).toEqual(KEYS);
+});
 
-  // A file is not in its own way.
-  await ui.open("object", { bucket: "naming", key: "other" });
-  for (const path of ["other/inner", "other"]) {
-    await ui.act("Rename");
-    await ui.complete("Rename", { "New path": path });
-    await expect(ui.page.getByRole("heading", { level: 1 })).toHaveText(path.split("/").at(-1));
-    expect(await cluster.text("naming", path)).toBe("other");
-  }
+test("a rename keeps the folder and the extension", async ({ ui, page, cluster }) => {
+  await cluster.put("leases", "Papers/Lease.txt", "lease");
+  await ui.signIn("object", { bucket: "leases", key: "Papers/Lease.txt" });
+  await ui.act("Rename");
+  await page.keyboard.type("Flat");
+  await ui.complete("Rename");
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Flat.txt");
+  expect(await cluster.keys("leases")).toEqual(["Papers/Flat.txt"]);
 });
 
 test("an import refuses such names", async ({ ui, cluster, remote }) => {

@@ -147,7 +147,7 @@ test("an empty folder is stored, moved and deleted", async ({ ui, page, cluster 
   await expect(page.getByText("This folder is empty")).toBeVisible();
   await ui.link("hollow").click();
   await ui.act("Rename", "later/");
-  await ui.complete("Rename", { "New path": "soon" });
+  await ui.complete("Rename", { "New name": "soon" });
   expect(await cluster.keys("hollow")).toEqual(["soon/"]);
   await ui.select("soon/");
   await page.keyboard.press("Delete");

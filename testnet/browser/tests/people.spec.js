@@ -80,7 +80,7 @@ test("a recipient opens a shared file and leaves the share", async ({ ui, page, 
   expect(await cluster.keys("minutes")).toEqual(["2024/may.txt"]);
 });
 
-test("a folder shared twice is listed once, and a group's share cannot be left", async ({
+test("a folder shared twice is listed once, and a group's share can only be hidden", async ({
   ui,
   cluster,
 }) => {
@@ -97,4 +97,11 @@ test("a folder shared twice is listed once, and a group's share cannot be left",
   await ui.complete("Leave");
   await expect(ui.row("Scores")).toHaveText([/Can view/]);
   await expect(ui.button("Leave Scores")).toBeHidden();
+
+  await ui.click("Hide Scores");
+  await expect(ui.row("Scores")).toBeHidden();
+  await ui.click("Show 1 hidden share");
+  await ui.capture("hidden-share");
+  await ui.click("Unhide Scores");
+  await expect(ui.button("Hide Scores")).toBeVisible();
 });

@@ -136,7 +136,7 @@ test("an invited user shares photos with a person and by link", async ({
 
   await test.step("rename it", async () => {
     await ui.act("Rename", "Family Photos/");
-    await ui.complete("Rename", { "New path": "Our Year" });
+    await ui.complete("Rename", { "New name": "Our Year" });
     await expectSharedAs("Our Year");
   });
 

@@ -24,7 +24,7 @@ test("a new bucket keeps deleted files for 30 days, and the owner can change tha
   ui,
   cluster,
 }) => {
-  await ui.signIn("files");
+  await ui.signIn("places");
   await ui.click("New bucket");
   await ui.complete("Create", { Name: "trash-period" });
   await ui.open("bucket", { name: "trash-period" });
@@ -55,7 +55,7 @@ test("files and folders are restored from the trash, or deleted permanently", as
   await cluster.api("PUT", `buckets/${bucket}`, { keep_deleted_ms: 30 * DAY_MS });
   await putAll(cluster, bucket, keys);
   await deleteAll(cluster, bucket, keys);
-  await ui.signIn("trash");
+  await ui.signIn("trashes");
   await expect(ui.page.getByRole("heading", { name: "Trash" })).toBeVisible();
   await ui.inspect("trash-buckets");
   await ui.open("trash", { bucket });
@@ -78,6 +78,66 @@ test("files and folders are restored from the trash, or deleted permanently", as
   await ui.dialog.getByLabel("Delete the files in its trash permanently").check();
   await ui.complete("Delete");
   await expect(ui.row(bucket)).toHaveCount(0);
+});
+
+test("each deletion is undone, restored or removed on its own", async ({ ui, page, cluster }) => {
+  const bucket = "trash-deletions";
+  const kept = ["Recipes/cakes/plum.txt", "Recipes/soup.txt"];
+  await putAll(cluster, bucket, ["Recipes/burnt.txt", ...kept]);
+  async function remove(prefix, name) {
+    await ui.open("folder", { bucket, prefix });
+    await ui.act("Delete", name);
+    await ui.complete("Delete");
+  }
+  await ui.signIn();
+  await remove("Recipes/", "burnt.txt");
+  await remove("", "Recipes/");
+  await ui.screenshot("undo");
+  await ui.click("Undo");
+  await expect(page.getByText("Restored 2 items")).toBeVisible();
+  expect(await cluster.keys(bucket)).toEqual(kept);
+
+  await remove("", "Recipes/");
+  await ui.act("Deleted files");
+  await expect(ui.row("Recipes/")).toHaveText([
+    /2 files.*60 B.*admin/s,
+    /burnt\.txt.*28 B.*admin/s,
+  ]);
+  await ui.capture("deletions");
+  await ui.click("Restore Recipes/");
+  await ui.complete("Restore");
+  expect(await cluster.keys(bucket)).toEqual(kept);
+
+  await remove("", "Recipes/");
+  await ui.act("Deleted files");
+  await ui.click("Delete Recipes/ permanently");
+  await ui.complete("Delete permanently");
+  await expect(ui.row("Recipes/")).toHaveText([/burnt/]);
+});
+
+test("deletions are told apart by person and pause, up to a limit", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const bucket = "trash-large";
+  await putAll(cluster, bucket, ["a/file"]);
+  await deleteAll(cluster, bucket, ["a/file"]);
+  const [real] = (await cluster.api("GET", `trash/${bucket}`)).objects;
+  const file = (second, deleted_by) => {
+    const deleted = new Date(second * 1000).toISOString();
+    return { ...real, key: `a/b/${second}`, marker: String(second * 10), deleted, deleted_by };
+  };
+  let objects = [file(1, "ann"), file(2, "ann"), file(2.5, "bob"), file(3, "ann"), file(9, "ann")];
+  await page.route(/trash-large\?limit=1000/, (route) =>
+    route.fulfill({ json: { objects, prefixes: [], next: null } }),
+  );
+  await ui.signIn("trash", { bucket });
+  await expect(ui.row("a/")).toHaveText([/a\/b\/9/, /a\/b\/\s*3 files/, /bob/]);
+  objects = Array(20_001).fill(real);
+  await ui.click("Refresh");
+  await expect(page.getByRole("alert")).toContainText("listed by name");
+  await expect(ui.button("Restore a/")).toBeVisible();
 });
 
 test("a folder returns to an earlier time after a preview", async ({ ui, cluster, page }) => {

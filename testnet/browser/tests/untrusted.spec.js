@@ -122,6 +122,6 @@ test("a key that browsers cannot address is refused, and can be renamed", async 
   await expect(ui.dialog).toContainText("Browsers cannot address");
   await ui.complete("Cancel");
   await ui.act("Rename", "..");
-  await ui.complete("Rename", { "New path": "plain" });
+  await ui.complete("Rename", { "New name": "plain" });
   expect(await cluster.text("dots", "plain")).toBe("dots");
 });

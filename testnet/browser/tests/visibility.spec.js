@@ -10,7 +10,7 @@ test("public-read is shown and revoked, on a file and on a bucket", async ({ ui,
   const s3 = await s3Client(cluster);
   await s3.put("leaflets", "", PUBLIC_READ);
   await s3.put("leaflets/map.txt", "a map", PUBLIC_READ);
-  await ui.signIn();
+  await ui.signIn("places");
   await expect(ui.page.getByRole("link", { name: "leaflets" })).toContainText("Public listing");
   await ui.open("folder", { bucket: "leaflets" });
   await expect(ui.row("map.txt")).toContainText("Public (S3)");
@@ -118,7 +118,7 @@ test("lifecycle rules, retention and legal holds are visible", async ({ ui, clus
   await cluster.api("PATCH", "buckets/ledgers", { quota_bytes: 500 * 2 ** 30, quota_objects: 1e6 });
   await s3.put("ledgers/q1.txt", "draft");
   await s3.put("ledgers/q1.txt", "final", { ...PUBLIC_READ, "x-amz-object-lock-legal-hold": "ON" });
-  await ui.signIn();
+  await ui.signIn("places");
   await expect(ui.page.getByRole("link", { name: "ledgers" })).toBeVisible();
   await ui.capture("files");
   await ui.goTo("Buckets");

@@ -2,6 +2,7 @@
 
 import { GROUP_PREFIX, listGrants, revokeGrant, setGrant } from "../../api/access.js";
 import { currentSession } from "../../api/session.js";
+import { personName } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog } from "../../ui/dialog.js";
@@ -33,7 +34,7 @@ export function grantsPage(params, signal) {
       kind: "name",
       cell: ({ bucket, user }) =>
         html`<div class="entry">
-          ${scope.bucket ? [icon(user.startsWith(GROUP_PREFIX) ? "group" : "user"), user] : [icon("bucket"), bucket]}
+          ${scope.bucket ? [icon(user.startsWith(GROUP_PREFIX) ? "group" : "user"), userText(personName(user, grants.value))] : [icon("bucket"), bucket]}
         </div>`,
     },
     {

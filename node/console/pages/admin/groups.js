@@ -9,7 +9,7 @@ import {
   listGroups,
   removeMember,
 } from "../../api/access.js";
-import { date, number } from "../../lib/format.js";
+import { date, number, personName } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { grantsLink, withQuery } from "../../lib/routes.js";
@@ -87,7 +87,9 @@ export function groupPage(params, signal) {
       kind: "name",
       cell: (user) =>
         html`<div class="entry">
-          ${icon("user")}<a href=${withQuery("#/account", { user })}>${user}</a>
+          ${icon("user")}<a href=${withQuery("#/account", { user })}
+            >${userText(personName(user, group.value))}</a
+          >
         </div>`,
     },
     {

@@ -47,7 +47,11 @@ export function tokensPage(_params, signal) {
       cell: (token) => html`<div class="entry">${icon("key")}${labelOf(token)}</div>`,
     },
     { title: "ID", cell: (token) => token.id },
-    { title: "User", cell: (token) => token.user },
+    {
+      title: "User",
+      cell: ({ user, made_by }) =>
+        made_by && made_by !== user ? `${user}, from ${made_by}` : user,
+    },
     { title: "Type", cell: typeOf },
     { title: "Created", cell: (token) => date(token.created) },
     { title: "Expires", cell: expiryOf },
@@ -74,7 +78,8 @@ function labelOf({ label, id, access_key }) {
 }
 
 /** @param {Token} token */
-function typeOf({ access_key }) {
+function typeOf({ access_key, device }) {
+  if (device) return "Device password";
   return access_key ? html`S3 key <code>${access_key}</code>` : "Token";
 }
 
@@ -154,6 +159,7 @@ function revokeDialog(token) {
       html`<p>
         Revoke <b>${labelOf(token)}</b>, which belongs to ${token.user}? Programs and console
         sessions that use it lose access.
+        ${token.device ? "So do the keys that were created with it." : ""}
       </p>`,
     submit: () => revokeToken(token.id),
   });

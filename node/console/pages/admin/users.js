@@ -1,16 +1,17 @@
 // User administration.
 
-import { createUser, deleteUser, listUsers, setRestricted } from "../../api/access.js";
+import { createUser, listUsers, setRestricted } from "../../api/access.js";
 import { date } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
 import { grantsLink, withQuery } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
-import { badge, button, loaded, pageHeader } from "../../ui/elements.js";
+import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
 import { pager, table } from "../../ui/table.js";
+import { deleteUserDialog, disableDialog, enableDialog } from "./account-state.js";
 import { inviteDialog } from "./invite.js";
 import { quotaDialog } from "./quota.js";
 import { newTokenDialog } from "./tokens.js";
@@ -36,9 +37,14 @@ export function usersPage(_params, signal) {
     {
       title: "Name",
       kind: "name",
-      cell: ({ name }) =>
+      cell: ({ name, display_name, disabled_by }) =>
         html`<div class="entry">
-          ${icon("user")}<a href=${withQuery("#/account", { user: name })}>${name}</a>
+          ${icon("user")}
+          <div class="tags">
+            <a href=${withQuery("#/account", { user: name })}>${name}</a>
+            ${display_name && userText(display_name)}
+            ${disabled_by && badge(`Disabled by ${disabled_by}`, "bad")}
+          </div>
         </div>`,
     },
     { title: "Role", cell: roleBadge },
@@ -47,8 +53,11 @@ export function usersPage(_params, signal) {
     {
       title: "Actions",
       kind: "controls",
-      cell: ({ name, role, restricted }) => [
-        button("Invite", () => inviteDialog(name).then(pages.reload), { style: "small" }),
+      cell: ({ name, role, restricted, disabled_by }) => [
+        button("Invite", () => inviteDialog(name).then(pages.reload), {
+          style: "small",
+          disabled: Boolean(disabled_by),
+        }),
         menuButton(`Actions for ${name}`, [
           role !== "admin" && {
             label: "Grants",
@@ -62,11 +71,21 @@ export function usersPage(_params, signal) {
             icon: restricted ? "unlock" : "lock",
             run: () => restrictDialog(name, !restricted).then(pages.reload),
           },
+          disabled_by !== undefined && {
+            label: "Enable",
+            icon: "check",
+            run: () => enableDialog(name).then(pages.reload),
+          },
+          disabled_by !== "administrator" && {
+            label: "Disable",
+            icon: "signOut",
+            run: () => disableDialog(name).then(pages.reload),
+          },
           {
             label: "Delete",
             icon: "trash",
             danger: true,
-            run: () => deleteDialog(name).then(pages.reload),
+            run: () => deleteUserDialog(name).then(pages.reload),
           },
         ]),
       ],
@@ -126,20 +145,5 @@ function newUserDialog() {
         admin: value("role") === "admin",
         restricted: value("role") === "restricted",
       }),
-  });
-}
-
-/** @param {string} name */
-function deleteDialog(name) {
-  return formDialog({
-    title: "Delete user",
-    action: "Delete",
-    danger: true,
-    body: () =>
-      html`<p>
-        Delete <b>${name}</b> and revoke their password, tokens and grants? Their buckets must be
-        transferred or deleted first.
-      </p>`,
-    submit: () => deleteUser(name),
   });
 }

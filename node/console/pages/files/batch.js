@@ -29,6 +29,7 @@ function stopsBatch(error) {
 export class Batch {
   #entries;
   #verb;
+  #undo;
   /** @type {Set<Item> | undefined} */
   #left;
   /** @type {{ key: string, reason: string }[]} */
@@ -41,8 +42,10 @@ export class Batch {
   /**
    * @param {string} verb In the past tense.
    * @param {Entry[]} entries
+   * @param {() => unknown} [undo] Offered once every file is done.
    */
-  constructor(verb, entries) {
+  constructor(verb, entries, undo) {
+    this.#undo = undo;
     this.#verb = verb;
     this.#entries = entries;
   }
@@ -110,7 +113,7 @@ export class Batch {
     };
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
     this.#isRunning = false;
-    if (!this.#left?.size) toast(this.#account());
+    if (!this.#left?.size) toast(this.#account(), this.#undo);
     else if (signal.aborted) toastError("Stopped", this.#account());
     else throw new Error(`${this.#account()}. Try again to continue with the rest.`);
   }

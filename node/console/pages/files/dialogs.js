@@ -20,7 +20,10 @@ import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { toast } from "../../ui/toast.js";
+import { asOneDeletion } from "../trash/deletions.js";
+import { undoDeletion } from "../trash/dialogs.js";
 import { Batch } from "./batch.js";
+import { nameOf, parentOf } from "./listing.js";
 import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
@@ -69,10 +72,9 @@ export function newFolderDialog(bucket, prefix) {
  * Throws if the name is not allowed or the user declines.
  * @param {ObjectName} name
  * @param {AbortSignal} signal
- * @param {string} [moved] The current key of a file that is being renamed.
  */
-export async function confirmTarget(name, signal, moved) {
-  await new NameCheck().file(name, signal, moved);
+export async function confirmTarget(name, signal) {
+  await new NameCheck().file(name, signal);
   const existing = await findObject(name, signal);
   if (!existing) return undefined;
   const { overwrite } = modeOf(await getBucket(name.bucket, signal));
@@ -117,27 +119,39 @@ export async function dialogWithHistoryNote({ versioning, object_lock }, options
 }
 
 /**
+ * Returns the path that a new name gives an entry, without a folder's final slash.
+ * @param {Entry} entry
+ * @param {string} name
+ */
+export function renamedPath(entry, name) {
+  if (name.includes("/")) {
+    throw new Error("A name cannot contain a slash. To change the folder, choose Move.");
+  }
+  return parentOf(entry) + name;
+}
+
+/**
  * @param {StoredObject} object
  * @param {Bucket} bucket
  * @param {(name: ObjectName) => unknown} onRenamed
  */
 export function renameDialog(object, bucket, onRenamed) {
-  const root = bucket.share?.key ?? "";
+  const name = nameOf(object);
+  const extensionStart = name.search(/(?<=.)(\.tar)?\.[^. ]+$|$/);
   const hasLink = object.public || object.public_bucket;
   const hint = [
-    "Use slashes to move it to another folder.",
-    hasLink ? " Its public link will change." : "",
+    hasLink ? "Its public link will change." : "",
     object.public_read ? " It will lose its S3 public-read ACL." : "",
   ].join("");
   return dialogWithHistoryNote(bucket, {
     title: "Rename file",
     action: "Rename",
-    body: () => field("New path", "key", { value: object.key.slice(root.length), hint }),
+    body: () => field("New name", "name", { value: name, selected: extensionStart, hint }),
     async submit(value, signal) {
-      const to = { bucket: object.bucket, key: root + value("key") };
+      const to = { bucket: object.bucket, key: renamedPath(object, value("name")) };
       if (to.key === object.key) return;
-      await moveObject(object, to, await confirmTarget(to, signal, object.key));
-      toast(`Renamed to ${value("key")}`);
+      await moveObject(object, to, await confirmTarget(to, signal));
+      toast(`Renamed to ${value("name")}`);
       onRenamed(to);
     },
   });
@@ -169,7 +183,11 @@ export function sample(items, view) {
  * @param {Bucket} bucket
  */
 export function deleteDialog(entries, bucket) {
-  const batch = new Batch("Deleted", entries);
+  /** @type {StoredObject[]} */
+  const deleted = [];
+  const canUndo = ["native", "enabled"].includes(bucket.versioning);
+  const undo = () => undoDeletion(bucket.name, deleted);
+  const batch = new Batch("Deleted", entries, canUndo ? undo : undefined);
   return formDialog({
     title: `Delete ${count(entries.length, "item")}`,
     action: "Delete",
@@ -180,7 +198,12 @@ export function deleteDialog(entries, bucket) {
         ${batch.view()}`,
     async submit(_value, signal) {
       await vacateFolders(entries, bucket, signal);
-      await batch.run(signal, ({ object }) => deleteObject(object));
+      await asOneDeletion(() =>
+        batch.run(signal, async ({ object }) => {
+          await deleteObject(object);
+          deleted.push(object);
+        }),
+      );
     },
   });
 }

@@ -12,7 +12,7 @@ import { menuButton } from "../../ui/menu.js";
 import { table } from "../../ui/table.js";
 import { canDownload, downloadEntries, entryActions, shareEntry } from "./actions.js";
 import { folderBadge, objectBadges } from "./badges.js";
-import { entryLink, nameOf } from "./listing.js";
+import { entryLink, nameOf, pathOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
 import { viewOnClick } from "./viewer.js";
 
@@ -20,6 +20,10 @@ import { viewOnClick } from "./viewer.js";
 /** @import { Entry } from "./listing.js" */
 /** @import { Order } from "./preferences.js" */
 /** @import { Selection } from "./selection.js" */
+/**
+ * @typedef {{ bucket?: Bucket, all: Entry[], selection: Selection, reload: () => unknown,
+ *   marks?: (path: string) => unknown }} OpenFolder
+ */
 
 /** @param {Entry} entry */
 function labelOf(entry) {
@@ -85,10 +89,9 @@ function entryMenu(entry, bucket, reload) {
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket?: Bucket, all: Entry[], selection: Selection, reload: () => unknown, order: Order,
- *   sortBy: (order: Order) => unknown }} folder
+ * @param {OpenFolder & { order: Order, sortBy: (order: Order) => unknown }} folder
  */
-export function entryTable(entries, { bucket, all, selection, reload, order, sortBy }) {
+export function entryTable(entries, { bucket, all, selection, marks, reload, order, sortBy }) {
   /** @param {Entry} entry */
   function link(entry) {
     /** @param {MouseEvent} event */
@@ -97,7 +100,7 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
       ${thumbnail(entry)}
       <div class="tags">
         <a href=${entryLink(entry)} @click=${onClick}>${userText(labelOf(entry))}</a>
-        ${entryBadges(entry, bucket)}
+        ${entryBadges(entry, bucket)} ${marks?.(pathOf(entry))}
       </div>
     </div>`;
   }
@@ -171,9 +174,9 @@ export function entryTable(entries, { bucket, all, selection, reload, order, sor
 
 /**
  * @param {Entry[]} entries
- * @param {{ bucket?: Bucket, all: Entry[], selection: Selection, reload: () => unknown }} folder
+ * @param {OpenFolder} folder
  */
-export function entryGrid(entries, { bucket, all, selection, reload }) {
+export function entryGrid(entries, { bucket, all, selection, marks, reload }) {
   /** @param {Entry} entry */
   function tile(entry) {
     /**
@@ -195,7 +198,7 @@ export function entryGrid(entries, { bucket, all, selection, reload }) {
       </a>
       <div class="tags">
         <small>${"key" in entry ? bytes(entry.size) : "Folder"}</small>
-        ${entryBadges(entry, bucket)}
+        ${entryBadges(entry, bucket)} ${marks?.(pathOf(entry))}
       </div>
       ${bucket && entryCheckbox(entry, entries, selection)} ${entryMenu(entry, bucket, reload)}
     </li>`;

@@ -1,9 +1,10 @@
 // One folder of a bucket, a page at a time. With `origin`, it is another cluster's, and has no settings.
 
+import { getQuota } from "../../api/access.js";
 import { PAGE_ROWS } from "../../api/client.js";
-import { listBuckets } from "../../api/objects.js";
+import { folderEvents, listBuckets } from "../../api/objects.js";
 import { displayPath, foldersTo, homeBucket, openPlace } from "../../api/places.js";
-import { canWrite, isTechnical } from "../../api/session.js";
+import { canWrite, currentSession, isAdmin, isTechnical } from "../../api/session.js";
 import { number } from "../../lib/format.js";
 import { html, live, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
@@ -27,10 +28,10 @@ import { acceptDrops, pick } from "../../uploads/sources.js";
 import { emptyRemoteFolder, remoteHeader } from "../remote/folder.js";
 import { STATUS_POLL_MS, followsAt } from "../remote/follows.js";
 import { shareDialog } from "../shared/dialog.js";
-import { publishEvents } from "../shared/publish.js";
 import { folderHistoryActions } from "../trash/links.js";
 import { selectionBar } from "./actions.js";
 import { bucketBadges, folderBadge, ruleBadges } from "./badges.js";
+import { checklist } from "./checklist.js";
 import { deleteDialog, newFolderDialog } from "./dialogs.js";
 import { entryGrid, entryTable } from "./entries.js";
 import { SORTED_ENTRIES_MAX, listFolder } from "./listing.js";
@@ -38,6 +39,8 @@ import { currentCursor, followFolder } from "./live.js";
 import { breadcrumbs } from "./location.js";
 import { ORDERS, prefer, preferences } from "./preferences.js";
 import { Selection, onFolderKey } from "./selection.js";
+import { shareMarks } from "./share-marks.js";
+import { spaceUsed } from "./usage.js";
 
 /** @import { Order } from "./preferences.js" */
 
@@ -53,8 +56,14 @@ export function folderPage(params, signal) {
   const filters = { name: params.get("name") ?? "", owner: params.get("owner") ?? "" };
   const selection = new Selection();
   const isTopOfHome = !origin && bucket === homeBucket() && !prefix;
-  const places = isTopOfHome
-    ? new Resource(signal, (signal) => listBuckets(undefined, signal))
+  const places =
+    isTopOfHome && !isAdmin()
+      ? new Resource(signal, (signal) => listBuckets(undefined, signal))
+      : undefined;
+  const setup = isTopOfHome && isAdmin() ? checklist(signal) : undefined;
+  const marks = origin ? undefined : shareMarks(bucket, signal);
+  const quota = isTopOfHome
+    ? new Resource(signal, () => getQuota(currentSession()?.user.name ?? ""))
     : undefined;
   const showsOwnerFilter = !origin && (isTechnical() || filters.owner !== "");
 
@@ -71,6 +80,10 @@ export function folderPage(params, signal) {
     const query = { origin, bucket, prefix, name: filters.name, owner: filters.owner.trim() };
     // The same cursor again is a reload.
     const reusable = shown?.after === after && shown.cursor !== cursor ? shown.listing : undefined;
+    if (shown && !reusable) {
+      void marks?.reload();
+      void quota?.reload();
+    }
     const feedCursor = reusable || origin ? "" : await currentCursor(query, signal);
     const [listing, settings] = await Promise.all([
       reusable ?? listFolder(query, after, signal),
@@ -86,7 +99,7 @@ export function folderPage(params, signal) {
     return { listing, entries: listing.entries.slice(offset, end), next, settings };
   });
   reloadDuringUploads(pages, signal);
-  publishEvents.addEventListener("change", pages.reload, { signal });
+  folderEvents.addEventListener("change", pages.reload, { signal });
   // A catalog has no change feed, and a new friend's may still be arriving.
   every(STATUS_POLL_MS, signal, () => {
     const { catalog, entries } = pages.value?.listing ?? {};
@@ -177,15 +190,17 @@ export function folderPage(params, signal) {
 
   function homeLinks() {
     const hasOthers = places?.error || places?.value?.buckets.some(({ name }) => name !== bucket);
-    return hasOthers ? html`<a href="#/places">Other folders</a>` : nothing;
+    return hasOthers || isAdmin() ? html`<a href="#/places">Other folders</a>` : nothing;
   }
 
   function description() {
     const settings = pages.value?.settings;
     return html`<div class="tags">
       ${isTopOfHome ? homeLinks() : settings || isTechnical() ? breadcrumbs(bucket, prefix, filters.owner) : nothing}
-      ${settings?.share ? badge(`From ${settings.share.owner}`, "info") : nothing}
+      ${settings?.share ? badge(userText(`From ${settings.share.ownerName}`), "info") : nothing}
       ${settings && [bucketBadges(settings), folderBadge(settings, prefix), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
+      ${settings && marks?.ofOpenFolder(prefix)}
+      ${settings?.access === "manage" && !prefix ? spaceUsed(settings, quota?.value) : nothing}
     </div>`;
   }
 
@@ -248,7 +263,13 @@ export function folderPage(params, signal) {
     if (!entries.length) return empty();
     const order = listing.isWhole ? preferences.order : "name";
     const refusal = `A folder with more than ${number(SORTED_ENTRIES_MAX)} items is always listed by name. To sort part of it, filter it first.`;
-    const folder = { bucket: settings, all: listing.entries, selection, reload: pages.reload };
+    const folder = {
+      bucket: settings,
+      all: listing.entries,
+      selection,
+      reload: pages.reload,
+      marks: marks?.ofEntry,
+    };
     return [
       order === preferences.order || pages.loading ? nothing : notice("info", refusal),
       preferences.layout === "grid"
@@ -285,7 +306,7 @@ export function folderPage(params, signal) {
   }
 
   return () => html`
-    ${header()} ${follows.view()}
+    ${header()} ${setup?.()} ${follows.view()}
     <div class="card files folder" @keydown=${onKey}>
       ${bars()} ${loaded(pages, "this folder", content)} ${pager(pages)}
     </div>

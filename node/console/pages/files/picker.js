@@ -26,8 +26,8 @@ async function listPage({ bucket, prefix }, after, signal) {
     const { buckets, next } = await listBuckets(after, signal);
     const places = buckets.filter(canWrite).map(({ name }) => ({ bucket: name, prefix: "" }));
     const shares = after ? [] : await loadShares(signal);
-    for (const { bucket, key, kind, access } of shares) {
-      if (kind === "folder" && access === "write") places.push({ bucket, prefix: key });
+    for (const { bucket, key, kind, access, hidden } of shares) {
+      if (kind === "folder" && access === "write" && !hidden) places.push({ bucket, prefix: key });
     }
     return { places, next };
   }

@@ -22,7 +22,7 @@ import { userText } from "../../ui/elements.js";
 import { field, select } from "../../ui/forms.js";
 import { toastNotices } from "../../ui/toast.js";
 import { Batch } from "./batch.js";
-import { asPrefix, describe, dialogWithHistoryNote, sample } from "./dialogs.js";
+import { describe, dialogWithHistoryNote, renamedPath, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
 import { folderPicker } from "./picker.js";
 import { vacateFolders } from "./vacate.js";
@@ -286,16 +286,15 @@ export function transferDialog(operation, entries, source) {
  */
 export function renameFolderDialog(folder, settings) {
   const { bucket, prefix } = folder;
-  const root = settings.share?.key ?? "";
   const batch = new Batch("Moved", [folder]);
   return dialogWithHistoryNote(settings, {
     title: "Rename folder",
     action: "Rename",
     body: () =>
       html`<p>${describe(folder)} are moved one at a time.</p>
-        ${field("New path", "path", { value: prefix.slice(root.length) })} ${batch.view()}`,
+        ${field("New name", "name", { value: nameOf(folder).slice(0, -1) })} ${batch.view()}`,
     async submit(value, signal) {
-      const target = root + asPrefix(value("path"));
+      const target = `${renamedPath(folder, value("name"))}/`;
       if (target === prefix) return;
       await new NameCheck().folder(bucket, target, signal);
       const paths = new Map([[folder, target]]);

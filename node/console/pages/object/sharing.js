@@ -12,6 +12,7 @@ import { isFriendsOnly, publishedLabel, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card } from "../../ui/elements.js";
 import { copyField } from "../../ui/forms.js";
+import { linkReach } from "../../ui/reach.js";
 import { givenLink } from "../shared/common.js";
 import { shareDialog } from "../shared/dialog.js";
 import { recipientName } from "../shared/people.js";
@@ -164,6 +165,7 @@ function publicAccess(object, bucket) {
       statements.push(
         note([reason, " This link works without signing in."]),
         copyField("Public link", publicUrl(object)),
+        linkReach(),
       );
     }
   } else if (object.public_cid) {

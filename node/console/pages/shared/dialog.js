@@ -1,5 +1,6 @@
 // The dialog that shares a file or folder with people or by link, and shows who has access.
 
+import { folderEvents } from "../../api/objects.js";
 import { html } from "../../lib/lit.js";
 import { liveDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
@@ -33,4 +34,5 @@ export async function shareDialog(bucket, key) {
     await changes.settled;
     if (changes.failure) toastError("Sharing failed", changes.failure);
   }
+  folderEvents.dispatchEvent(new Event("change"));
 }

@@ -1,15 +1,16 @@
 // The section of the share dialog for links, and the dialogs that show and revoke one link.
 
 import { linkOrigin, refreshAddresses } from "../../api/addresses.js";
-import { createShare, listShares, revokeShare } from "../../api/shares.js";
+import { createShare, listAllShares, revokeShare } from "../../api/shares.js";
 import { bytes, date } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { redraw } from "../../lib/view.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { iconButton, loaded, loopbackNotice, userText } from "../../ui/elements.js";
+import { iconButton, loaded, userText } from "../../ui/elements.js";
 import { copyField, field, select, submitted } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
+import { linkReach } from "../../ui/reach.js";
 import { ChangeQueue, isFolder, stateBadge, targetName } from "./common.js";
 
 /** @import { Share } from "../../api/shares.js" */
@@ -40,17 +41,9 @@ const PURPOSES = [
  * @param {AbortSignal} signal
  */
 async function linksTo(target, signal) {
-  /** @type {Share[]} */
-  const links = [];
-  /** @type {string | undefined} */
-  let after;
-  do {
-    const page = await listShares({ ...target, after }, signal);
-    // Without a key, the peer lists every link in the bucket.
-    links.push(...page.shares.filter(({ key }) => target.key.startsWith(key)));
-    after = page.next ?? undefined;
-  } while (after);
-  return links.reverse();
+  const links = await listAllShares(target, signal);
+  // Without a key, the peer lists every link in the bucket.
+  return links.filter(({ key }) => target.key.startsWith(key)).reverse();
 }
 
 /**
@@ -185,7 +178,7 @@ function describe(link) {
 
 /** @param {Share} link One of the user's own links. */
 function address({ path }) {
-  return [copyField("Link", linkOrigin() + path), loopbackNotice()];
+  return [copyField("Link", linkOrigin() + path), linkReach()];
 }
 
 /** @param {Share} link One of the user's own links. */

@@ -1,19 +1,21 @@
 // What others have shared with the user, and what the user has shared with people and by link.
 // Administrators see all links. With a bucket in the address, its owner sees other users' shares too.
 
-import { listGiven, listReceived, revokeAccess } from "../../api/people.js";
+import { listGiven, listReceived, revokeAccess, setHidden } from "../../api/people.js";
 import { displayPath } from "../../api/places.js";
 import { currentSession } from "../../api/session.js";
 import { listShares } from "../../api/shares.js";
-import { bytes, count, date } from "../../lib/format.js";
+import { bytes, count, date, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
 import { currentRoute, folderLink, objectLink } from "../../lib/routes.js";
+import { redraw } from "../../lib/view.js";
 import { isFriendsOnly } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
-import { card, emptyState, iconButton, loaded, userText } from "../../ui/elements.js";
+import { button, card, emptyState, iconButton, loaded, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
+import { toastError } from "../../ui/toast.js";
 import { givenLink, isFolder, sharedHeader, stateBadge, targetName } from "./common.js";
 import { shareDialog } from "./dialog.js";
 import { revokeDialog, showLink } from "./links.js";
@@ -36,6 +38,20 @@ export function sharedPage(params, signal) {
 /** @param {AbortSignal} signal */
 function receivedView(signal) {
   const shares = new Resource(signal, listReceived);
+  let showsHidden = false;
+
+  function toggleHidden() {
+    showsHidden = !showsHidden;
+    redraw();
+  }
+
+  /** @param {ReceivedShare} share */
+  function hideButton({ id, name, hidden }) {
+    const label = hidden ? "Unhide" : "Hide";
+    const change = () =>
+      setHidden(id, !hidden).then(shares.reload, (error) => toastError(`${label} failed`, error));
+    return button(label, change, { style: "small", name: `${label} ${visible(name)}` });
+  }
 
   /** @param {ReceivedShare} share */
   const leave = ({ id, name, owner }) =>
@@ -53,14 +69,21 @@ function receivedView(signal) {
 
   /** @type {Column<ReceivedShare>[]} */
   const columns = [
-    { title: "Name", kind: "name", cell: (share) => entry(share, share.name) },
-    { title: "From", cell: ({ owner }) => userText(owner) },
+    {
+      title: "Name",
+      kind: "name",
+      cell: (share) =>
+        entry(share, share.name, share.hidden ? "Hidden from Photos and Search" : ""),
+    },
+    { title: "From", cell: ({ ownerName }) => userText(ownerName) },
     { title: "Access", cell: ({ access }) => ACCESS_LABELS[access] },
     {
       title: "Actions",
       kind: "controls",
-      cell: (share) =>
+      cell: (share) => [
+        hideButton(share),
         share.group ? nothing : iconButton("close", `Leave ${share.name}`, () => leave(share)),
+      ],
     },
   ];
 
@@ -73,7 +96,15 @@ function receivedView(signal) {
           "Nothing is shared with you",
           "Files and folders that others share with you appear here.",
         );
-  return () => html`<div class="card">${loaded(shares, "shared files", content)}</div>`;
+  /** @param {ReceivedShare[]} all */
+  function list(all) {
+    const shown = all.filter(({ hidden }) => !hidden);
+    if (shown.length === all.length) return content(all);
+    const label = `${showsHidden ? "Omit" : "Show"} ${count(all.length - shown.length, "hidden share")}`;
+    return html`${showsHidden || shown.length ? content(showsHidden ? all : shown) : nothing}
+      <div class="padded">${button(label, toggleHidden, { style: "small" })}</div>`;
+  }
+  return () => html`<div class="card">${loaded(shares, "shared files", list)}</div>`;
 }
 
 /**

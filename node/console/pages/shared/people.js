@@ -1,6 +1,7 @@
 // The section of the share dialog for users and groups.
 
 import { giveAccess, listGiven, revokeAccess, suggestPeople } from "../../api/people.js";
+import { personName } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { debounce, withInput } from "../../lib/view.js";
@@ -17,9 +18,9 @@ export const ACCESS_LABELS = { read: "Can view", write: "Can edit" };
 const GROUP_SUFFIX = " (group)";
 const SUGGESTION_DELAY_MS = 150;
 
-/** @param {Recipient} recipient */
-export function recipientName({ user, group }) {
-  return user ?? `${group}${GROUP_SUFFIX}`;
+/** @param {GivenShare} share */
+export function recipientName({ userName, group }) {
+  return userName ?? `${group}${GROUP_SUFFIX}`;
 }
 
 /**
@@ -47,8 +48,9 @@ export function peopleSection(target, signal) {
   );
   // If the suggestions fail to load, the user can still type a name.
   const suggestions = new Resource(signal, async (signal) => {
-    const { users, groups } = await suggestPeople(typed.trim().split(" ")[0] ?? "", signal);
-    return [...users, ...groups.map((group) => group + GROUP_SUFFIX)];
+    const found = await suggestPeople(typed.trim().split(" ")[0] ?? "", signal);
+    const names = [...found.users, ...found.groups.map((group) => group + GROUP_SUFFIX)];
+    return names.map((name) => ({ name, label: personName(name, found) }));
   });
   const suggest = debounce(SUGGESTION_DELAY_MS, signal, suggestions.reload);
   const changes = new ChangeQueue(shares.reload);
@@ -98,6 +100,7 @@ export function peopleSection(target, signal) {
       <div class="grow">
         ${userText(recipientName(share))} ${share.state === "active" ? nothing : stateBadge(share)}
         ${isInherited ? origin : nothing}
+        ${share.no_trash ? html`<small role="alert">What they delete or overwrite here cannot be restored.</small>` : nothing}
       </div>
       ${isInherited ? nothing : controls(share)}
     </li>`;
@@ -125,7 +128,7 @@ export function peopleSection(target, signal) {
         @input=${onInput}
       />
       <datalist id="share-suggestions">
-        ${suggestions.value?.map((name) => html`<option value=${name}></option>`)}
+        ${suggestions.value?.map(({ name, label }) => html`<option value=${name} label=${label}></option>`)}
       </datalist>
       <select name="access" aria-label="Access">
         <option value="read">${ACCESS_LABELS.read}</option>

@@ -2,6 +2,7 @@
 
 import { listFriends } from "../../api/friends.js";
 import {
+  folderEvents,
   getBucket,
   listBuckets,
   publishedFolder,
@@ -19,15 +20,12 @@ import { targetName } from "./common.js";
 /** @import { Bucket, Friends } from "../../api/types.js" */
 /** @import { ShareTarget } from "./common.js" */
 
-/** Dispatches `change` when a folder may have been published or unpublished. */
-export const publishEvents = new EventTarget();
-
 /**
  * @param {ShareTarget} target
  * @param {boolean} isPublished
  */
 function setPublished({ bucket, key }, isPublished) {
-  const notify = () => publishEvents.dispatchEvent(new Event("change"));
+  const notify = () => folderEvents.dispatchEvent(new Event("change"));
   return setBucketPublic(bucket, isPublished, key).finally(notify);
 }
 

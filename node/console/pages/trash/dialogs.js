@@ -1,15 +1,17 @@
 // Restoring deleted files and folders, and deleting them permanently.
 
+import { folderEvents } from "../../api/objects.js";
 import { displayPath, relativePath } from "../../api/places.js";
 import { checkDeleted, purgeDeleted, readTrash, restoreDeleted } from "../../api/trash.js";
-import { count } from "../../lib/format.js";
+import { count, date, errorText } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
 import { toast, toastError, toastNotices } from "../../ui/toast.js";
 import { Progress } from "./progress.js";
 
-/** @import { TrashEntry } from "../../api/trash.js" */
+/** @import { DeletedVersion, TrashEntry } from "../../api/trash.js" */
+/** @import { Deletion } from "./deletions.js" */
 
 /**
  * @param {string} bucket
@@ -29,20 +31,66 @@ export async function restoreFile(bucket, entry) {
 
 /**
  * @param {string} bucket
- * @param {string} prefix
+ * @param {DeletedVersion[]} files
+ * @param {Progress} progress
+ * @param {AbortSignal} signal
  */
-export async function restoreFolderDialog(bucket, prefix) {
+async function restoreFiles(bucket, files, progress, signal) {
+  const entries = files.filter(({ version }) => version);
+  toastNotices(await checkDeleted(bucket, entries, signal));
+  await progress.run(entries, signal, (entry) => restoreDeleted(bucket, entry));
+}
+
+/**
+ * @param {string} bucket
+ * @param {DeletedVersion[]} files
+ */
+export async function undoDeletion(bucket, files) {
+  const progress = new Progress();
+  toast("Restoring…");
+  try {
+    await restoreFiles(bucket, files, progress, new AbortController().signal);
+    toast(`Restored ${count(progress.done, "item")}`);
+  } catch (error) {
+    toastError("Cannot undo", `${errorText(error)} ${progress.firstFailure}`);
+  }
+  folderEvents.dispatchEvent(new Event("change"));
+}
+
+/**
+ * @param {string} bucket
+ * @param {Deletion} deletion
+ */
+function describe(bucket, { path, files: [newest] }) {
+  const name = html`<b>${userText(displayPath(bucket, path))}</b>`;
+  if (!newest) return html`everything in the trash of ${name}`;
+  if (!path.endsWith("/")) return name;
+  return html`what ${newest.deleted_by} deleted from ${name} on ${date(newest.deleted)}`;
+}
+
+/**
+ * @param {string} bucket
+ * @param {Deletion} deletion
+ * @param {AbortSignal} signal
+ */
+async function filesOf(bucket, { path, files }, signal) {
+  return files.length ? files : readTrash(bucket, path, signal);
+}
+
+/**
+ * @param {string} bucket
+ * @param {Deletion} deletion
+ */
+export async function restoreFolderDialog(bucket, deletion) {
   const progress = new Progress();
   await formDialog({
     title: "Restore folder",
     action: "Restore",
     body: () =>
-      html`<p>Restore every deleted file in <b>${userText(displayPath(bucket, prefix))}</b>?</p>
+      html`<p>Restore ${describe(bucket, deletion)}?</p>
         ${progress.view()}`,
     async submit(_value, signal) {
-      const entries = (await readTrash(bucket, prefix, signal)).filter(({ version }) => version);
-      toastNotices(await checkDeleted(bucket, entries, signal));
-      await progress.run(entries, signal, (entry) => restoreDeleted(bucket, entry));
+      await restoreFiles(bucket, await filesOf(bucket, deletion, signal), progress, signal);
     },
   });
   if (progress.done) toast(`Restored ${count(progress.done, "file")}`);
@@ -50,24 +98,21 @@ export async function restoreFolderDialog(bucket, prefix) {
 
 /**
  * @param {string} bucket
- * @param {TrashEntry | string} target A file, or the prefix of a folder.
+ * @param {Deletion} deletion
  */
-export async function purgeDialog(bucket, target) {
+export async function purgeDialog(bucket, deletion) {
   const progress = new Progress();
-  const isFolder = typeof target === "string";
-  const name = html`<b>${userText(isFolder ? displayPath(bucket, target) : target.key)}</b>`;
   await formDialog({
     title: "Delete permanently",
     action: "Delete permanently",
     danger: true,
     body: () =>
       html`<p>
-          Delete ${isFolder ? "everything in the trash of" : ""} ${name}, including older versions?
-          This cannot be undone.
+          Remove ${describe(bucket, deletion)}, including older versions? This cannot be undone.
         </p>
         ${progress.view()}`,
     async submit(_value, signal) {
-      const entries = isFolder ? await readTrash(bucket, target, signal) : [target];
+      const entries = await filesOf(bucket, deletion, signal);
       await progress.run(entries, signal, (entry) => purgeDeleted(bucket, entry));
     },
   });

@@ -1,24 +1,33 @@
-// The deleted files of a bucket, by folder.
+// The deletions in a bucket or a folder, newest first.
 
-import { listBuckets } from "../../api/objects.js";
+import { folderEvents, listBuckets } from "../../api/objects.js";
 import { foldersTo, openPlace, placeName } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
-import { listTrash } from "../../api/trash.js";
-import { bytes, date } from "../../lib/format.js";
+import { bytes, count, date, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { roundedDown, trashPeriod } from "../../lib/modes.js";
 import { PagedResource } from "../../lib/resource.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
-import { button, emptyState, iconButton, loaded, pageHeader, userText } from "../../ui/elements.js";
+import {
+  badge,
+  button,
+  emptyState,
+  iconButton,
+  loaded,
+  notice,
+  pageHeader,
+  userText,
+} from "../../ui/elements.js";
 import { fileIcon, icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { noBuckets } from "../files/buckets.js";
+import { GROUPED_FILES_MAX, listDeletions } from "./deletions.js";
 import { purgeDialog, restoreFile, restoreFolderDialog } from "./dialogs.js";
 import { rewindButton, trashLink } from "./links.js";
 
 /** @import { TrashEntry } from "../../api/trash.js" */
 /** @import { Bucket } from "../../api/types.js" */
-/** @typedef {TrashEntry | string} Row A file, or the prefix of a folder. */
+/** @import { Deletion } from "./deletions.js" */
 
 /** @type {import("../../lib/routes.js").Page} */
 export function trashPage(params, signal) {
@@ -73,13 +82,15 @@ function path(bucket, prefix) {
  * @param {AbortSignal} signal
  */
 function folderView(bucket, prefix, signal) {
-  const pages = new PagedResource(signal, async (after, signal) => {
-    const [{ prefixes, objects, next }, settings] = await Promise.all([
-      listTrash(bucket, { prefix, delimiter: "/", after }, signal),
+  const everything = { path: prefix, files: [] };
+  const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
+    const [page, settings] = await Promise.all([
+      listDeletions({ bucket, prefix }, cursor, signal),
       openPlace(bucket, prefix, signal),
     ]);
-    return { rows: [...prefixes, ...objects], next, settings };
+    return { ...page, settings };
   });
+  folderEvents.addEventListener("change", pages.reload, { signal });
 
   function actions() {
     const browse = button("Browse files", () => location.assign(folderLink(bucket, prefix)));
@@ -88,8 +99,8 @@ function folderView(bucket, prefix, signal) {
       browse,
       pages.value.settings.share
         ? nothing
-        : button("Empty trash", () => purgeDialog(bucket, prefix).then(pages.first)),
-      button("Restore all", () => restoreFolderDialog(bucket, prefix).then(pages.first), {
+        : button("Empty trash", () => purgeDialog(bucket, everything).then(pages.first)),
+      button("Restore all", () => restoreFolderDialog(bucket, everything).then(pages.first), {
         style: "primary",
       }),
     ];
@@ -104,6 +115,7 @@ function folderView(bucket, prefix, signal) {
 
   return () => html`
     ${pageHeader("Trash", path(bucket, prefix), actions())}
+    ${pages.value?.isTooLarge ? notice("info", `More than ${number(GROUPED_FILES_MAX)} deleted files are listed by name. Open a folder to see its deletions.`) : nothing}
     <div class="card files trash">
       <div class="toolbar">
         <span class="muted grow">${pages.value && retention(pages.value.settings)}</span>
@@ -118,62 +130,68 @@ function folderView(bucket, prefix, signal) {
 }
 
 /**
- * @param {Row[]} rows
+ * @param {Deletion[]} rows
  * @param {Bucket} settings
  * @param {string} prefix
  * @param {() => unknown} reload
  */
 function rowTable(rows, settings, prefix, reload) {
   const bucket = settings.name;
-  /** @param {Row} row */
-  const keyOf = (row) => (typeof row === "string" ? row : row.key);
-  /** @param {Row} row */
-  const nameOf = (row) => keyOf(row).slice(prefix.length) || "(this folder)";
-  /** @param {Row} row */
-  const linkOf = (row) =>
-    typeof row === "string" ? trashLink(bucket, row) : objectLink({ bucket, key: row.key });
-  /** @type {(cell: (file: TrashEntry) => unknown) => (row: Row) => unknown} */
-  const ofFile = (cell) => (row) => (typeof row === "string" ? nothing : cell(row));
+  /** @param {Deletion} row */
+  const nameOf = ({ path }) => path.slice(prefix.length) || "(this folder)";
+  /** @param {Deletion} row */
+  const singleFile = ({ path, files }) => (path.endsWith("/") ? undefined : files[0]);
+  /** @type {(cell: (newest: TrashEntry, files: TrashEntry[]) => unknown) => (row: Deletion) => unknown} */
+  const ofFiles =
+    (cell) =>
+    ({ files }) =>
+      files[0] ? cell(files[0], files) : nothing;
 
-  /** @param {Row} row */
-  const entry = (row) =>
-    html`<div class="entry">
-      ${typeof row === "string" ? icon("folder") : fileIcon(row.content_type)}
-      <a href=${linkOf(row)}>${userText(nameOf(row))}</a>
+  /** @param {Deletion} row */
+  function entry(row) {
+    const file = singleFile(row);
+    const link = file ? objectLink({ bucket, key: file.key }) : trashLink(bucket, row.path);
+    const held = row.files.filter(({ key }) => !key.endsWith("/")).length;
+    return html`<div class="entry">
+      ${file ? fileIcon(file.content_type) : icon("folder")}
+      <div class="tags">
+        <a href=${link}>${userText(nameOf(row))}</a>
+        ${!file && held ? badge(count(held, "file")) : nothing}
+      </div>
     </div>`;
+  }
 
-  /** @param {Row} row */
+  /** @param {Deletion} row */
   function controls(row) {
     if (!canWrite(settings)) return nothing;
+    const file = singleFile(row);
     const restore = () =>
-      (typeof row === "string" ? restoreFolderDialog(bucket, row) : restoreFile(bucket, row)).then(
-        reload,
-      );
+      (file ? restoreFile(bucket, file) : restoreFolderDialog(bucket, row)).then(reload);
+    const purge = () => purgeDialog(bucket, row).then(reload);
     return [
-      typeof row === "string" || row.version
-        ? iconButton("restore", `Restore ${nameOf(row)}`, restore)
-        : nothing,
-      settings.share
-        ? nothing
-        : iconButton("trash", `Delete ${nameOf(row)} permanently`, () =>
-            purgeDialog(bucket, row).then(reload),
-          ),
+      !file || file.version ? iconButton("restore", `Restore ${nameOf(row)}`, restore) : nothing,
+      settings.share ? nothing : iconButton("trash", `Delete ${nameOf(row)} permanently`, purge),
     ];
   }
 
-  return table(rows, linkOf, [
+  return table(rows, ({ path, files }) => files[0]?.key ?? path, [
     { title: "Name", kind: "name", cell: entry },
-    {
-      title: "Size",
-      kind: "number",
-      cell: ofFile(({ version, size }) => (version ? bytes(size) : "No content")),
-    },
-    { title: "Deleted", cell: ofFile(({ deleted }) => date(deleted)) },
-    { title: "Deleted by", cell: ofFile(({ deleted_by }) => deleted_by) },
-    {
-      title: "Time left",
-      cell: ofFile(({ left_ms }) => (left_ms === null ? "No limit" : roundedDown(left_ms))),
-    },
+    { title: "Size", kind: "number", cell: ofFiles((_, files) => totalSize(files)) },
+    { title: "Deleted", cell: ofFiles(({ deleted }) => date(deleted)) },
+    { title: "Deleted by", cell: ofFiles(({ deleted_by }) => deleted_by) },
+    { title: "Time left", cell: ofFiles((_, files) => timeLeft(files)) },
     { title: "Actions", kind: "controls", cell: controls },
   ]);
+}
+
+/** @param {TrashEntry[]} files */
+function totalSize(files) {
+  if (!files.some(({ version }) => version)) return "No content";
+  return bytes(files.reduce((sum, { size }) => sum + size, 0));
+}
+
+/** @param {TrashEntry[]} files */
+function timeLeft(files) {
+  const ms = files.reduce((least, { left_ms }) => Math.min(least, left_ms ?? Infinity), Infinity);
+  return ms === Infinity ? "No limit" : roundedDown(ms);
 }

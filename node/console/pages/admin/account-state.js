@@ -1,0 +1,109 @@
+// The dialogs that disable, enable and delete a user.
+
+import { changeState, deleteUser, handOver, listSharesOf } from "../../api/access.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { formDialog, infoDialog } from "../../ui/dialog.js";
+import { loaded, userText } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+
+/** @import { Given } from "../../api/accounts.js" */
+
+/**
+ * @param {string} title
+ * @param {string[]} items
+ */
+function titledList(title, items) {
+  if (!items.length) return nothing;
+  return html`<div>
+    <strong>${title}</strong>
+    <ul class="failures" tabindex="0" aria-label=${title}>
+      ${items.map((item) => html`<li>${userText(item)}</li>`)}
+    </ul>
+  </div>`;
+}
+
+/** @param {Given} given */
+function describe({ kind, bucket, key, recipient }) {
+  return `${bucket}/${key}, shared ${kind === "link" ? "by link" : `with ${recipient}`}`;
+}
+
+/** @param {string} name */
+export async function disableDialog(name) {
+  /** @type {string[]} */
+  let keys = [];
+  await formDialog({
+    title: "Disable user",
+    action: "Disable",
+    danger: true,
+    body: () =>
+      html`<p>
+        <b>${name}</b> cannot sign in until you enable them again. Their devices, links and
+        invitations stop working. Their files stay, and so does what they shared with other users.
+      </p>`,
+    async submit() {
+      const { issued_keys } = await changeState(name, "disable");
+      keys = issued_keys.map(({ id, label, user }) => `${label || "Key"} (ID ${id}), for ${user}`);
+    },
+  });
+  if (!keys.length) return;
+  await infoDialog("User disabled", [
+    titledList(`Keys that ${name} issued to others still work`, keys),
+    html`<p>If ${name} may have kept a copy, <a href="#/tokens">revoke them</a>.</p>`,
+  ]);
+}
+
+/** @param {string} name */
+export function enableDialog(name) {
+  return formDialog({
+    title: "Enable user",
+    action: "Enable",
+    body: () =>
+      html`<p>The password, devices, links and invitations of <b>${name}</b> work again.</p>`,
+    async submit() {
+      const { user } = await changeState(name, "enable");
+      if (user.disabled_by) {
+        throw new Error(
+          `The single sign-on provider still refuses ${name}. Enable them there, and have them sign in.`,
+        );
+      }
+    },
+  });
+}
+
+/** @param {string} name */
+export async function deleteUserDialog(name) {
+  const closed = new AbortController();
+  const given = new Resource(closed.signal, (signal) => listSharesOf(name, signal));
+  let report;
+  await formDialog({
+    title: "Delete user",
+    action: "Delete",
+    danger: true,
+    body: () => [
+      html`<p>
+        Delete <b>${name}</b> and revoke their password, tokens and grants? This cannot be undone.
+      </p>`,
+      field("Hand over to", "to", {
+        optional: true,
+        hint: "The user who gets their files, shares and links. Required if they have files.",
+      }),
+      loaded(given, "their shares", ({ shares }) =>
+        titledList("Without a handover, these end", shares.map(describe)),
+      ),
+    ],
+    async submit(value) {
+      const to = value("to").trim();
+      if (to) {
+        const { buckets, passed, ended } = await handOver(name, to);
+        report = [
+          html`<p><b>${to}</b> finds the files under Files, in Other folders.</p>`,
+          titledList("Handed over", [...buckets, ...passed.map(describe)]),
+          titledList("Ended", ended.map(describe)),
+        ];
+      } else await deleteUser(name);
+    },
+  });
+  closed.abort();
+  if (report) await infoDialog("User deleted", report);
+}

@@ -1,0 +1,71 @@
+// The administrator's own files, and what they do when a person leaves.
+
+import { expect, testWithOwnCluster } from "../support/fixtures.js";
+import { createMember, shareFromHome } from "../support/members.js";
+import { createLink, shareWith } from "../support/sharing.js";
+
+const test = testWithOwnCluster(1);
+
+test("the first sign-in opens My files with a checklist", async ({ ui, page, cluster }) => {
+  const steps = ui.region("Finish setting up").getByRole("listitem");
+  await ui.signIn();
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
+  await expect(steps).toHaveText([/You have 1/, /nobody is told/, /Each person/, /originals/]);
+
+  await createMember(cluster, "ann");
+  await cluster.api("POST", "alerts", { url: `${cluster.url}/unused` });
+  await cluster.api("PATCH", "buckets/home-admin", { quota_bytes: 1024 });
+  for (const key of ["Trip/a", "Trip 2/a"]) await cluster.put("home-admin", key, "12345");
+  await page.reload();
+  await expect(steps).toHaveText([/You have 1/, /Done/, /Done/, /originals/]);
+  await expect(page.getByText("10 B of 1 KiB used")).toBeVisible();
+
+  await ui.act("Share", "Trip/");
+  await shareWith(page, "ann");
+  await createLink(page);
+  await ui.complete("Done");
+  await expect(ui.row("Trip").locator(".badge")).toHaveText(["Shared", "Shared by link"]);
+  await ui.capture("my-files");
+
+  await ui.click("Hide the checklist");
+  await expect(steps).toHaveCount(0);
+  await ui.link("Trip/").click();
+  await expect(page.locator(".page-header")).toContainText("Shared by link");
+});
+
+test("a person is named, disabled, enabled, signed out and deleted", async ({ ui, cluster }) => {
+  const ann = await createMember(cluster, "ann");
+  const bob = await createMember(cluster, "bob");
+  await ann.put(ann.home, "Plans/a", "plan");
+  await shareFromHome(ann, "Plans/", bob, "read");
+  await ui.signIn("account", { user: "ann" });
+  await ui.click("Change display name");
+  await ui.complete("Save", { "Display name": "<b>Ann" });
+  await expect(ui.region("Sign-in")).toContainText("<b>Ann");
+  await ui.capture("account");
+
+  await ui.open("users");
+  await ui.act("Disable", "ann");
+  await ui.complete("Disable");
+  await expect(ui.row("<b>Ann")).toContainText("Disabled");
+  await expect(ann.keys(ann.home)).rejects.toThrow();
+  await ui.capture("users");
+  await ui.act("Enable", "ann");
+  await ui.complete("Enable");
+  expect(await ann.keys(ann.home)).toEqual(["Plans/a"]);
+
+  await ui.link("ann").click();
+  await ui.click("Sign out other devices");
+  await ui.complete("Sign out");
+  await expect(ann.keys(ann.home)).rejects.toThrow();
+
+  await ui.open("users");
+  await ui.act("Delete", "ann");
+  await expect(ui.dialog).toContainText("home-ann/Plans/, shared with bob");
+  await ui.capture("handover");
+  await ui.submit("Delete", { "Hand over to": "admin" });
+  await expect(ui.dialog).toContainText("Handed over");
+  await ui.complete("Done");
+  await expect(ui.link("ann")).toBeHidden();
+  expect(await bob.text(ann.home, "Plans/a")).toBe("plan");
+});
