@@ -38,6 +38,7 @@ impl World {
             } else {
                 let details = status.peer_details.entry(member.peer.peer_id.clone()).or_default();
                 details.alert_ledger = Some(self.trackers[other].shared_ledger());
+                details.alert_problems = self.trackers[other].problems();
             }
         }
         status.health.quorum = status.peer_details.len() >= 2;
@@ -121,6 +122,7 @@ fn a_message_waits_until_any_peer_reaches_the_receiver() {
     world.expect(5, &[]);
     world.cannot_send[2] = false;
     world.expect(6, &["no response from c"]);
+    assert!(world.heartbeats > 0);
     world.cannot_send = [false; 3];
     world.expect(10, &[]);
     assert!(world.trackers[0].problems().is_empty());

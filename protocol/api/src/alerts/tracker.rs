@@ -107,10 +107,9 @@ impl Tracker {
 
         let mut due = BTreeMap::new();
         let mut deliveries = std::mem::take(&mut self.deliveries);
-        let sends_heartbeats = earlier_peers == 0 && status.health.quorum;
         for id in receivers.iter().chain(heartbeats) {
             let (message, wait) = if heartbeats.contains(id) {
-                (sends_heartbeats.then(Message::default), HEARTBEAT_INTERVAL)
+                (sends_heartbeat(*id, status).then(Message::default), HEARTBEAT_INTERVAL)
             } else {
                 (self.undelivered(*id, status), TURN * earlier_peers + step)
             };
@@ -232,6 +231,14 @@ impl Tracker {
         });
         Message::about(news.collect(), receiver, status)
     }
+}
+
+/// Returns whether this peer has a quorum, and no earlier peer reaches the receiver.
+fn sends_heartbeat(receiver: u64, status: &Status) -> bool {
+    let id = receiver.to_string();
+    let mut earlier = status.peer_details.iter().filter(|(peer, _)| **peer < status.peer_id);
+    status.health.quorum
+        && earlier.all(|(_, it)| it.alert_ledger.is_none() || it.alert_problems.contains_key(&id))
 }
 
 fn worst_by_topic<'a>(
