@@ -8,6 +8,7 @@ const test = testWithOwnCluster(1);
 
 test("the first sign-in opens My files with a checklist", async ({ ui, page, cluster }) => {
   const steps = ui.region("Finish setting up").getByRole("listitem");
+  await cluster.api("DELETE", "users/s3-alt");
   await ui.signIn();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
   await expect(steps).toHaveText([/You have 1/, /nobody is told/, /Each person/, /originals/]);

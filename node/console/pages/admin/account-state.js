@@ -97,11 +97,17 @@ export async function deleteUserDialog(name) {
       if (to) {
         const { buckets, passed, ended } = await handOver(name, to);
         report = [
-          html`<p><b>${to}</b> finds the files under Files, in Other folders.</p>`,
+          html`<p>What ${name} owned now belongs to <b>${to}</b>, under Other folders or Pins.</p>`,
           titledList("Handed over", [...buckets, ...passed.map(describe)]),
           titledList("Ended", ended.map(describe)),
         ];
-      } else await deleteUser(name);
+        return;
+      }
+      if (!given.value && (await listSharesOf(name, closed.signal)).shares.length) {
+        await given.reload();
+        throw new Error("Check the shares that would end, then try again.");
+      }
+      await deleteUser(name);
     },
   });
   closed.abort();

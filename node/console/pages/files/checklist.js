@@ -35,13 +35,13 @@ async function loadSteps(signal) {
     {
       label: "Set up alerts",
       route: "alerts",
-      isDone: receivers.some(({ error }) => !error),
+      isDone: receivers.some(({ error, format }) => !error && format !== "heartbeat"),
       reason: "Until then, nobody is told when a machine or a disk fails.",
     },
     {
       label: "Invite people",
       route: "users",
-      isDone: users.length > 1,
+      isDone: users.filter(({ disabled_by }) => !disabled_by).length > 1,
       reason: "Each person gets their own private files.",
     },
     {

@@ -1,6 +1,7 @@
 // Marks the files and folders of a bucket that are shared with people or by link.
 
 import { listGiven } from "../../api/people.js";
+import { foldersTo } from "../../api/places.js";
 import { listAllShares } from "../../api/shares.js";
 import { nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
@@ -20,23 +21,24 @@ export function shareMarks(bucket, signal) {
       { label: "Shared", shares: people },
       { label: "Shared by link", shares: links.filter(({ upload }) => !upload) },
       { label: "Receives files", shares: links.filter(({ upload }) => upload) },
-    ];
+    ].map(({ label, shares }) => ({
+      label,
+      keys: new Set(shares.flatMap(({ key, state }) => (state === "active" ? [key] : []))),
+    }));
   });
-  /** @param {(key: string) => boolean} matches */
-  const badges = (matches) =>
-    marks.value?.map(({ label, shares }) =>
-      shares.some(({ key, state }) => state === "active" && matches(key))
-        ? badge(label, "info")
-        : nothing,
+  /** @param {string[]} paths */
+  const badges = (paths) =>
+    marks.value?.map(({ label, keys }) =>
+      paths.some((path) => keys.has(path)) ? badge(label, "info") : nothing,
     );
   return {
     reload: marks.reload,
     /** @param {string} path */
-    ofEntry: (path) => badges((key) => key === path),
+    ofEntry: (path) => badges([path]),
     /** @param {string} prefix The shares of the folders above it count too. */
     ofOpenFolder: (prefix) =>
       marks.error
         ? badge("Cannot check what is shared", "warn")
-        : badges((key) => (!key || key.endsWith("/")) && prefix.startsWith(key)),
+        : badges(foldersTo(bucket, prefix).map((folder) => folder.prefix)),
   };
 }
