@@ -55,7 +55,7 @@ pub(crate) enum AccountCommand {
         after_help = "Examples:\n  shoal user passwd\n  shoal user passwd ann < password.txt\n\n\
                       The password is read from a hidden prompt, or from standard input: one line with the new \
                       password, or two with the current and the new one. Only administrators can omit the current \
-                      password. The user's tokens stay valid."
+                      password. The user's tokens stay valid without --revoke-keys."
     )]
     Passwd {
         /// User name [default: the authenticated user]
@@ -64,6 +64,9 @@ pub(crate) enum AccountCommand {
         /// Remove the password; requires an administrator
         #[arg(long, requires = "name")]
         remove: bool,
+        /// Also revoke the user's logins, device passwords, tokens and S3 keys, except the one in use
+        #[arg(long)]
+        revoke_keys: bool,
     },
     /// Print a one-time link with which a user sets their own password
     #[command(after_help = "Example: shoal user invite ann --expires 2d\n\n\
@@ -79,6 +82,22 @@ pub(crate) enum AccountCommand {
         /// Revoke the user's link instead
         #[arg(long, conflicts_with = "expires")]
         revoke: bool,
+    },
+    /// Stop all of a user's access, and their links and invitations; nothing is deleted
+    #[command(after_help = "Example: shoal user disable ann\n\n\
+                      Their shares with other users keep working. So do the keys that they issued to \
+                      other users, which are listed.")]
+    Disable {
+        /// User name
+        #[arg(value_name = "NAME", value_parser = identifier)]
+        name: String,
+    },
+    /// Resume the access of a disabled user
+    #[command(after_help = "Example: shoal user enable ann")]
+    Enable {
+        /// User name
+        #[arg(value_name = "NAME", value_parser = identifier)]
+        name: String,
     },
 }
 

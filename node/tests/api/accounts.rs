@@ -238,3 +238,28 @@ async fn a_grant_to_a_group_counts_in_listings_and_search() {
     ann.request("GET objects/photos/harbour.jpg").expect(404).await;
     assert_eq!(hits().await, 0);
 }
+
+#[tokio::test]
+async fn people_have_display_names_and_their_keys_have_makers() {
+    let daemon = Daemon::start(&[]).await;
+    let (ann, bob) = (daemon.restricted("ann").await, daemon.restricted("bob").await);
+    for (name, status) in [("a\nb", 400), ("a\u{202e}b", 400), (" Ann Özel ", 200)] {
+        let body = json!({ "display_name": name });
+        ann.request("PUT users/ann/display-name").json(&body).expect(status).await;
+    }
+    let suggest = async || daemon.admin("GET /api/v1/people?prefix=öz").expect(200).await.json();
+    assert_eq!(suggest().await["display_names"], json!({ "ann": "Ann Özel" }));
+    assert_eq!(bob.request("GET people?prefix=öz").expect(200).await.json()["users"], json!([]));
+
+    let phone = ann.request("POST tokens?device=true").json(&json!({})).expect(201).await;
+    let create = daemon.guest("POST /api/v1/s3-keys").bearer_auth(phone.text("token"));
+    create.json(&json!({})).expect(201).await;
+    let revoked = &ann.request("DELETE users/ann/tokens").expect(200).await.json()["tokens"];
+    assert!(revoked[0]["device"] == true && revoked[1]["ends_with"] == phone.text("id"));
+    let kept = &ann.request("GET tokens").expect(200).await.json()["tokens"];
+    assert!(kept[0]["made_by"] == "admin" && kept[1].is_null(), "{kept}");
+
+    let state = daemon.admin("POST /api/v1/users/ann/disable").expect(200).await.json();
+    assert_eq!(state["user"]["disabled_by"], "administrator");
+    assert_eq!(suggest().await["users"], json!([]));
+}

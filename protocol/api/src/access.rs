@@ -18,6 +18,29 @@ pub struct User {
     /// Whether the user sees only the buckets that they own or were granted.
     #[serde(default)]
     pub restricted: bool,
+    /// The name to show to people, if one is set. It need not be unique.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
+    /// `administrator` or `provider` if the account is disabled; otherwise omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled_by: Option<String>,
+}
+
+/// Response to `POST users/{name}/disable` and `enable`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UserState {
+    /// The user after the change.
+    pub user: User,
+    /// The oldest 1,000 keys that the user issued to others. The user's state does not affect them.
+    pub issued_keys: Vec<Token>,
+}
+
+/// Body of `PUT users/{name}/display-name`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetDisplayName {
+    /// One line of at most 128 bytes. An empty one removes the display name.
+    pub display_name: String,
 }
 
 /// A page of users. Response to `GET users`.
@@ -104,6 +127,15 @@ pub struct Token {
     /// Access key id, if this is an S3 key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
+    /// The user who created it; omitted if a peer did, or if it predates feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub made_by: Option<String>,
+    /// True for a device password; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub device: bool,
+    /// Id of the device password whose revocation also ends this token, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_with: Option<String>,
 }
 
 /// A page of tokens. Response to `GET tokens`.

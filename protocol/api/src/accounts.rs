@@ -1,6 +1,7 @@
 //! HTTP API types for passwords, invitations, browser sessions and groups.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -183,6 +184,9 @@ pub struct Group {
     /// User names, sorted. A list of groups omits them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<Vec<String>>,
+    /// Display names of these users, by user name. Omitted if none has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub display_names: BTreeMap<String, String>,
 }
 
 /// Response to `GET groups`.

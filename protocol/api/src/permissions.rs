@@ -1,5 +1,7 @@
 //! HTTP API types for grants and the audit log.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -49,6 +51,9 @@ pub struct Grant {
 pub struct Grants {
     /// Grants, sorted by bucket and user.
     pub grants: Vec<Grant>,
+    /// Display names of these users, by user name. Omitted if none has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub display_names: BTreeMap<String, String>,
 }
 
 /// One administrative action.

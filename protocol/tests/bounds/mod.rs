@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use protocol_checks::worst_cases::GROUPS;
 use protocol_checks::worst_cases::world::{Work, World};
+use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::oidc::OidcOp;
 use protocol_metadata::metadata::follows::FollowOp;
 use protocol_metadata::metadata::friends::FriendOp;
@@ -36,6 +37,7 @@ fn all_commands() -> BTreeSet<String> {
     }
     add("S3.ConfigureBucket", variants::<BucketChange>(json!("?")));
     add("S3.SetVersion", variants::<VersionChange>(json!("?")));
+    add("Login.Account", variants::<AccountOp>(json!("?")));
     add("Login.Oidc", variants::<OidcOp>(json!("?")));
     add("Setting.Bucket", variants::<BucketSetting>(json!("?")));
     add("Share.Grant", variants::<PathGrantOp>(json!("?")));

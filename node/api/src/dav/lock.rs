@@ -11,6 +11,7 @@ use node_peer::objects::{new_request, propose};
 use node_runtime::env::Env;
 use protocol_api::dav::{DavPath, Holder, LockRequest, Properties, lock_name, lock_seconds};
 use protocol_base::Kind;
+use protocol_metadata::metadata::accounts::{self, AccountState};
 use protocol_metadata::metadata::{Actor, LockName, Op, Outcome, Precondition, files, query};
 use tracing::debug;
 
@@ -60,12 +61,14 @@ impl FileLock {
 }
 
 impl DavView<'_> {
-    /// Returns a file's lock, unless the user who took it or its bucket has been removed since.
+    /// Returns a file's lock, unless its user is disabled, or they or its bucket were removed since.
     pub(super) fn lock(&self, path: &DavPath) -> Result<Option<FileLock>> {
         let Some((lock, bucket)) = self.stored_lock(path)?.zip(path.bucket()) else {
             return Ok(None);
         };
-        let binds = files::have_existed_since(self.state, lock.holder.user(), bucket, lock.fence)?;
+        let user = lock.holder.user();
+        let binds = files::have_existed_since(self.state, user, bucket, lock.fence)?
+            && accounts::query::state(self.state, user)? == AccountState::Active;
         Ok(binds.then_some(lock))
     }
 

@@ -3,8 +3,9 @@
 use node_peer::objects::Description;
 use protocol_api as api;
 use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::accounts::DisabledBy;
 use protocol_metadata::metadata::{
-    ObjectName, ObjectVersion, Pin, Principal, Role, S3AccessKey, Ticket, Token, User, Written,
+    ObjectName, ObjectVersion, Pin, Principal, Role, Ticket, User, Written,
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -92,29 +93,17 @@ pub(super) fn user(principal: &Principal) -> api::User {
         Role::Admin => "admin",
         Role::User => "user",
     };
+    let disabled_by = principal.disabled_by().map(|by| match by {
+        DisabledBy::Admin => "administrator",
+        DisabledBy::Provider => "provider",
+    });
     api::User {
         name: name.to_string(),
         role: role.to_owned(),
         created: time_text(*created),
         restricted: principal.is_restricted(),
-    }
-}
-
-/// Returns a token without its secret.
-pub(super) fn token(
-    token: &Token,
-    expires: Option<WallTime>,
-    access_key: Option<S3AccessKey>,
-    now: WallTime,
-) -> api::Token {
-    api::Token {
-        id: token.id.to_string(),
-        user: token.user.to_string(),
-        label: token.label.to_string(),
-        created: time_text(token.created),
-        expires: expires.map(time_text),
-        expired: expires.is_some_and(|expires| now >= expires),
-        access_key: access_key.map(|key| key.to_string()),
+        display_name: principal.display_name().map(ToString::to_string),
+        disabled_by: disabled_by.map(str::to_owned),
     }
 }
 

@@ -11,6 +11,7 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::{ClusterId, Fault, PeerId};
+use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::friends::{
     Audience, Friend, FriendName, FriendOp, FriendRefusal, query,
 };
@@ -135,7 +136,16 @@ async fn invites(
 ) -> Result<Json<api::Invites>, Failure> {
     caller.must_be_admin()?;
     let now = api.node.env().wall();
-    let mut found = api.node.meta().read(GUARDED, query::invitations).await?;
+    let read = |state: &dyn Source| {
+        let mut usable = Vec::new();
+        for invitation in query::invitations(state)? {
+            if maker::is_active(state, Issued::Id(invitation.id))? {
+                usable.push(invitation);
+            }
+        }
+        Ok(usable)
+    };
+    let mut found = api.node.meta().read(GUARDED, read).await?;
     found.retain(|invitation| invitation.used_by.is_none() && now < invitation.expires);
     let invites = found.into_iter().map(|open| api::Invite {
         id: open.id.to_string(),

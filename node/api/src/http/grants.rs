@@ -15,6 +15,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::groups::group_name;
+use super::people::display_names;
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
@@ -75,7 +76,9 @@ pub(super) async fn list(
     };
     let mut grants = api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
     grants.sort_by(|one, other| (&one.bucket, &one.user).cmp(&(&other.bucket, &other.user)));
-    Ok(Json(api::Grants { grants }))
+    let users: Vec<String> = grants.iter().map(|grant| grant.user.clone()).collect();
+    let read = move |state: &dyn Source| display_names(state, users.iter().map(String::as_str));
+    Ok(Json(api::Grants { grants, display_names: api.node.meta().read(GUARDED, read).await? }))
 }
 
 fn given_on(state: &dyn Source, bucket: &BucketName) -> Result<Vec<api::Grant>, SourceError> {

@@ -1,5 +1,6 @@
 //! `/api/v1/groups`: groups and their members. `/api/v1/grants` gives them access to buckets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Json;
@@ -12,6 +13,7 @@ use protocol_metadata::metadata::accounts::{AccountRefusal, Group, GroupName, Gr
 use protocol_metadata::metadata::{Op, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
 
+use super::people::display_names;
 use super::{documents, named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
@@ -120,11 +122,18 @@ async fn details(
     freshness: Freshness,
 ) -> Result<Json<api::Group>, Failure> {
     let missing = Fault::from(AccountRefusal::NoGroup(name.clone()));
-    let read =
-        move |state: &dyn Source| Ok((query::group(state, &name)?, query::members(state, &name)?));
-    let (group, members) = api.node.meta().read(freshness, read).await?;
+    let read = move |state: &dyn Source| {
+        let members = query::members(state, &name)?;
+        let names = display_names(state, members.iter().map(UserName::as_str))?;
+        Ok((query::group(state, &name)?, members, names))
+    };
+    let (group, members, display_names) = api.node.meta().read(freshness, read).await?;
     let members = members.into_iter().map(String::from).collect();
-    Ok(Json(api::Group { members: Some(members), ..document(&group.ok_or(missing)?) }))
+    Ok(Json(api::Group {
+        members: Some(members),
+        display_names,
+        ..document(&group.ok_or(missing)?)
+    }))
 }
 
 fn document(group: &Group) -> api::Group {
@@ -133,5 +142,6 @@ fn document(group: &Group) -> api::Group {
         created: documents::time_text(group.created),
         member_count: group.members,
         members: None,
+        display_names: BTreeMap::new(),
     }
 }

@@ -114,7 +114,12 @@ async fn accept(
 }
 
 async fn stored(api: &Api, secret_hash: [u8; 32]) -> Result<Invitation, Fault> {
-    let read = move |state: &dyn Source| accounts::query::invitation(state, &secret_hash);
+    let read = move |state: &dyn Source| {
+        let Some(found) = accounts::query::invitation(state, &secret_hash)? else {
+            return Ok(None);
+        };
+        Ok(accounts::query::may_accept_invitation(state, &found.user)?.then_some(found))
+    };
     let found = api.node.meta().read(Freshness::Latest, read).await?;
     found.ok_or_else(|| AccountRefusal::InvalidInvitation.into())
 }

@@ -1,13 +1,13 @@
 //! `/api/v1/people`: suggests whom to share with, without giving every user a list of all accounts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
 use protocol_api as api;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_metadata::metadata::accounts::{self, GroupName};
+use protocol_metadata::metadata::accounts::{self, AccountState, GroupName};
 use protocol_metadata::metadata::path_grant::{self, Recipient};
 use protocol_metadata::metadata::{Source, SourceError, UserName, query};
 
@@ -22,9 +22,9 @@ const SUGGESTIONS_MAX: usize = 20;
 /// Suggests users and groups to share with.
 ///
 /// An administrator gets any. Other users get an exact match, their own groups and the members of
-/// those, and the people with whom they already share something.
+/// those, and the people with whom they already share something. Disabled users are left out.
 #[utoipa::path(get, path = "/api/v1/people",
-    params(("prefix" = Option<String>, Query, description = "The start of a name. It also matches in lower case")),
+    params(("prefix" = Option<String>, Query, description = "The start of a name, or of a word in a display name. It also matches in lower case")),
     responses((status = 200, body = api::People)))]
 pub(super) async fn suggest(
     State(api): State<Arc<Api>>,
@@ -49,11 +49,15 @@ fn suggestions(
     for prefix in prefixes {
         candidates.extend(users_starting_with(state, prefix)?);
     }
+    if let Some(prefix) = prefixes.first() {
+        candidates.extend(accounts::query::users_called(state, prefix)?);
+    }
     candidates.remove(&caller.user().name);
     let mut people = api::People::default();
     for user in candidates {
         if people.users.len() < SUGGESTIONS_MAX
             && (may_name(user.as_str()) || contacts.has_user(state, &user)?)
+            && accounts::query::state(state, &user)? == AccountState::Active
         {
             people.users.push(user.to_string());
         }
@@ -67,7 +71,23 @@ fn suggestions(
             people.groups.push(name.to_owned());
         }
     }
+    people.display_names = display_names(state, people.users.iter().map(String::as_str))?;
     Ok(people)
+}
+
+/// Returns the display names of those who have one. Names of groups are skipped.
+pub(super) fn display_names<'a>(
+    state: &dyn Source,
+    users: impl IntoIterator<Item = &'a str>,
+) -> Result<BTreeMap<String, String>, SourceError> {
+    let users: BTreeSet<_> = users.into_iter().filter_map(|it| UserName::new(it).ok()).collect();
+    let mut names = BTreeMap::new();
+    for user in users {
+        if let Some(name) = accounts::query::display_name(state, &user)? {
+            names.insert(user.into(), name.into());
+        }
+    }
+    Ok(names)
 }
 
 /// Cost: one page of users.

@@ -13,6 +13,7 @@ use node_services::work::Work;
 use protocol_base::{Fault, Instant, Kind};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::{Import, Step};
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, AccountState};
 use protocol_metadata::metadata::follows::{Follow, FollowOp, query};
 use protocol_metadata::metadata::{Actor, Effect, ObjectKey, Source};
 use tracing::debug;
@@ -47,6 +48,8 @@ struct FollowTask<E: Env> {
     snapshot: Option<CatalogSnapshot>,
     /// Whether `inputs` changed since the last comparison.
     has_new_inputs: bool,
+    /// Whether the follow's user is disabled. Nothing is imported then, but withdrawals continue.
+    is_paused: bool,
     progress: Progress,
     small_steps: VecDeque<Step>,
     large_steps: VecDeque<Step>,
@@ -72,6 +75,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
         inputs: Inputs { follow, publishes: false, catalog: None },
         snapshot: None,
         has_new_inputs: true,
+        is_paused: false,
         progress: Progress { is_outdated: true, ..Progress::default() },
         small_steps: VecDeque::new(),
         large_steps: VecDeque::new(),
@@ -118,14 +122,17 @@ impl<E: Env> FollowTask<E> {
         let id = self.inputs.follow.id;
         let read = move |state: &dyn Source| {
             let Some(follow) = query::follow(state, id)? else { return Ok(None) };
-            Ok(Some((query::publishes(state, &follow)?, follow)))
+            let is_paused = accounts::query::state(state, &follow.user)? != AccountState::Active;
+            Ok(Some((query::publishes(state, &follow)?, is_paused, follow)))
         };
         let row = self.follows.context.meta.read(Freshness::Local, read).await?;
-        let Some((publishes, follow)) = row else { return Ok(false) };
+        let Some((publishes, is_paused, follow)) = row else { return Ok(false) };
         // An election alone must not cancel long imports.
         if self.follows.context.coordinator().is_some() && !self.follows.context.is_coordinator() {
             return Ok(false);
         }
+        self.has_new_inputs |= is_paused != self.is_paused;
+        self.is_paused = is_paused;
         self.update_inputs(follow, publishes);
         let now = self.follows.context.env.now();
         let is_retry_due = now >= self.retry_at && !self.progress.is_outdated;
@@ -181,6 +188,12 @@ impl<E: Env> FollowTask<E> {
             self.progress.error = None;
             self.retry_at =
                 now.after(if plan.counts.over_limit > 0 { RETRY_MAX } else { IDLE_INTERVAL });
+        }
+        if self.is_paused {
+            self.large_steps.clear();
+            self.small_steps.retain(|step| matches!(step, Step::Mark { .. }));
+            let user = self.inputs.follow.user.clone();
+            self.progress.error = Some(AccountRefusal::Disabled(user).to_string());
         }
         self.progress.counts = plan.counts;
         self.progress.used_bytes = used_bytes;

@@ -13,6 +13,7 @@ use futures::stream::FuturesUnordered;
 use node_runtime::env::{Env, WebhookClient};
 use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
+use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::notification::{
     Authorization, ERROR_BYTES_MAX, Event, NotificationOp, Outbox, SignedRequest, Webhook,
     WebhookName, query, retry_delay,
@@ -37,6 +38,9 @@ const ACKNOWLEDGE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of a webhook request. A receiver with one thread may still be working on the previous event.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+const PAUSED: &str = "paused, because the administrator who set its URL has lost access; \
+                      set the URL again with `shoal webhook set` to resume";
 
 pub(super) async fn deliver<E: Env>(meta: Meta<E>) {
     let Some(client) = meta.env().webhooks() else { return };
@@ -97,6 +101,7 @@ struct OutboxPage {
     authorization: Option<Authorization>,
     outbox: Outbox,
     events: Vec<Event>,
+    is_paused: bool,
 }
 
 impl OutboxPage {
@@ -107,7 +112,8 @@ impl OutboxPage {
         };
         let events = query::events(state, &outbox, PAGE_EVENTS)?;
         let authorization = query::authorization(state, name)?;
-        Ok(Some(Self { webhook, authorization, outbox, events }))
+        let is_paused = !maker::is_active(state, Issued::Id(id))?;
+        Ok(Some(Self { webhook, authorization, outbox, events, is_paused }))
     }
 }
 
@@ -157,13 +163,18 @@ impl<E: Env> WebhookSender<E> {
         // Local state has only committed events. At worst it has some that were delivered.
         let page =
             self.meta.read(Freshness::Local, move |state| OutboxPage::read(state, &name, id));
-        let Some(OutboxPage { webhook, authorization, outbox, events }) = page.await? else {
+        let Some(OutboxPage { webhook, authorization, outbox, events, is_paused }) = page.await?
+        else {
             return Ok(DeliveryProgress::CaughtUp);
         };
         let deadline = self.meta.env().now().after(ACKNOWLEDGE_INTERVAL);
         let mut delivered = outbox.first;
         let mut error = None;
         for batch in events.chunks(webhook.batch_size.max(1) as usize) {
+            if is_paused {
+                error = Some(PAUSED.to_owned());
+                break;
+            }
             error = self.post(&webhook, authorization.as_ref(), delivered, batch).await.err();
             if error.is_none() || self.meta.bugs().has(Bug::AckBeforeDelivery) {
                 delivered += batch.len() as u64;

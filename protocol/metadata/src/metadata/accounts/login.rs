@@ -8,6 +8,7 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::oidc::OidcOp;
+use super::state::AccountOp;
 use crate::metadata::name::{Label, UserName};
 
 /// An Argon2id hash (version 1.3, one lane) of a password in Unicode NFKC. `Debug` hides it.
@@ -98,6 +99,9 @@ pub enum LoginOp {
     /// Single sign-on, from feature level 4.
     #[doc(hidden)]
     Oidc(OidcOp),
+    /// Account states, display names and device passwords, from feature level 5.
+    #[doc(hidden)]
+    Account(AccountOp),
 }
 
 impl LoginOp {
@@ -113,7 +117,9 @@ impl LoginOp {
                 *secret_hash = [0; 32];
             }
             Self::Oidc(op) => op.redact(),
-            Self::RemovePassword { .. }
+            Self::Account(AccountOp::CreateDevicePassword { hash, .. }) => *hash = [0; 32],
+            Self::Account(_)
+            | Self::RemovePassword { .. }
             | Self::RevokeInvitation { .. }
             | Self::CloseSession { .. }
             | Self::CloseSessions { .. } => {}
@@ -146,6 +152,7 @@ impl LoginOp {
                 ("session.revoke", format!("revoke all sessions of {user}"))
             }
             Self::Oidc(op) => op.describe(),
+            Self::Account(op) => op.describe(),
         }
     }
 }

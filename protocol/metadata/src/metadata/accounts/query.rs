@@ -3,17 +3,81 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::limits::{GRANTS_MAX, GROUP_MEMBERS_MAX, GROUPS_MAX, LIST_ROWS_MAX};
+use protocol_base::limits::{GRANTS_MAX, GROUP_MEMBERS_MAX, GROUPS_MAX, LIST_ROWS_MAX, USERS_MAX};
 
 use super::group::{Group, GroupGrant, GroupName};
 use super::keys::{self, Section};
 use super::login::{Invitation, LoginSession, Password};
+use super::maker::{self, Issued};
 use super::oidc::{OidcAccount, OidcProvider};
+use super::state::{AccountState, DisabledBy, Profile};
 use crate::metadata::access::Access;
-use crate::metadata::keys::next;
-use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::keys::{next, user as user_key};
+use crate::metadata::name::{BucketName, Label, UserName};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
+
+pub(in crate::metadata) fn profile(
+    source: &dyn Source,
+    user: &UserName,
+) -> Result<Profile, SourceError> {
+    Ok(table::get(source, &Section::Profile.of(user.as_str()))?.unwrap_or_default())
+}
+
+/// Returns the state of an account. Cost: two reads.
+pub fn state(source: &dyn Source, user: &UserName) -> Result<AccountState, SourceError> {
+    if source.get(&user_key(user))?.is_none() {
+        return Ok(AccountState::Departed);
+    }
+    Ok(profile(source, user)?.disabled_by().map_or(AccountState::Active, AccountState::Disabled))
+}
+
+/// Returns whether one party has disabled an account, whatever the other decided.
+pub fn is_disabled_by(
+    source: &dyn Source,
+    user: &UserName,
+    by: DisabledBy,
+) -> Result<bool, SourceError> {
+    let profile = profile(source, user)?;
+    Ok(match by {
+        DisabledBy::Admin => profile.disabled_by_admin,
+        DisabledBy::Provider => profile.disabled_by_provider,
+    })
+}
+
+/// Returns whether a user of this name, in any case, was removed at feature level 5 or later.
+pub fn has_departed(source: &dyn Source, user: &UserName) -> Result<bool, SourceError> {
+    Ok(source.get(&keys::departed(user))?.is_some())
+}
+
+/// Returns a user's display name, if they have one.
+pub fn display_name(source: &dyn Source, user: &UserName) -> Result<Option<Label>, SourceError> {
+    Ok(profile(source, user)?.display_name)
+}
+
+/// Returns a page of the users whose display name has `prefix` at the start of a word, in any case.
+/// Cost: one scan of at most a row for each user.
+pub fn users_called(source: &dyn Source, prefix: &str) -> Result<Vec<UserName>, SourceError> {
+    let words = |text: &str| format!(" {}", text.to_lowercase());
+    let wanted = words(prefix);
+    let section = Section::Profile.prefix().end();
+    let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
+    let mut users = Vec::new();
+    for (key, value) in table::rows(source, &section, None, limit)? {
+        let profile: Profile = table::value(&key, &value)?;
+        if profile.display_name.is_some_and(|name| words(name.as_str()).contains(&wanted)) {
+            let user = UserName::new(&String::from_utf8_lossy(&key[section.len()..]));
+            users.push(user.map_err(|_| table::corrupt_name(&key))?);
+        }
+    }
+    users.truncate(LIST_ROWS_MAX);
+    Ok(users)
+}
+
+/// Returns whether both an invited user and the maker of their invitation are active.
+pub fn may_accept_invitation(source: &dyn Source, user: &UserName) -> Result<bool, SourceError> {
+    Ok(profile(source, user)?.is_active() && maker::is_active(source, Issued::Invitation(user))?)
+}
 
 /// Returns a user's password, if they have one.
 pub fn password(source: &dyn Source, user: &UserName) -> Result<Option<Password>, SourceError> {

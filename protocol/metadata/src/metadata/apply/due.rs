@@ -9,6 +9,7 @@ use protocol_base::limits::{PURGE_ENTRIES_MAX, PURGE_STEP};
 
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
+use crate::metadata::accounts::maker::Issued;
 use crate::metadata::effect::Effect;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
@@ -107,6 +108,7 @@ impl Step<'_> {
                 if let Some(ticket) = self.get::<Ticket>(&keys::ticket(hash))? {
                     self.delete(keys::ticket(hash));
                     self.delete(keys::ticket_id(ticket.id));
+                    self.forget_maker(Issued::Id(ticket.id))?;
                     let mut totals = self.totals()?;
                     totals.tickets = totals.tickets.saturating_sub(1);
                     self.set_totals(&totals)?;

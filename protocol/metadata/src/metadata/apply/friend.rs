@@ -5,6 +5,7 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{ClusterId, WallTime};
 
 use super::step::{Step, Stop, invalid};
+use crate::metadata::accounts::maker::Issued;
 use crate::metadata::effect::Effect;
 use crate::metadata::follows::{self, Follow};
 use crate::metadata::friends::{
@@ -100,6 +101,7 @@ impl Step<'_> {
         }
         let invitation = Invitation { id: self.index, secret_hash, expires, name, used_by: None };
         self.set(keys::invitation(&secret_hash), &invitation)?;
+        self.record_maker(Issued::Id(invitation.id))?;
         Ok(Outcome::Invited { id: invitation.id })
     }
 
@@ -112,6 +114,7 @@ impl Step<'_> {
         ended.retain(ends);
         for invitation in &ended {
             self.delete(keys::invitation(&invitation.secret_hash));
+            self.forget_maker(Issued::Id(invitation.id))?;
         }
         Ok(!ended.is_empty())
     }
@@ -124,7 +127,8 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let cluster = key.cluster();
         let invitation: Option<Invitation> = self.get(&keys::invitation(secret_hash))?;
-        let invitation = invitation.filter(|it| it.admits(cluster, self.at));
+        let is_invited = query::is_invited(&self.draft, secret_hash, cluster, self.at)?;
+        let invitation = invitation.filter(|_| is_invited);
         let mut invitation = invitation.ok_or(FriendRefusal::InvalidInvitation)?;
         if invitation.used_by.replace(cluster).is_some() {
             return Ok(());

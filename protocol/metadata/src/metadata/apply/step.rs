@@ -108,8 +108,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Checks that the cluster exists and the actor's token is valid, and loads the actor's
-    /// permissions.
+    /// Checks that the cluster exists, the actor is active and their token is valid, and loads the
+    /// actor's permissions.
     pub(super) fn authenticate(&mut self, actor: &Actor) -> Result<(), Stop> {
         if self.draft.get(keys::SETTINGS)?.is_none() {
             return Err(Refusal::NotFounded.into());
@@ -117,6 +117,9 @@ impl<'a> Step<'a> {
         if self.is_s3 && actor.is_anonymous() && self.level()? >= FeatureLevel::DATA_SAFETY {
             (self.actor, self.privilege) = (actor.clone(), Privilege::User(UserName::anonymous()));
             return Ok(());
+        }
+        if let Some(user) = actor.user() {
+            self.require_active(user)?;
         }
         if let Actor::Bearer { token, .. } = actor
             && !query::is_valid(&self.draft, actor)?

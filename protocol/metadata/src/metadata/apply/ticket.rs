@@ -7,11 +7,12 @@ use protocol_base::WallTime;
 use protocol_base::limits::{TICKET_MEMORY_MS, TICKETS_MAX};
 
 use super::step::{Step, Stop, check_limit};
-use crate::metadata::keys;
+use crate::metadata::accounts::maker::Issued;
 use crate::metadata::name::Label;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::value::{Due, Member, Ticket, TicketState};
+use crate::metadata::{keys, query};
 
 impl Step<'_> {
     pub(super) fn invite(
@@ -39,6 +40,7 @@ impl Step<'_> {
         };
         self.set(keys::ticket(secret_hash), &ticket)?;
         self.set(keys::ticket_id(id), secret_hash)?;
+        self.record_maker(Issued::Id(id))?;
         self.add_due(
             Due::Ticket(*secret_hash),
             self.deadline(expires).after_millis(TICKET_MEMORY_MS),
@@ -71,8 +73,7 @@ impl Step<'_> {
         // The member that the joining peer contacted proposes this. The ticket authorizes the
         // joiner.
         self.require_admin()?;
-        let ticket: Option<Ticket> = self.get(&keys::ticket(hash))?;
-        let ticket = ticket.ok_or(Refusal::TicketUnknown)?;
+        let ticket = query::ticket(&self.draft, hash)?.ok_or(Refusal::TicketUnknown)?;
         let raft_id = member.raft_id;
         let known: Option<Member> = self.get(&keys::member(raft_id))?;
         let is_known = known.is_some_and(|known| known.peer == member.peer);

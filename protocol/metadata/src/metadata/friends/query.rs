@@ -6,6 +6,7 @@ use protocol_base::{ClusterId, PeerId, WallTime};
 use super::{
     Audience, FRIENDS_MAX, Friend, FriendName, FriendRefusal, INVITATIONS_MAX, Invitation, keys,
 };
+use crate::metadata::accounts::maker::{self, Issued};
 use crate::metadata::keys::AUDIENCE;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::{query, table};
@@ -46,7 +47,7 @@ pub fn invitations(source: &dyn Source) -> Result<Vec<Invitation>, SourceError> 
 }
 
 /// Returns whether `cluster` can redeem an invitation. Checking this before proposing keeps
-/// strangers from filling the log. Cost: one read.
+/// strangers from filling the log. Cost: at most six reads.
 pub fn is_invited(
     source: &dyn Source,
     secret_hash: &[u8; 32],
@@ -54,7 +55,8 @@ pub fn is_invited(
     now: WallTime,
 ) -> Result<bool, SourceError> {
     let invitation: Option<Invitation> = table::get(source, &keys::invitation(secret_hash))?;
-    Ok(invitation.is_some_and(|it| it.admits(cluster, now)))
+    let invitation = invitation.filter(|it| it.admits(cluster, now));
+    invitation.map_or(Ok(false), |it| maker::is_active(source, Issued::Id(it.id)))
 }
 
 /// Checks that `cluster` can be a friend named `name`.

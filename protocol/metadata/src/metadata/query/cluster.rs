@@ -5,10 +5,11 @@ use protocol_base::topology::{Epoch, Topology};
 use protocol_base::{PeerId, WallTime};
 
 use super::page;
+use crate::metadata::accounts::maker::{self, Issued};
 use crate::metadata::keys;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
-use crate::metadata::value::{Catalog, DueEntry, Member, Settings, Ticket, Totals};
+use crate::metadata::value::{Catalog, DueEntry, Member, Settings, Ticket, TicketState, Totals};
 
 /// Returns the cluster's settings, or `None` before it is created. Cost: one read.
 pub fn settings(source: &dyn Source) -> Result<Option<Settings>, SourceError> {
@@ -56,9 +57,16 @@ pub fn members(
     Ok(table::values(source, &[keys::table::MEMBER], from.as_deref(), page(limit))?)
 }
 
-/// Returns a ticket by the SHA-256 of its secret. Cost: one read.
+/// Returns a ticket by the SHA-256 of its secret. An open one counts as revoked while its maker is
+/// not active. Cost: at most six reads.
 pub fn ticket(source: &dyn Source, hash: &[u8; 32]) -> Result<Option<Ticket>, SourceError> {
-    Ok(table::get(source, &keys::ticket(hash))?)
+    let Some(mut ticket) = table::get::<Ticket>(source, &keys::ticket(hash))? else {
+        return Ok(None);
+    };
+    if ticket.state == TicketState::Open && !maker::is_active(source, Issued::Id(ticket.id))? {
+        ticket.state = TicketState::Revoked;
+    }
+    Ok(Some(ticket))
 }
 
 /// Returns a page of tickets, oldest first. Used, revoked and expired ones stay listed for a day.
@@ -71,8 +79,8 @@ pub fn tickets(
     let rows = table::rows(source, &[keys::table::TICKET_ID], from.as_deref(), page(limit))?;
     let mut tickets = Vec::with_capacity(rows.len());
     for (key, value) in rows {
-        let at = keys::ticket(&table::value(&key, &value)?);
-        tickets.push(table::get(source, &at)?.ok_or_else(|| table::missing(&at))?);
+        let hash = table::value(&key, &value)?;
+        tickets.push(ticket(source, &hash)?.ok_or_else(|| table::missing(&keys::ticket(&hash)))?);
     }
     Ok(tickets)
 }

@@ -69,10 +69,13 @@ pub fn user_of_token(
     Ok(user(source, &token.user)?.map(|user| (user, token.id)))
 }
 
-/// Returns false if the actor's token, session or password has ended or belongs to another user.
-/// It does not check expiry. Cost: at most three reads.
+/// Returns false if the actor's token, session or password has ended or belongs to another user,
+/// or if that user is disabled. It does not check expiry. Cost: at most four reads.
 pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError> {
     let Actor::Bearer { user, token } = actor else { return Ok(true) };
+    if !accounts::query::profile(source, user)?.is_active() {
+        return Ok(false);
+    }
     let hash: Option<[u8; 32]> = table::get(source, &keys::token_id(*token))?;
     let Some(hash) = hash else { return accounts::query::is_login_of(source, user, *token) };
     let found: Option<Token> = table::get(source, &keys::token(&hash))?;

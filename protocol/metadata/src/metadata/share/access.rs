@@ -23,7 +23,7 @@ pub enum Inactive {
     Expired,
     /// Its bucket has a public access block.
     Blocked,
-    /// Its creator lacks the access that it needs.
+    /// Its creator is disabled, or lacks the access that it needs.
     Denied,
     /// Another file or folder has taken its name, or it could not follow its folder.
     Ended,
@@ -83,7 +83,8 @@ impl Share {
         if self.expires.is_some_and(|expires| now >= expires) {
             return Ok(Err(Inactive::Expired));
         }
-        let Some(creator) = Principal::named(source, &self.creator)? else {
+        let creator = Principal::named(source, &self.creator)?;
+        let Some(creator) = creator.filter(Principal::is_active) else {
             return Ok(Err(Inactive::Denied));
         };
         let rights = creator.with_context(Arc::clone(visitor)).rights(source, &self.bucket)?;

@@ -99,7 +99,7 @@ pub struct Outcome {
 pub const fn violated_by(bug: Bug) -> Option<Property> {
     match bug {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
-        Bug::IgnoreDeny | Bug::ShareOutlivesFile | Bug::RestoreIntoShare => {
+        Bug::IgnoreDeny | Bug::IgnoreDisabled | Bug::ShareOutlivesFile | Bug::RestoreIntoShare => {
             Some(Property::Permitted)
         }
         Bug::TrustWallClock => Some(Property::Deadline),

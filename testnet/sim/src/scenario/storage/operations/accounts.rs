@@ -1,10 +1,10 @@
-//! Requests that change groups, passwords and browser sessions.
+//! Requests that change groups, account states, passwords and browser sessions.
 
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{
-    GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
+    AccountOp, AccountRefusal, GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
 };
-use protocol_metadata::metadata::{Access, Actor, Label, Op, Outcome, UserName};
+use protocol_metadata::metadata::{Access, AccessOp, Actor, Label, Op, Outcome, UserName};
 
 use crate::properties::Property;
 use crate::scenario::storage::client::Client;
@@ -76,6 +76,49 @@ pub(super) async fn end_session(mut client: Client) -> Result<(), Fault> {
     if client.commit(bearer(id), close_all, None).await.is_ok() {
         let detail = format!("session {id} of {user} was accepted after it had ended");
         client.ledger.record_violation(Property::Permitted, detail);
+    }
+    Ok(())
+}
+
+/// Issues a credential, changes its user's state and uses it. `checks::states` judges what is
+/// accepted. No other request has this user, so that one who stays disabled starves none.
+pub(super) async fn change_state(mut client: Client) -> Result<(), Fault> {
+    let user = || UserName::new("zoe").expect("the name is valid");
+    let admin = || Actor::User(UserName::admin());
+    let prepare = if client.view.users.contains_key(&user()) {
+        AccountOp::Enable { user: user() }.into()
+    } else {
+        Op::Access(AccessOp::CreateRestrictedUser { name: user() })
+    };
+    client.commit(admin(), prepare, None).await?;
+    let mut secret_hash = [1; 32];
+    secret_hash[..8].copy_from_slice(&client.prng.next_u64().to_be_bytes());
+    let (holder, usage) = if client.one_in(3) {
+        let invite = LoginOp::Invite { user: user(), secret_hash, ttl_ms: 86_400_000 };
+        client.commit(admin(), Op::Login(invite), None).await?;
+        let hash = PasswordHash::default();
+        (Actor::System, LoginOp::AcceptInvitation { user: user(), secret_hash, hash })
+    } else {
+        let (hash, label) = (secret_hash, Label::default());
+        let create = AccountOp::CreateDevicePassword { user: user(), hash, label, ttl_ms: None };
+        let token = created(client.commit(admin(), create.into(), None).await?);
+        (Actor::Bearer { user: user(), token }, LoginOp::CloseSessions { user: user() })
+    };
+    let change = match client.prng.below(8) {
+        0 => Op::RemoveUser { name: user() },
+        1 => AccountOp::Disable { user: UserName::admin() }.into(),
+        _ => AccountOp::Disable { user: user() }.into(),
+    };
+    let actor = if client.one_in(4) { Actor::User(client.user()?) } else { admin() };
+    client.commit(actor, change, None).await?;
+    if client.one_in(3) {
+        client.commit(admin(), AccountOp::Enable { user: user() }.into(), None).await?;
+    }
+    let result = client.commit(holder, Op::Login(usage), None).await;
+    if result == Err(AccountRefusal::Disabled(user()).into()) {
+        client.expect(Property::Permitted, "the user is disabled", |view| {
+            view.users.get(&user()).is_some_and(|it| it.disabled_by().is_some())
+        });
     }
     Ok(())
 }
