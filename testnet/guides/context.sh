@@ -1,6 +1,6 @@
 # What the guides assume: files, buckets and the values of placeholders. Patterns match `PAGE: COMMAND`.
 # Machines 1 to 3 are the cluster `home`, 4 is `offsite`, 5 is `spare`, and the others join or start later.
-# shellcheck shell=bash disable=SC2034,SC2154
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154
 
 first_pages=(s3-clients applications websites folders two-way-sync webdav accounts encryption erasure-coding)
 last_pages=(witness disks system-disk disaster-recovery outside-access leaving)
@@ -35,7 +35,7 @@ has_stopped() { ! grep -qs shoald "/proc/$1/cmdline"; }
 stop() { # MACHINE
     local pid
     machine=$1
-    pid=$(<"machine$1/.local/state/shoal/shoald.pid")
+    pid=$(cat "machine$1/.local/state/shoal/shoald.pid") || return
     has_stopped "$pid" || kill "$pid"
     eventually has_stopped "$pid"
 }
@@ -55,7 +55,8 @@ create_clusters() {
     on 4 shoald setup --cluster offsite --tls-name offsite.example.net --blocks-dir /mnt/one --blocks-dir /mnt/two
 }
 
-# Runs before each command. It may fill in `command`, and choose the `machine` for `sudo` and `shoald`.
+# Runs before each command. It may fill in `command`, also with the answers to setup's questions,
+# and choose the `machine` for `sudo` and `shoald`.
 prepare() {
     case $1 in
         'README: sudo shoald setup') command+=' --cluster home --tls-name home.example.net' ;;
@@ -78,13 +79,18 @@ prepare() {
             command+=" <<<${PASSWORD@Q}"
             export XDG_CONFIG_HOME=$HOME/ann
             ;;
-        webdav:*TOKEN | accounts:*disable*)
-            unset XDG_CONFIG_HOME
+        two-way-sync:*@(merge|confirm)*)
+            seq -f Documents/%g 200 | xargs touch
+            shoal sync --two-way Documents shoal://home-ann/documents && rm Documents/*
+            ! shoal sync --two-way Documents shoal://home-ann/documents
+            ;;
+        webdav:*TOKEN* | accounts:*disable*)
+            unset XDG_CONFIG_HOME AWS_CA_BUNDLE RCLONE_CA_CERT SSL_CERT_FILE
             fill TOKEN "$(shoal key create --user ann)"
             shoal grant backup --user ann --write
             ;;
         accounts:*'user create'*) shoal user rm ann --to admin ;;
-        encryption:*setup*) machine=5 ;;
+        encryption:*setup*) machine=5 && command+=' --cluster spare' ;;
         encryption:*rotate-key*)
             log_in 5 spare && stop 5 && cp -p /etc/shoal/encryption.key old.key && cp -p old.key new.key
             openssl rand -hex 32 >new.key
@@ -104,6 +110,8 @@ prepare() {
             for key in reports/a home/a budget.ods budget.ods; do date +%N | shoal upload - --to docs/$key; done
             shoal rm docs/reports/a && shoal user create laptop --restricted && shoal grant docs --user laptop --write
             ;;
+        trash:*yesterday*) fill 'yesterday 18:00' "$(date -u +%FT%T.%3NZ)" ;;
+        trash:*'rm --deleted'*) shoal rm docs/reports/a ;;
         trash:*' 17') fill 17 "$(shoal versions docs/budget.ods | awk 'END { print $1 }')" ;;
         configuration:*'shoald config'*) machine=6 ;;
         configuration:*--config*)
@@ -111,9 +119,10 @@ prepare() {
             command="prints 'daemon started' ${command@Q}"
             ;;
         installation:*recover) stop 5 ;;
-        networks:*setup*) machine=7 ;;
+        networks:*setup*) machine=7 && command+=' --cluster office' ;;
         operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
+        leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
         witness:*setup*) machine=8 ;;
         disks:*) machine=2 ;;
         system-disk:*export*) stop 4 && rm -r restored ;;
