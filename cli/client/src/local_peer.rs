@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cli_base::failure::io_fault;
+use cli_base::output;
 use etcetera::BaseStrategy;
 use protocol_api::ADMIN_SOCKET;
 use protocol_base::{Fault, Kind};
@@ -61,6 +62,11 @@ pub(crate) fn find(token: &Token) -> Result<Option<Socket>, Fault> {
             {
                 let detail = "you are not logged in; run `shoal login`, or use sudo to administer the peer on this machine";
                 return Err(Fault::new(Kind::Denied, detail));
+            }
+            Err(error) if variable("SHOAL_CONFIG").is_some() => {
+                let reason = io_fault("cannot read", &file, &error).detail;
+                output::warning(&format!("ignoring SHOAL_CONFIG: {reason}"));
+                continue;
             }
             Err(_) => continue,
         };

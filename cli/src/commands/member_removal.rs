@@ -16,14 +16,19 @@ pub(super) async fn remove(
     force: bool,
 ) -> Result<(), Fault> {
     // The removal may end this client's access, so ask first. The answers affect only the notice.
-    let file = admin_token_file(endpoints).await.unwrap_or_default();
-    let has_ca = endpoints.root().await.is_ok();
+    let file = admin_token_file(endpoints).await;
+    let has_ca = !endpoints.root().await.is_err_and(|fault| fault.kind == Kind::NotFound);
     let path = format!("cluster/peers/{}", segment(peer_id));
     let request = ApiRequest::write(Method::DELETE, path, format!("remove peer {peer_id}"));
     match request.parameter("force", force).execute(endpoints).await {
         Err(fault) if fault.kind == Kind::Unavailable && is_removed(endpoints, peer_id).await => {}
         result => result?,
     }
+    // Earlier versions lack the route.
+    if let Some(fault) = file.as_ref().err().filter(|fault| fault.kind != Kind::NotFound) {
+        output::warning(&format!("a token on {name} may still work: {}", fault.detail));
+    }
+    let file = file.unwrap_or_default();
     if let Some(id) = file.id.filter(|_| file.peer_ids.iter().any(|it| it == peer_id)) {
         output::warning(&if file.bound {
             format!(
