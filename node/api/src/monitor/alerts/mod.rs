@@ -29,6 +29,7 @@ const SPEEDUP_VARIABLE: &str = "SHOALD_TEST_ALERT_SPEEDUP";
 
 pub(super) async fn run(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
     let env = node.env();
+    #[expect(clippy::disallowed_methods, reason = "a hook for tests, which is not a setting")]
     let speedup = std::env::var(SPEEDUP_VARIABLE).ok().and_then(|text| text.parse::<u32>().ok());
     let speedup = speedup.unwrap_or(1).clamp(1, 100);
     let key = SideTable::Alerts.key(&[]);

@@ -98,6 +98,13 @@ impl Step<'_> {
         for follow in follows::query::with_ended(&self.draft)? {
             if follow.user == *user && follow.to.bucket == *name {
                 let has_ended = follow.has_ended || rights.highest_access() < Access::Write;
+                if !has_ended && !rights.is_denied_like(&self.rights_to_give(&heir, &bucket)?) {
+                    return Err(invalid(format!(
+                        "the policy of bucket {name} denies {user} and {heir} different things; \
+                         change the policy, or remove follow {}",
+                        follow.id
+                    )));
+                }
                 let follow = Follow { user: heir.clone(), has_ended, ..follow };
                 self.set(follows::keys::follow(follow.id), &follow)?;
                 self.effect(Effect::MembersChanged);
