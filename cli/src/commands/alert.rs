@@ -45,7 +45,7 @@ pub(super) async fn run(
                 "added receiver {id} ({format}, {label}); try it with `shoal alert test {id}`"
             )))
         }
-        AlertCommand::Ls => print(list(endpoints).await?, "no errors", json),
+        AlertCommand::Ls => print(list(endpoints).await?, "nothing to retry", json),
         AlertCommand::Rm { id } => {
             let operation = format!("remove receiver {id}");
             ApiRequest::write(Method::DELETE, format!("alerts/{id}"), operation)

@@ -86,6 +86,7 @@ pub fn parse(text: &str, format: Option<&str>) -> Result<Destination, String> {
         _ => return Err(invalid()),
     };
     let path = url.path();
+    let is_discord = path.starts_with("/api/") && path.contains("/webhooks/");
     let format = match format {
         Some(name) => [Format::Text, Format::Slack, Format::Discord, Format::Heartbeat]
             .into_iter()
@@ -94,7 +95,9 @@ pub fn parse(text: &str, format: Option<&str>) -> Result<Destination, String> {
         None if matches!(host, "hooks.slack.com" | "chat.googleapis.com") => Format::Slack,
         // Mattermost and Rocket.Chat use this path.
         None if path.starts_with("/hooks/") => Format::Slack,
-        None if path.starts_with("/api/webhooks/") => Format::Discord,
+        // Discord's path may have a version, and a suffix that selects Slack's format.
+        None if is_discord && path.ends_with("/slack") => Format::Slack,
+        None if is_discord => Format::Discord,
         None => Format::Text,
     };
     Ok(Destination { format, encryption, label: url.origin().ascii_serialization() })
@@ -106,6 +109,7 @@ fn parse_mail(url: &Url, host: &str) -> Result<Destination, String> {
     let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let mut encryption = match url.scheme() {
         "smtps" => Encryption::Tls,
+        _ if url.port() == Some(465) => Encryption::Tls,
         _ if is_local => Encryption::None,
         _ => Encryption::StartTls,
     };
@@ -157,6 +161,8 @@ mod tests {
                 Encryption::StartTls,
                 "a+b@h, c@h through h",
             ),
+            ("https://h/api/v10/webhooks/1/secret/slack", "slack", Encryption::Tls, "https://h"),
+            ("smtp://:@h:465?to=a@h", "email", Encryption::Tls, "a@h through h"),
             ("smtp://[::1]?to=a@h", "email", Encryption::None, "a@h through ::1"),
         ] {
             let found = parse(url, None).unwrap();

@@ -1,5 +1,6 @@
 //! Checks of search queries, settings and small stored values.
 
+use protocol_api::alerts::Tracker;
 use protocol_base::cid::VersionedCid;
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::{Instant, PeerId, address, byte_count};
@@ -60,4 +61,19 @@ pub fn check_stored(input: &[u8]) -> bool {
         assert_eq!(Refusal::decode(&refusal.encode().expect("within the bound")), Ok(refusal));
     }
     position == input
+}
+
+/// Returns valid ledgers of alerts.
+pub fn alert_ledgers() -> Vec<Vec<u8>> {
+    let ledger = br#"[1,[[{"concern":"disk","peer":"p","item":"/d"},{"episode":2,"relapses":1,
+        "since_ms":3,"stage":"over","sightings":4,"lost_files":5,"machine":"m","details":"d",
+        "delivered":{"7":"failure"}}]]]"#;
+    vec![ledger.to_vec()]
+}
+
+/// Checks that a ledger of alerts survives a round trip. Returns whether it has an incident.
+pub fn check_alert_ledger(input: &[u8]) -> bool {
+    let ledger = Tracker::restore(&String::from_utf8_lossy(input)).shared_ledger();
+    assert_eq!(Tracker::restore(&ledger).shared_ledger(), ledger);
+    ledger != Tracker::default().shared_ledger()
 }

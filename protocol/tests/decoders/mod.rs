@@ -133,6 +133,11 @@ const DECODERS: &[Decoder] = &[
         check: content_search::check_response,
     },
     Decoder { name: "oidc", valid: oidc::discovery_documents, check: oidc::check_discovery },
+    Decoder {
+        name: "alert_ledger",
+        valid: values::alert_ledgers,
+        check: values::check_alert_ledger,
+    },
 ];
 
 /// Returns an input: random bytes, or a valid input with up to eight edits.

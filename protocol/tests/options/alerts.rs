@@ -1,5 +1,6 @@
 //! The receivers of alerts.
 
+use protocol_metadata::metadata::SettingRefusal;
 use protocol_metadata::metadata::alerts::{
     self, AlertOp, RECEIVER_BYTES_MAX, RECEIVERS_MAX, Receiver,
 };
@@ -31,6 +32,10 @@ fn an_administrator_adds_a_bounded_number_at_level_5() {
 fn encodings_are_unchanged_and_only_one_row_has_the_url() {
     assert!(command_line(add("u")).ends_with("1000016c0166017500"));
     assert!(command_line(AlertOp::Remove { id: 5 }.into()).ends_with("100105"));
+    assert_eq!(
+        Refusal::from(SettingRefusal::NoAlertReceiver(5)).encode().unwrap()[..],
+        [1, 47, 17, 5]
+    );
     let mut cluster = cluster();
     cluster.raise_level(FeatureLevel::RESILIENCE);
     cluster.admin(add("secret"));

@@ -4,7 +4,7 @@ import { expect, testWithOwnCluster } from "../support/fixtures.js";
 
 const own = testWithOwnCluster(1);
 
-// Both receivers are the peer itself, which accepts only the heartbeat.
+// Every receiver is the peer itself, which accepts only the heartbeat.
 own("receivers are added, tested and removed", async ({ ui }) => {
   await ui.signIn("alerts");
   const { origin, host } = new URL(ui.page.url());
@@ -19,8 +19,13 @@ own("receivers are added, tested and removed", async ({ ui }) => {
   await ui.inspect("add-mail");
   await ui.complete("Add", { "Send to": "ann+shoal@example.com", "Mail server": host });
   await expect(ui.page.getByText("ann+shoal@example.com through")).toBeVisible();
-  await ui.inspect("alerts");
   await ui.click(`Remove ${origin}`);
   await ui.complete("Remove");
   await expect(ui.button("Test")).toHaveCount(1);
+
+  await ui.click("Add URL");
+  await ui.complete("Add", { URL: `${origin}/healthz` });
+  await ui.button("Test").nth(1).click();
+  await expect(ui.page.getByText("Failing")).toBeVisible();
+  await ui.inspect("alerts");
 });

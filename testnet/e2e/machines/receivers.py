@@ -8,6 +8,8 @@ import socketserver
 import ssl
 import threading
 
+from harness import certificates
+
 
 class Inbox(socketserver.ThreadingTCPServer):
     """Refuses connections until `start`."""
@@ -21,9 +23,15 @@ class Inbox(socketserver.ThreadingTCPServer):
         self.messages: list[str] = []
         self.logins: set[str] = set()
         self.heartbeats = 0
+        self.bodies_by_path: dict[str, str] = {}
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.root = certificates.create(f"root-{self.server_address[1]}")
+        certificates.sign("inbox", self.root.stem, f"IP:{address}")
+        self.tls.load_cert_chain("inbox.pem", "inbox.key")
 
-    def start(self) -> None:
+    def start(self, only_tls: bool = False) -> None:
+        if only_tls:
+            self.socket = self.tls.wrap_socket(self.socket, server_side=True)
         self.server_activate()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -40,6 +48,9 @@ class Http(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        self.server.bodies_by_path[self.path] = body
+        if login := self.headers["Authorization"]:
+            self.server.logins.add(base64.b64decode(login.removeprefix("Basic ")).decode())
         self.server.messages.append(f"{self.headers['Title']}\n{body}")
         self.accept()
 
@@ -49,7 +60,7 @@ class Http(http.server.BaseHTTPRequestHandler):
 
 
 class Smtp(socketserver.StreamRequestHandler):
-    """Offers a login only after STARTTLS."""
+    """Offers a login only over TLS."""
 
     server: Inbox
 

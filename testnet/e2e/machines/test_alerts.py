@@ -1,11 +1,13 @@
-"""Three machines from setup tell their owner of failures, by e-mail and over HTTP."""
+"""Clusters tell their owner of failures, by e-mail and over HTTP."""
 
 import json
+import os
 import random
 import time
 from pathlib import Path
 
-from harness.processes import run, wait_until
+from harness.cluster import Cluster
+from harness.processes import wait_until
 from harness.suite import Suite
 
 from machines.containers import SUBNET, Host, Lan
@@ -16,8 +18,38 @@ LAPTOP = f"{SUBNET}.1"
 SECRET = "kept-out-of-logs"
 
 
+def test_alert_delivery(suite: Suite) -> None:
+    """Every format and kind of TLS carries an alert. This needs no containers."""
+    os.environ["SHOALD_TEST_ALERT_SPEEDUP"] = "30"
+    cluster = Cluster(suite, size=3)
+    starttls, smtps, web = (Inbox("127.0.0.1", handler) for handler in (Smtp, Smtp, Http))
+    for inbox in (starttls, smtps, web):
+        inbox.start(only_tls=inbox is not starttls)
+
+    for inbox, url in [
+        (starttls, f"smtp://ann:{SECRET}@{starttls.authority}?to=ann@example.com&tls=starttls"),
+        (smtps, f"smtps://ann:{SECRET}@{smtps.authority}?to=ann@example.com"),
+        (web, f"https://:{SECRET}@{web.authority}/topic"),
+    ]:
+        untrusted = cluster.query("alert", "add", url)["id"]
+        assert "certificate" in cluster.shoal("alert", "test", untrusted, status=None) and not inbox.logins
+        cluster.shoal("alert", "rm", untrusted)
+        cluster.shoal("alert", "add", "-", "--receiver-ca", inbox.root, stdin=url)
+    for path in ("hooks/slack", "api/webhooks/1/discord"):
+        cluster.shoal("alert", "add", f"https://{web.authority}/{path}", "--receiver-ca", web.root)
+    cluster.shoal("alert", "test")
+    assert starttls.logins == smtps.logins == {f"\0ann\0{SECRET}"} and web.logins == {f":{SECRET}"}
+    assert "[Shoal family]" in json.loads(web.bodies_by_path["/hooks/slack"])["text"]
+    assert "[Shoal family]" in json.loads(web.bodies_by_path["/api/webhooks/1/discord?wait=true"])["content"]
+
+    leader = cluster.leader()
+    leader.daemon.kill()
+    text = f"Machine {leader.name} is offline"
+    wait_until(repr(text), lambda: starttls.count(text) and smtps.count(text) and web.count(text) >= 3)
+
+
 def test_alerts_arrive(suite: Suite) -> None:
-    check_alerts(suite, speedup=5)
+    check_alerts(suite, speedup=3)
 
 
 def full_test_alert_delays(suite: Suite) -> None:
@@ -45,10 +77,7 @@ def set_up(suite: Suite, speedup: int) -> list[Host]:
 def add_receivers(host: Host) -> tuple[Inbox, Inbox]:
     mail = Inbox(LAPTOP, Smtp)
     web = Inbox(LAPTOP, Http)
-    extensions = ["-addext", f"subjectAltName=IP:{LAPTOP}", "-addext", "basicConstraints=CA:FALSE"]
-    run("openssl", "req", "-x509", "-nodes", "-subj", "/CN=mail", *extensions, "-keyout", "key", "-out", "mail.crt")
-    mail.tls.load_cert_chain("mail.crt", "key")
-    host.path("/etc/mail.crt").write_text(Path("mail.crt").read_text())
+    host.path("/etc/mail.crt").write_text(mail.root.read_text())
     url = f"smtp://ann:{SECRET}%2F@{mail.authority}?to=ann@example.com"
     shoal(host, "alert", "add", url, "--receiver-ca", "/etc/mail.crt")
     shoal(host, "alert", "add", f"http://{web.authority}/{SECRET}")
@@ -59,6 +88,7 @@ def add_receivers(host: Host) -> tuple[Inbox, Inbox]:
 def check_alerts(suite: Suite, speedup: int) -> None:
     hosts = set_up(suite, speedup)
     mail, web = add_receivers(hosts[0])
+    suite.stack.callback(lambda: Path("mail.log").write_text("\n\n".join(mail.messages)))
     mail.start()
     assert hosts[0].run("shoal", "alert", "test", status=None).returncode, "the HTTP receiver is still down"
     assert mail.count("Test message") == 1 and mail.logins == {f"\0ann\0{SECRET}/"}
@@ -88,11 +118,11 @@ def check_alerts(suite: Suite, speedup: int) -> None:
     expect(f"Machine {leader.name} is no longer missing", mail, web)
     wait_until("a heartbeat besides the test", lambda: web.heartbeats > 1)
 
-    lose_a_file(hosts)
-    expect("Files are lost", mail, web)
-    Path("mail.log").write_text("\n\n".join(mail.messages))
     assert mail.count("is offline") == mail.count(f"{leader.name} is offline"), mail.messages
     assert all(mail.count(text) <= 2 for text in ("is offline", "no quorum", "respond again")), mail.messages
+
+    lose_a_file(hosts)
+    expect("Files are lost", mail, web)
     outputs = [shoal(last, "--json", *command.split()) for command in ("alert ls", "audit", "cluster status")]
     for output in outputs + [host.journal("--unit=shoald") for host in hosts]:
         assert SECRET not in output and "alert_ledger" not in output, output

@@ -17,7 +17,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Ok(found) = Discovery::parse(input, &provider.issuer) {
         assert!(found.token_endpoint.starts_with("https://"));
     }
-    drop(ProviderTokens::parse(200, input));
+    drop(ProviderTokens::parse(200, input, now));
     if let Ok(mut claims) = VerifiedClaims::of_renewal(&provider, None, KEY_SET, "1", now) {
         drop(claims.add_user_info(input));
         drop((claims.details(), claims.preferred_name()));

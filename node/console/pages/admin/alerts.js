@@ -1,7 +1,7 @@
 // Where Shoal sends a message when something needs attention.
 
 import { addAlert, listAlerts, removeAlert, testAlert } from "../../api/alerts.js";
-import { html, nothing } from "../../lib/lit.js";
+import { html } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog } from "../../ui/dialog.js";
 import {
@@ -41,14 +41,15 @@ export function alertsPage(_params, signal) {
     {
       title: "State",
       cell: ({ error }) =>
-        html`${error ? badge("Failing", "warn") : badge("No errors", "good")}
-        ${error ? html`<small class="muted">${userText(error)}</small>` : nothing}`,
+        error
+          ? html`${badge("Failing", "warn")} <small class="muted">${userText(error)}</small>`
+          : "Nothing to retry",
     },
     {
       title: "Actions",
       kind: "controls",
       cell: (row) => [
-        button("Test", () => sendTest(row)),
+        button("Test", () => sendTest(row), { style: "small" }),
         iconButton("trash", `Remove ${row.label}`, () => removeDialog(row).then(list.reload)),
       ],
     },
@@ -71,10 +72,11 @@ export function alertsPage(_params, signal) {
 }
 
 /** @param {AlertReceiver} receiver */
-async function sendTest({ id }) {
+async function sendTest(receiver) {
   toast("Sending a test…");
   try {
-    const { error } = await testAlert(id);
+    const { error } = await testAlert(receiver.id);
+    receiver.error = error;
     if (error) throw new Error(error);
     toast("The test was sent. Check that it arrived.");
   } catch (error) {
@@ -100,12 +102,11 @@ function mailDialog() {
     ],
     submit(value) {
       const server = value("server").trim();
-      const scheme = server.endsWith(":465") ? "smtps" : "smtp";
       const login = [value("user").trim(), value("password")].map(encodeURIComponent).join(":");
       const to = value("to")
         .split(",")
         .map((address) => encodeURIComponent(address.trim()));
-      return addAlert({ url: `${scheme}://${login}@${server}?to=${to.join(",")}` });
+      return addAlert({ url: `smtp://${login}@${server}?to=${to.join(",")}` });
     },
   });
 }

@@ -8,9 +8,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::doctor::Topic;
+use crate::Status;
+use crate::doctor::{Concern, Topic};
 
 const FORMAT_VERSION: u8 = 1;
+
+/// The least time between two messages about a growing loss.
+const FURTHER_LOSS_PAUSE_MS: u64 = 3_600_000;
 
 /// The most incidents that are kept, because a ledger is part of every statistics response.
 pub(super) const INCIDENTS_MAX: usize = 64;
@@ -37,6 +41,8 @@ pub(super) struct Incident {
     pub(super) stage: Stage,
     /// Grows while any peer sees the problem, which keeps the others from declaring it over.
     pub(super) sightings: u64,
+    /// The cluster's count of lost files when it began.
+    pub(super) lost_files: u64,
     /// The name of the affected machine, which may be removed before the last message.
     pub(super) machine: String,
     /// The finding and its remedy.
@@ -57,6 +63,14 @@ impl Incident {
                 *delivered = stage.max(*delivered);
             }
         }
+    }
+
+    /// Returns whether a further loss deserves its own message. Otherwise one lost file that the
+    /// owner tolerates would hide all later ones.
+    pub(super) fn is_outgrown(&self, topic: &Topic, status: &Status) -> bool {
+        topic.concern == Concern::LostFiles
+            && status.health.lost_objects > self.lost_files
+            && status.time_ms.saturating_sub(self.since_ms) >= FURTHER_LOSS_PAUSE_MS
     }
 
     fn is_finished(&self) -> bool {

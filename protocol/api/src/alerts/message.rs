@@ -59,10 +59,12 @@ impl Message {
             };
             format!("{headline}. The problem began {age} ago.\n{details}")
         });
-        let mut body = paragraphs.collect::<Vec<_>>().join("\n\n");
+        let paragraphs: Vec<_> = paragraphs.collect();
+        let mut body = paragraphs.join("\n\n");
         if body.len() > BODY_BYTES_MAX {
-            body = clip(&headlines.join("\n"), BODY_BYTES_MAX)
-                + "\n\nRun `shoal doctor` to see what to do.";
+            // The most urgent problem keeps its remedy.
+            let summary = format!("{}\n\n{}", paragraphs[0], headlines[1..].join("\n"));
+            body = clip(&summary, BODY_BYTES_MAX) + "\n\nRun `shoal doctor` for the rest.";
         }
         let topics = news.into_iter().map(|(topic, _)| topic.clone()).collect();
         Some(Self { subject: subject(status, &title), body, topics })

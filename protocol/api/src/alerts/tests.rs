@@ -165,6 +165,34 @@ fn a_problem_is_sent_again_only_when_it_becomes_a_failure() {
 }
 
 #[test]
+fn a_growing_loss_is_sent_at_most_once_an_hour() {
+    let mut world = World { defect: Some(|s| s.health.lost_objects = 1), ..World::default() };
+    world.expect(70, &["at least 1"]);
+    world.defect = Some(|s| s.health.lost_objects = 2);
+    world.expect(1, &["at least 2"]);
+    world.defect = Some(|s| s.health.lost_objects = 3);
+    world.expect(55, &[]);
+    world.expect(10, &["at least 3"]);
+}
+
+#[test]
+fn a_renewed_root_and_a_hung_disk_are_sent_while_a_machine_is_dead() {
+    let mut world = World { is_off: [false, false, true], ..World::default() };
+    world.expect(6, &["c is offline"]);
+    world.defect = Some(|s| {
+        let root = CertificateStatus { kind: "root".into(), ..CertificateStatus::default() };
+        s.peer_details.entry("id-b".into()).or_default().certificates.push(root);
+    });
+    world.expect(6, &["Renew the cluster's root"]);
+    world.defect = None;
+    world.expect(3, &["It is over"]);
+    world.defect = Some(|s| {
+        stats(s).disks = vec![DiskStatus { state: DiskState::Unknown, ..DiskStatus::default() }; 2];
+    });
+    world.expect(6, &["did not report its space"]);
+}
+
+#[test]
 fn peers_that_disagree_declare_nothing_over() {
     let mut world = World { cuts: vec![(0, 1)], ..World::default() };
     world.expect(60, &["b is offline", "a is offline"]);
@@ -205,6 +233,7 @@ fn many_problems_make_one_short_message_in_which_names_stay_text() {
         World { follows: (0..=INCIDENTS_MAX).map(follow).collect(), ..World::default() };
     let [message] = &world.run(62)[..] else { panic!("expected one message") };
     assert!(!message.subject.contains(['\r', '\n', '\u{202e}']) && !message.subject.contains("=?"));
+    assert!(message.body.contains("What to do"));
     assert!(message.title_header().is_ascii());
     let slack = message.for_slack().to_string();
     assert!(!slack.contains('<') && slack.matches('`').count() == 6, "{slack}");
@@ -214,7 +243,8 @@ fn many_problems_make_one_short_message_in_which_names_stay_text() {
 #[test]
 fn the_ledger_keeps_its_encoding_and_skips_unknown_problems() {
     let row = r#"[{"concern":"disk","peer":"p","item":"/d"},{"episode":2,"relapses":1,"since_ms":3,
-        "stage":"over","sightings":4,"machine":"m","details":"d","delivered":{"7":"failure"}}]"#;
+        "stage":"over","sightings":4,"lost_files":5,
+        "machine":"m","details":"d","delivered":{"7":"failure"}}]"#;
     let tracker = Tracker::restore(&format!("[1,[{},{row}]]", row.replace("disk", "later")));
     let parse = |text: String| text.parse::<serde_json::Value>().unwrap();
     assert_eq!(parse(tracker.shared_ledger()), parse(format!("[1,[{row}]]")));

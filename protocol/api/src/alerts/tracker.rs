@@ -167,19 +167,23 @@ impl Tracker {
         receivers: &[u64],
     ) {
         let previous = self.ledger.0.get(topic);
-        if previous.is_none_or(|incident| incident.stage == Stage::Over) {
+        let is_outgrown =
+            previous.is_some_and(|it| it.stage != Stage::Over && it.is_outgrown(topic, status));
+        if is_outgrown || previous.is_none_or(|incident| incident.stage == Stage::Over) {
             let delay = self.delay(topic.concern, status);
             let lasted = self.suspected.entry(topic.clone()).or_default();
             *lasted += step;
-            if *lasted < delay {
+            if *lasted < delay && !is_outgrown {
                 return;
             }
             let since_ms = status.time_ms.saturating_sub(delay.as_secs() * 1000);
             let recent = previous.filter(|it| it.since_ms.abs_diff(since_ms) < RELAPSE_WINDOW_MS);
             let incident = Incident {
                 episode: previous.map_or(1, |it| it.episode.saturating_add(1)),
-                relapses: recent.map_or(0, |it| it.relapses.saturating_add(1)),
+                relapses: recent
+                    .map_or(0, |it| it.relapses.saturating_add(u32::from(!is_outgrown))),
                 since_ms,
+                lost_files: status.health.lost_objects,
                 machine: machine_name(status, topic.peer.as_deref()),
                 ..Incident::default()
             };
@@ -264,8 +268,12 @@ fn worst_by_topic<'a>(
 
 /// Returns whether the checks had the data to find a problem. Missing data never ends one.
 fn is_observable(topic: &Topic, status: &Status, follows: Option<&[FollowInfo]>) -> bool {
-    let is_involved = |member: &&PeerStatus| {
-        topic.peer.as_ref().map_or(!member.peer.drained, |id| *id == member.peer.peer_id)
+    let is_involved = |member: &&PeerStatus| match &topic.peer {
+        Some(id) => *id == member.peer.peer_id,
+        // Every peer reports the shared certificates.
+        None if topic.concern == Concern::Certificate => member.reachable,
+        // An offline peer may be the full one, or the only one that knows of a loss.
+        None => !member.peer.drained,
     };
     let has_reported = |member: &PeerStatus| {
         let stats = member.stats.as_ref();

@@ -41,6 +41,7 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
         } else if disk.state == DiskState::Unknown {
             let message = format!("{} on {} did not report its space", disk.path, name(peer));
             check.report(Unknown, message, "Run this again, and check the device if it persists.");
+            check.alert(Concern::Disk, Some(peer), &disk.path);
         }
         check.or_pass(usage)
     });

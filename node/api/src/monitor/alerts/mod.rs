@@ -24,6 +24,9 @@ pub(crate) use send::{new_receiver, send};
 /// How long the disk or the coordinator of follows may delay a round of checks.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Longer than a round takes when every peer and receiver times out, so only a hung disk reaches it.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(45);
+
 /// Tests set this variable to a factor by which all delays of alerts shrink.
 const SPEEDUP_VARIABLE: &str = "SHOALD_TEST_ALERT_SPEEDUP";
 
@@ -45,8 +48,11 @@ pub(super) async fn run(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
             return;
         }
         let now = Instant::from_nanos(env.now().as_nanos().saturating_mul(speedup.into()));
-        if let Err(err) = Box::pin(check_and_send(&node, &mut tracker, now)).await {
+        let round = Box::pin(check_and_send(&node, &mut tracker, now));
+        if let Err(err) = env.in_time(ROUND_TIMEOUT, round).await {
             warn!(%err, "cannot check whether to send alerts");
+            // The next peer then sends without waiting for this one, heartbeats included.
+            publish(&node, None);
         }
         let ledger = tracker.saved_ledger();
         if ledger != saved {

@@ -76,7 +76,11 @@ fn request(client: &Client, url: &str, format: &Format, message: &Message) -> Re
     match format {
         Format::Heartbeat => client.get(url),
         Format::Slack => client.post(url).json(&message.for_slack()),
-        Format::Discord => client.post(url).json(&message.for_discord()),
+        Format::Discord => {
+            let request = client.post(url).json(&message.for_discord());
+            // Without `wait`, Discord reports success even for a message that it does not save.
+            if url.contains("wait=") { request } else { request.query(&[("wait", "true")]) }
+        }
         Format::Text | Format::Email(_) => client
             .post(url)
             .header("content-type", "text/plain; charset=utf-8")
@@ -129,8 +133,9 @@ fn explain(error: SmtpError) -> String {
         Some(code) => format!(
             "the mail server refused with code {code}; check the user, the password and the addresses"
         ),
-        None if error.is_response() => {
-            "the response is not SMTP; check the port, and use smtps:// for port 465".to_owned()
+        None if error.is_response() => "the response is not SMTP; check the port".to_owned(),
+        None if error.to_string().contains("InvalidContentType") => {
+            "this port does not start with TLS; use smtp:// instead of smtps://".to_owned()
         }
         None => {
             std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string)
