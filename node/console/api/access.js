@@ -76,7 +76,7 @@ export function listSharesOf(name, signal) {
  * Passes on a user's files, shares and links, and deletes the user.
  * @param {string} name
  * @param {string} to
- * @returns {Promise<{ buckets: string[], passed: Given[], ended: Given[] }>}
+ * @returns {Promise<{ buckets: string[], passed: Given[], ended: Given[], was_disabled: boolean }>}
  */
 export function handOver(name, to) {
   return request("POST", apiUrl(["users", name, "handover"]), { body: { to } });

@@ -30,10 +30,11 @@ export interface Group {
   member_count: number;
 }
 
-/** A share or a link that depends on a user's account. */
+/** A share, link or follow that depends on a user's account. */
 export interface Given {
-  kind: "share" | "link";
+  kind: "share" | "link" | "follow";
   bucket: string;
   key: string;
   recipient?: string;
+  giver: string;
 }

@@ -90,12 +90,7 @@ export async function checkSession() {
     /** @type {Session} */
     const next = { user, cluster: await request("GET", apiUrl(["cluster"])) };
     // The pages that start in the home ask again, and report a failure.
-    const signal = AbortSignal.timeout(HOME_TIMEOUT_MS);
-    await requestHome("GET", next, signal).catch(() => {});
-    // A peer creates no home for an administrator. If this fails, Files offers to try again.
-    if (next.home === null && user.role === "admin") {
-      await requestHome("POST", next, signal).catch(() => {});
-    }
+    await requestHome("GET", next, AbortSignal.timeout(HOME_TIMEOUT_MS)).catch(() => {});
     setSession(next);
   } else session.user = user;
   return user;

@@ -53,6 +53,7 @@ export interface AuditRecord {
   time: string;
   user: string | null;
   token: string | null;
+  action: string;
   detail: string;
 }
 
@@ -100,7 +101,8 @@ export interface Bucket {
   thin_history?: boolean;
   counted_bytes?: number;
   scanning: boolean;
-  versioning: "native" | "unversioned" | "enabled" | "suspended";
+  /** Empty if the bucket's policy hides it. */
+  versioning: "native" | "unversioned" | "enabled" | "suspended" | "";
   object_lock: boolean;
   default_retention: { mode: string; days: number } | null;
   active_lifecycle_rules: number;

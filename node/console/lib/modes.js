@@ -35,6 +35,13 @@ const MODES = {
     removed: "Its remaining versions can be restored until they are deleted.",
     emptiness: "Older versions and delete markers count.",
   },
+  "": {
+    label: "Hidden by the policy",
+    overwrite: "The previous content may be lost for good.",
+    remove: "Deleted files may be lost for good.",
+    removed: "",
+    emptiness: "",
+  },
 };
 
 /** @type {[ms: number, noun: string][]} */

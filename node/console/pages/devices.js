@@ -80,7 +80,7 @@ function trustStep() {
   if (!url) return nothing;
   return instructions(
     "Before you start",
-    "Open this page once on each new phone or computer, so that it trusts the connection.",
+    "Open this page once on each new phone or computer, so that it trusts the connection. Check that the certificate has this fingerprint.",
     [setting("Trust page", url), setting("Fingerprint", rootFingerprint())],
   );
 }

@@ -34,6 +34,21 @@ test("share links and public links use the cluster's URL", async ({
   await cluster.api("DELETE", `shares/${shares[0].id}`);
 });
 
+test("an address says where it works", async ({ ui, page, cluster }) => {
+  await ui.signIn("devices");
+  await expect(page.locator(".reach")).toContainText("only on this computer");
+  for (const [host, reach] of [
+    ["192.168.1.2", "own network or VPN"],
+    ["[fd00::1]", "own network or VPN"],
+    ["10.example", "wherever 10.example can be reached"],
+  ]) {
+    const json = { ...(await cluster.api("GET", "endpoints")), url: `https://${host}` };
+    await page.route("**/api/v1/endpoints", (route) => route.fulfill({ json }));
+    await page.reload();
+    await expect(page.locator(".reach")).toContainText(reach);
+  }
+});
+
 test("the trust page is offered only where the cluster's CA is needed", async ({
   ui,
   page,

@@ -19,7 +19,7 @@ test("a class is described before it is confirmed, and its conversion is followe
   await expect(ui.dialog).toContainText("Not available: class 4+2 needs 6 peers");
   await ui.submit("Create", { Name: "photos" });
   await expect(ui.dialog.getByRole("alert")).toContainText("needs 6 peers");
-  expect((await cluster.api("GET", "buckets")).buckets).toMatchObject([{ name: "home-admin" }]);
+  expect((await cluster.api("GET", "buckets")).buckets).toEqual([]);
 
   await choose(ui, "2+1");
   await expect(ui.dialog).toContainText("1.5 times their size and tolerates the loss of 1 peer");

@@ -34,6 +34,40 @@ test("the first sign-in opens My files with a checklist", async ({ ui, page, clu
   await expect(page.locator(".page-header")).toContainText("Shared by link");
 });
 
+test("a cluster in use gets a home only on request", async ({ ui, page, cluster }) => {
+  async function expectNoHome() {
+    await expect(page.getByText("No buckets")).toBeVisible();
+    await expect(ui.region("Finish setting up")).toContainText("Set up alerts");
+    expect(await cluster.api("GET", "home")).toMatchObject({ bucket: null });
+  }
+  await ui.signIn();
+  await expectNoHome();
+  await ui.click("Set up My files");
+  await expect(ui.dialog).toContainText("no longer see your pins");
+  await ui.complete("Set up");
+  await expect(page.getByText("0 B used")).toBeVisible();
+
+  // A removed home stays removed, even for the only user.
+  await page.goto("about:blank");
+  await cluster.api("DELETE", "users/s3-alt");
+  await cluster.api("DELETE", "buckets/home-admin");
+  await ui.open("files");
+  await expectNoHome();
+});
+
+test("a new password signs out devices only on request", async ({ ui, cluster }) => {
+  const ann = await createMember(cluster, "ann");
+  const password = { "New password": "correct horse", "Repeat it": "correct horse" };
+  await ui.signIn("account", { user: "ann" });
+  await ui.click("Set password");
+  await ui.complete("Save", password);
+  expect(await ann.keys(ann.home)).toEqual([]);
+  await ui.click("Change password");
+  await ui.dialog.getByLabel("Also sign out devices").check();
+  await ui.complete("Save", password);
+  await expect(ann.keys(ann.home)).rejects.toThrow();
+});
+
 test("a person is named, disabled, enabled, signed out and deleted", async ({ ui, cluster }) => {
   const ann = await createMember(cluster, "ann");
   const bob = await createMember(cluster, "bob");
@@ -53,7 +87,7 @@ test("a person is named, disabled, enabled, signed out and deleted", async ({ ui
   await ui.capture("users");
   await ui.act("Enable", "ann");
   await ui.complete("Enable");
-  expect(await ann.keys(ann.home)).toEqual(["Plans/a"]);
+  expect(await ann.keys(ann.home)).toEqual(["Plans/", "Plans/a"]);
 
   await ui.link("ann").click();
   await ui.click("Sign out other devices");

@@ -1,6 +1,7 @@
 // Shares with users and groups: the dialog and the Shared page.
 
 import { expect, test } from "../support/fixtures.js";
+import { s3Client } from "../support/s3.js";
 import { createLink, removePerson, revokeLink, shareWith } from "../support/sharing.js";
 
 /** Creates a restricted user and returns their token. */
@@ -62,6 +63,17 @@ test("a folder is shared with a user and a group, changed and revoked", async ({
   await expect(page.getByText("No people or groups")).toBeVisible();
   await visitor.page.reload();
   await expect(visitor.page.getByText("Nothing is shared with you")).toBeVisible();
+});
+
+test("sharing for editing warns if the bucket has no trash", async ({ ui, page, cluster }) => {
+  const s3 = await s3Client(cluster);
+  await s3.put("no-trash", "");
+  await s3.put("no-trash/a", "a");
+  await createUser(cluster, "eraser");
+  await ui.signIn("folder", { bucket: "no-trash" });
+  await ui.act("Share", "a");
+  await shareWith(page, "eraser", "Can edit");
+  await expect(ui.region("People").getByRole("alert")).toContainText("cannot be restored");
 });
 
 test("a recipient opens a shared file and leaves the share", async ({ ui, page, cluster }) => {

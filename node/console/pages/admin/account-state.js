@@ -4,7 +4,7 @@ import { changeState, deleteUser, handOver, listSharesOf } from "../../api/acces
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { loaded, userText } from "../../ui/elements.js";
+import { loaded, notice, userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 
 /** @import { Given } from "../../api/accounts.js" */
@@ -25,6 +25,7 @@ function titledList(title, items) {
 
 /** @param {Given} given */
 function describe({ kind, bucket, key, recipient }) {
+  if (kind === "follow") return `${bucket}/${key}, a followed folder`;
   return `${bucket}/${key}, shared ${kind === "link" ? "by link" : `with ${recipient}`}`;
 }
 
@@ -95,10 +96,19 @@ export async function deleteUserDialog(name) {
     async submit(value) {
       const to = value("to").trim();
       if (to) {
-        const { buckets, passed, ended } = await handOver(name, to);
+        const { buckets, passed, ended, was_disabled } = await handOver(name, to);
         report = [
           html`<p>What ${name} owned now belongs to <b>${to}</b>, under Other folders or Pins.</p>`,
-          titledList("Handed over", [...buckets, ...passed.map(describe)]),
+          was_disabled
+            ? notice(
+                "warn",
+                `${name} was disabled, but the links and follows that were handed over work again.`,
+              )
+            : nothing,
+          titledList("Handed over", [
+            ...buckets,
+            ...passed.map((it) => `${describe(it)}, now managed by ${it.giver}`),
+          ]),
           titledList("Ended", ended.map(describe)),
         ];
         return;

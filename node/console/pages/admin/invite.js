@@ -52,5 +52,6 @@ function trustStep() {
       Send these too. They open the page first, once on each device, and check that the certificate
       has this fingerprint.
     </p>
-    ${copyField("Trust page", url)} ${copyField("Fingerprint", rootFingerprint())}`;
+    <div class="field"><b>Trust page</b>${copyField("Trust page", url)}</div>
+    <div class="field"><b>Fingerprint</b>${copyField("Fingerprint", rootFingerprint())}</div>`;
 }

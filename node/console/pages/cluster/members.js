@@ -1,13 +1,21 @@
 // The names and roles of the members in a status snapshot.
 
 import { visible } from "../../lib/format.js";
+import { html } from "../../lib/lit.js";
 
 /** @import { Peer, Status } from "../../api/types.js" */
 
-export const REMOVAL_NOTE =
-  "If setup created the cluster on this machine, its admin-token file stops working; “shoal doctor” warns if it does not. " +
-  "The machine keeps its copies of files, all file names, password hashes and the cluster's secrets, so erase its disks. " +
-  "If someone else may have them, run “shoal cluster ca --replace”, and replace keys, links and other secrets.";
+export const REMOVAL_NOTE = html`<p>
+    The machine keeps its copies of files, all file names, password hashes and the cluster's
+    secrets. Erase its disks once your files are safe elsewhere. If someone else may have the disks,
+    run
+    <code class="unbroken">shoal cluster ca --replace</code>, and replace keys, links and other
+    secrets.
+  </p>
+  <p>
+    If setup created the cluster on this machine, its admin-token file stops working.
+    <code class="unbroken">shoal doctor</code> warns if it does not.
+  </p>`;
 
 /** @param {Peer} peer */
 export function shortId(peer) {

@@ -158,7 +158,7 @@ export function removeDialog(peer, name) {
         The peer leaves the cluster permanently. ${data} To rejoin, it needs an empty data directory
         and a new invitation.
       </p>`,
-      html`<p>${REMOVAL_NOTE}</p>`,
+      REMOVAL_NOTE,
     ],
     submit: () => removePeer(peer),
   });

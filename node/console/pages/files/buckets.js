@@ -3,7 +3,7 @@
 import { getSettings } from "../../api/cluster.js";
 import { createBucket, listBuckets } from "../../api/objects.js";
 import { homeBucket, placeName } from "../../api/places.js";
-import { canWrite, createHome, isTechnical } from "../../api/session.js";
+import { canWrite, isAdmin, isTechnical } from "../../api/session.js";
 import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -14,9 +14,10 @@ import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements
 import { field } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
-import { toastError } from "../../ui/toast.js";
 import { classField } from "../admin/class.js";
 import { bucketBadges } from "./badges.js";
+import { checklist } from "./checklist.js";
+import { newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
 
 /** From this feature level, a bucket can have its own trash period. */
 const TRASH_LEVEL = 3;
@@ -25,7 +26,13 @@ const CONTENTS_LEVEL = 4;
 
 /** @type {import("../../lib/routes.js").Page} */
 export function filesPage(_params, signal) {
-  const pages = new PagedResource(signal, listBuckets);
+  const pages = new PagedResource(signal, async (after, signal) => {
+    const page = await listBuckets(after, signal);
+    // After a failure, the page still offers "Set up My files", which reports its errors.
+    if (!after && !page.buckets.length) await openHomeIfClusterIsNew(signal).catch(() => {});
+    return page;
+  });
+  const setup = isAdmin() && !homeBucket() ? checklist(signal) : undefined;
   const create = newBucketButton((name) => location.assign(folderLink(name)));
   const header = () =>
     homeBucket()
@@ -35,30 +42,20 @@ export function filesPage(_params, signal) {
           isTechnical() ? create : nothing,
         )
       : pageHeader("Files", "Choose a bucket to browse or upload files.", [
-          button("Set up My files", openNewHome),
+          button("Set up My files", newHomeDialog),
           create,
         ]);
   return () => html`
-    ${header()}
+    ${header()} ${setup?.()}
     ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
     ${pager(pages)}
   `;
 }
 
-async function openNewHome() {
-  try {
-    const home = await createHome();
-    if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
-    location.assign(folderLink(home));
-  } catch (error) {
-    toastError("Cannot set up My files", error);
-  }
-}
-
 /** @param {import("../../api/types.js").Bucket} bucket */
 function tile(bucket) {
-  // A user whom the policy confines to a folder is told that the bucket is empty.
-  const mayBeHidden = bucket.policy && bucket.access !== "manage" && !bucket.objects;
+  // A user whom a policy confines to a folder is told that the bucket is empty.
+  const mayBeHidden = bucket.access !== "manage" && !bucket.objects;
   return html`<a class="card bucket" href=${folderLink(bucket.name)}>
     ${icon(homeBucket() ? "folder" : "bucket")}
     <div class="grow">
@@ -76,7 +73,7 @@ export function noBuckets() {
   return emptyState(
     "bucket",
     "No buckets",
-    "Files are stored in buckets. Create one, or ask a bucket's owner for access.",
+    `Files are stored in buckets. Create one${isAdmin() ? "" : ", or ask a bucket's owner for access"}.`,
   );
 }
 

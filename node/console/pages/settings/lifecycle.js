@@ -41,8 +41,7 @@ export function lifecycleCard(bucket, setting, reload) {
         ),
     });
   }
-  const none =
-    setting || !bucket.policy ? "No rules. Files do not expire." : "No rules that you may see.";
+  const none = setting ? "No rules. Files do not expire." : "No rules that you may see.";
   return card(
     "Lifecycle rules",
     bucket.lifecycle ? table(bucket.lifecycle, ({ id }) => id, columns) : emptyNote(none),

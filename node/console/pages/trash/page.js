@@ -36,6 +36,7 @@ export function trashPage(params, signal) {
 
 /** @param {Bucket} bucket */
 function retention(bucket) {
+  if (!bucket.versioning) return "";
   if (bucket.versioning === "unversioned") return "Deleted files are not kept.";
   if (bucket.versioning === "native") return `Deleted files are kept for ${trashPeriod(bucket)}.`;
   return "Deleted files are kept until you or a lifecycle rule remove them.";

@@ -134,7 +134,7 @@ export function removeOfflineDialog(old, name) {
         Once <b>${name}</b> is removed, it cannot return with its files. Shoal first checks that the
         other machines have them.
       </p>`,
-      html`<p>${REMOVAL_NOTE}</p>`,
+      REMOVAL_NOTE,
       checkbox("This machine is gone for good", "gone", false),
       checked ? waiting(`Checked ${count(checked, "file")}…`) : nothing,
     ],
