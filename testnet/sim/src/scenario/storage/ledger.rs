@@ -268,6 +268,9 @@ impl Ledger {
             Ok(view) => view,
             Err(error) => return self.record_violation(Property::Sound, error.to_string()),
         };
+        if let Err(error) = checks::token_file::check_recovered(&state) {
+            self.record_violation(Property::Permitted, error.to_string());
+        }
         // The events of the lost history are lost with it.
         inner.notices.retain(|(_, notice)| notice.index <= base);
         let base = inner.history.iter().rfind(|snapshot| snapshot.index <= base);

@@ -99,9 +99,11 @@ pub struct Outcome {
 pub const fn violated_by(bug: Bug) -> Option<Property> {
     match bug {
         Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
-        Bug::IgnoreDeny | Bug::IgnoreDisabled | Bug::ShareOutlivesFile | Bug::RestoreIntoShare => {
-            Some(Property::Permitted)
-        }
+        Bug::IgnoreDeny
+        | Bug::IgnoreDisabled
+        | Bug::ShareOutlivesFile
+        | Bug::RestoreIntoShare
+        | Bug::ShareAllHistory => Some(Property::Permitted),
         Bug::TrustWallClock => Some(Property::Deadline),
         Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
         Bug::AckBeforeFragments | Bug::AssumeCopies => Some(Property::Synced),

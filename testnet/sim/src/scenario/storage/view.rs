@@ -24,6 +24,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::checks::recipients::{Seen, editable};
+use super::checks::token_file;
 use super::policy::{Rule, rules_of};
 use super::timeline::Timeline;
 
@@ -144,7 +145,10 @@ impl View {
         for group in accounts::query::groups(state)? {
             view.groups.insert(group.name.clone(), accounts::query::members(state, &group.name)?);
         }
-        for user in query::users(state, None, LIST_ROWS_MAX)? {
+        let binding = token_file::read(state)?;
+        for mut user in query::users(state, None, LIST_ROWS_MAX)? {
+            // A recovery must preserve the view, but can revoke the bound token.
+            user.tokens -= u32::from(binding.as_ref().is_some_and(|it| it.user == user.name));
             view.homes.extend(home::of(state, &user.name)?.map(|home| (user.name.clone(), home)));
             view.quotas.insert(user.name.clone(), query::user_quota(state, &user.name)?);
             view.users.insert(user.name.clone(), Principal::of(state, user)?);

@@ -16,6 +16,7 @@ mod removals;
 mod settings;
 mod shares;
 mod states;
+pub(super) mod token_file;
 pub(super) mod trash;
 
 use std::time::Duration;

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::PeerId;
+use protocol_metadata::metadata::accounts::token_file::Binding;
 use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
-use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
+use protocol_metadata::metadata::https::{self, AcmePause, AcmeRecord, Authority, HttpsOp};
 use protocol_metadata::metadata::{Command, Op, SettingOp, Source, SourceError, UserName, query};
 
 use super::oidc::{self, OidcView};
 use super::states::{self, States};
+use super::token_file;
 
 /// The cluster's options after one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +20,10 @@ pub(in crate::scenario::storage) struct OptionsView {
     waits_for_zones: bool,
     authority: Authority,
     acme: BTreeMap<String, AcmeRecord>,
+    acme_pauses: BTreeMap<String, AcmePause>,
+    /// The root revision and the domain of the ACME keys that await revocation.
+    retired_acme: BTreeSet<(u64, String)>,
+    token_file: Option<Binding>,
     alerts: Vec<(u64, Receiver)>,
     oidc: OidcView,
     states: States,
@@ -26,13 +32,21 @@ pub(in crate::scenario::storage) struct OptionsView {
 
 impl OptionsView {
     pub(in crate::scenario::storage) fn read(state: &dyn Source) -> Result<Self, SourceError> {
-        let records = https::acme_records(state)?.into_iter();
+        let records = https::acme_records(state)?;
+        let mut acme_pauses = BTreeMap::new();
+        for AcmeRecord { domain, .. } in &records {
+            acme_pauses.extend(https::acme_pause(state, domain)?.map(|it| (domain.clone(), it)));
+        }
+        let retired = https::retired_acme(state)?.into_iter();
         Ok(Self {
             url: query::cluster_url(state)?,
             degraded_writes: query::allows_degraded_writes(state)?,
             waits_for_zones: query::waits_for_zones(state)?,
             authority: https::authority(state)?.unwrap_or_default(),
-            acme: records.map(|record| (record.domain.clone(), record)).collect(),
+            acme: records.into_iter().map(|record| (record.domain.clone(), record)).collect(),
+            acme_pauses,
+            retired_acme: retired.map(|it| (it.revision, it.domain)).collect(),
+            token_file: token_file::read(state)?,
             alerts: alerts::receivers(state)?,
             oidc: OidcView::read(state)?,
             states: states::read(state)?,
@@ -52,11 +66,13 @@ pub(in crate::scenario::storage) fn check(
     let is_admin = is_peer || command.actor.user() == Some(&UserName::admin());
     oidc::check(command, is_accepted, &before.oidc, &after.oidc)?;
     states::check(command, is_accepted, &before.states, &after.states)?;
+    token_file::check(command, is_accepted, before.token_file.as_ref(), after.token_file.as_ref())?;
     // `witness::check_copies` compares the marks with the disks.
     let mut expected = OptionsView {
         sole_holders: after.sole_holders.clone(),
         oidc: after.oidc.clone(),
         states: after.states.clone(),
+        token_file: after.token_file.clone(),
         ..before.clone()
     };
     if is_accepted && let Op::Setting(op) = &command.op {
@@ -80,13 +96,24 @@ pub(in crate::scenario::storage) fn check(
             SettingOp::Https(HttpsOp::ReplaceAuthority { authority, .. }) => {
                 expected.authority = Authority::clone(authority);
                 for record in expected.acme.values_mut() {
-                    record.revision += u64::from(record.account.take().is_some());
+                    if record.account.take().is_some() {
+                        record.revision += 1;
+                        expected.retired_acme.insert((authority.revision, record.domain.clone()));
+                    }
                 }
                 is_admin && authority.revision == before.authority.revision + 1
             }
             SettingOp::Https(HttpsOp::SetAcme(record)) => {
                 let old = expected.acme.insert(record.domain.clone(), AcmeRecord::clone(record));
                 is_peer && record.revision == old.map_or(0, |old| old.revision) + 1
+            }
+            SettingOp::Https(HttpsOp::PauseAcme { domain, pause }) => {
+                expected.acme_pauses.insert(domain.clone(), pause.clone());
+                is_peer
+            }
+            SettingOp::Https(HttpsOp::ForgetRetired { revision, domain }) => {
+                expected.retired_acme.remove(&(*revision, domain.clone()));
+                is_peer
             }
             SettingOp::Alert(AlertOp::Add(new)) => {
                 if before.alerts.iter().all(|(_, old)| *old != **new) {

@@ -94,6 +94,25 @@ pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns the giver and the bucket of each share and link.
+pub(in crate::scenario::storage) fn given(
+    view: &View,
+) -> impl Iterator<Item = (&UserName, &BucketName)> {
+    let links = view.shares.values().map(|it| (&it.creator, &it.bucket));
+    view.path_grants.values().map(|it| (&it.giver, &it.bucket)).chain(links)
+}
+
+/// Returns what a handover must pass on, in order. The view has no quota charges.
+pub(in crate::scenario::storage) fn held_by(view: &View, user: &UserName) -> Vec<Holding> {
+    let roots: Vec<_> = view.pins.iter().filter(|it| it.user == *user).map(|it| it.root).collect();
+    let buckets = view.buckets.iter().filter(|&(name, bucket)| {
+        let is_empty_home = view.homes.get(user) == Some(name) && bucket.record.versions == 0;
+        (bucket.record.owner == *user && !is_empty_home) || given(view).any(|it| it == (user, name))
+    });
+    let pins = (!roots.is_empty()).then_some(Holding::Pins(roots));
+    pins.into_iter().chain(buckets.map(|(name, _)| Holding::Bucket(name.clone()))).collect()
+}
+
 /// Returns the user who leaves and their heir, if the command hands over what is in a bucket.
 pub(super) fn parties<'a>(change: &Change<'a>, bucket: &BucketName) -> Option<[&'a UserName; 2]> {
     let Op::Login(LoginOp::Account(AccountOp::HandOver { user, to, holding })) = &change.command.op

@@ -1,5 +1,6 @@
-//! Requests that change groups, account states, passwords and browser sessions.
+//! Requests that change groups, account states, tokens, passwords and browser sessions.
 
+use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_metadata::metadata::accounts::{
     AccountOp, AccountRefusal, GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
@@ -7,6 +8,7 @@ use protocol_metadata::metadata::accounts::{
 use protocol_metadata::metadata::{Access, AccessOp, Actor, Label, Op, Outcome, UserName};
 
 use crate::properties::Property;
+use crate::scenario::storage::checks::token_file;
 use crate::scenario::storage::client::Client;
 
 pub(super) fn team() -> GroupName {
@@ -121,6 +123,23 @@ pub(super) async fn change_state(mut client: Client) -> Result<(), Fault> {
         });
     }
     Ok(())
+}
+
+/// Binds a token to this peer, so that a recovery from another peer must revoke it.
+pub(super) async fn bind_token_file(mut client: Client) -> Result<(), Fault> {
+    let bound = client.node.meta().read(Freshness::Local, token_file::read).await?;
+    let token = match bound {
+        Some(binding) if client.one_in(2) => binding.token,
+        Some(_) | None => {
+            let mut hash = [2; 32];
+            hash[..8].copy_from_slice(&client.prng.next_u64().to_be_bytes());
+            let op = Op::CreateToken { user: UserName::admin(), hash, label: Label::default() };
+            created(client.commit(Actor::System, op, None).await?)
+        }
+    };
+    let actor = if client.one_in(4) { Actor::User(client.user()?) } else { Actor::System };
+    let op = AccountOp::BindTokenFile { token, peer: client.node.peers().view().own() };
+    client.commit(actor, op.into(), None).await.map(drop)
 }
 
 /// Returns the id of a new password or session, or else one that nothing has.

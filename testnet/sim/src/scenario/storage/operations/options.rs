@@ -1,15 +1,17 @@
 //! Requests that change the cluster's options and certificates. `checks::options` judges the results.
 
 use node_services::meta::Freshness;
-use protocol_base::Fault;
+use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
-use protocol_metadata::metadata::https::{self, AcmeAccount, Authority, HttpsOp};
+use protocol_metadata::metadata::https::{self, AcmeAccount, AcmePause, Authority, HttpsOp};
 use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, UserName};
 
 use crate::scenario::storage::client::Client;
 
 /// Added to the stored revision. Only 1 may succeed, and only if no other request came first.
 const REVISION_STEPS: [u64; 5] = [0, 1, 1, 1, 2];
+
+const DOMAINS: [&str; 2] = ["a.example", "b.example"];
 
 /// Commits a command as `entitled`, or sometimes as any user.
 async fn send(mut client: Client, entitled: Actor, op: SettingOp) -> Result<(), Fault> {
@@ -51,19 +53,33 @@ pub(super) async fn set_authority(mut client: Client) -> Result<(), Fault> {
         ..Authority::default()
     };
     let authority = Box::new(authority);
-    let op = match authority.revision.is_multiple_of(2) {
-        true => HttpsOp::ReplaceAuthority { authority, cross_certificates: Vec::new() },
-        false => HttpsOp::SetAuthority(authority),
+    let op = match client.one_in(3) {
+        true => HttpsOp::SetAuthority(authority),
+        false => HttpsOp::ReplaceAuthority { authority, cross_certificates: Vec::new() },
     };
     send(client, Actor::System, SettingOp::Https(op)).await
 }
 
 pub(super) async fn set_acme_record(mut client: Client) -> Result<(), Fault> {
-    let domain = client.pick(["a.example", "b.example"])?.to_owned();
+    let domain = client.pick(DOMAINS)?.to_owned();
     let read = move |state: &dyn Source| https::acme_record(state, &domain);
     let mut record = client.node.meta().read(Freshness::Local, read).await?;
     record.revision += client.pick(REVISION_STEPS)?;
     record.account = Some(AcmeAccount::default());
     record.error = Some(client.prng.next_u64().to_string());
     send(client, Actor::System, SettingOp::Https(HttpsOp::SetAcme(Box::new(record)))).await
+}
+
+pub(super) async fn pause_acme(mut client: Client) -> Result<(), Fault> {
+    let until = WallTime::from_unix_millis(client.prng.below(1 << 41));
+    let pause = AcmePause { until, ..AcmePause::default() };
+    let op = HttpsOp::PauseAcme { domain: client.pick(DOMAINS)?.to_owned(), pause };
+    send(client, Actor::System, SettingOp::Https(op)).await
+}
+
+pub(super) async fn forget_retired_acme(mut client: Client) -> Result<(), Fault> {
+    let stored = client.node.meta().read(Freshness::Local, https::retired_acme).await?;
+    let retired = client.pick(stored)?;
+    let op = HttpsOp::ForgetRetired { revision: retired.revision, domain: retired.domain };
+    send(client, Actor::System, SettingOp::Https(op)).await
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use node_services::meta::Freshness;
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::accounts::AccountOp;
-use protocol_metadata::metadata::accounts::handover::Holding;
+use protocol_metadata::metadata::accounts::handover::{Cursor, Holding, plan};
 use protocol_metadata::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use protocol_metadata::metadata::policy::{Action, Operation};
 use protocol_metadata::metadata::share::ShareOp;
@@ -17,6 +17,7 @@ use protocol_metadata::metadata::{
 
 use super::drives::{delete, rename, with_key, write};
 use crate::properties::Property;
+use crate::scenario::storage::checks::recipients::{given, held_by};
 use crate::scenario::storage::client::Client;
 use crate::scenario::storage::policy::{Sender, covers};
 
@@ -69,17 +70,34 @@ pub(super) async fn hide_path_grant(mut client: Client) -> Result<(), Fault> {
     client.commit(Actor::User(user.clone()), op.into(), None).await.map(drop)
 }
 
-/// Runs one step of a handover, which is then interrupted.
+/// Plans a handover and runs it. Some are interrupted.
 pub(super) async fn hand_over(mut client: Client) -> Result<(), Fault> {
     let view = Arc::clone(&client.view);
-    let grants =
-        view.path_grants.values().map(|it| (&it.giver, Holding::Bucket(it.bucket.clone())));
-    let links = view.shares.values().map(|it| (&it.creator, Holding::Bucket(it.bucket.clone())));
-    let pins = view.pins.iter().map(|it| (&it.user, Holding::Pins(vec![it.root])));
-    let (user, holding) =
-        client.pick(grants.chain(links).chain(pins).filter(|(user, _)| !view.is_admin(user)))?;
-    let op = AccountOp::HandOver { user: user.clone(), to: client.user()?, holding };
-    client.commit(Actor::User(UserName::admin()), op.into(), None).await.map(drop)
+    let holders = given(&view).map(|(user, _)| user).chain(view.pins.iter().map(|it| &it.user));
+    let user = client.pick(holders.filter(|it| !view.is_admin(it)))?;
+    let to = client.user()?;
+    let leaving = user.clone();
+    let read = move |state: &dyn Source| {
+        let (mut holdings, mut next) = (Vec::new(), Some(Cursor::default()));
+        while let Some(cursor) = next {
+            let (page, rest) = plan(state, &leaving, &cursor)?;
+            holdings.extend(page);
+            next = rest;
+        }
+        Ok(holdings)
+    };
+    let holdings = client.node.meta().read(Freshness::Latest, read).await?;
+    client.expect(Property::Kept, &format!("{user} has {holdings:?}"), |view| {
+        holdings.iter().filter(|it| !matches!(it, Holding::Charges(_))).eq(&held_by(view, user))
+    });
+    for holding in holdings {
+        let op = AccountOp::HandOver { user: user.clone(), to: to.clone(), holding };
+        client.commit(Actor::User(UserName::admin()), op.into(), None).await?;
+        if client.one_in(3) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Reads and changes a shared file as a recipient, who may not be allowed to.

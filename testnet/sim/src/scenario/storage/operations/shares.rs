@@ -77,12 +77,13 @@ pub(super) async fn open_share(mut client: Client) -> Result<(), Fault> {
     let (context, now) = (Arc::clone(&client.context), client.node.env().wall());
     let secret = share.secret.expose();
     let read = move |state: &dyn Source| match query::by_secret(state, &secret)? {
-        Some(share) => Ok((share.rights(state, &context, now)?.is_ok(), Some(share.scope))),
+        Some(share) => Ok((share.rights(state, &context, now)?.is_ok(), Some(share))),
         None => Ok((false, None)),
     };
-    let (is_active, scope) = client.node.meta().read(Freshness::Latest, read).await?;
-    // The link may have followed its file since the request began.
-    let key = if let Some(Scope::File(moved)) = scope { moved } else { key };
+    let (is_active, current) = client.node.meta().read(Freshness::Latest, read).await?;
+    // The link may have followed its file or changed hands since the request began.
+    let share = current.unwrap_or(share);
+    let key = if let Scope::File(moved) = share.scope.clone() { moved } else { key };
     let (creator, name) =
         (Actor::User(share.creator.clone()), ObjectName { bucket: share.bucket.clone(), key });
     let may_work = |view: &View| {
