@@ -1,8 +1,10 @@
 //! Disabled and departed users, and the credentials that end with their maker.
 
+use protocol_base::cluster_key::PublicKey;
 use protocol_base::{PeerId, WallTime};
-use protocol_metadata::metadata::accounts::maker::{self, Issued};
+use protocol_metadata::metadata::accounts::maker::{self, DEPENDENT_TOKENS_MAX, Issued};
 use protocol_metadata::metadata::accounts::{self, AccountOp, AccountRefusal, clean_display_name};
+use protocol_metadata::metadata::friends::{Audience, FriendOp, Roster};
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, FeatureLevel, Member, Op, Refusal, Role, query};
 
@@ -60,6 +62,12 @@ fn invitations_and_tickets_work_only_while_their_maker_could_act() {
     let first = query::members(&cluster.state, None, 1).unwrap().remove(0);
     let peer = PeerId::from_public_key([2; 32]);
     let member = Member { raft_id: 2, peer, name: name("a1"), ..first };
+    let secret_hash = [2; 32];
+    make(&mut cluster, phone, FriendOp::Invite { secret_hash, expires, name: None }.into());
+    let friends = vec![PeerId::from_public_key([3; 32])];
+    let roster = Roster::new(1, friends, vec!["/a".to_owned()], Audience::Everyone);
+    let redeem = FriendOp::Redeem { secret_hash, key: PublicKey::from_bytes([3; 32]), roster };
+    let uses = [Op::Join { secret_hash, member }, accept("admin", 3), redeem.into()];
     let remove = Op::RemoveUser { name: name("boss") };
     for (ops, works) in [
         (vec![disable("boss")], false),
@@ -71,7 +79,7 @@ fn invitations_and_tickets_work_only_while_their_maker_could_act() {
         for op in &ops {
             cluster.admin(op.clone());
         }
-        for op in [Op::Join { secret_hash: [2; 32], member: member.clone() }, accept("admin", 3)] {
+        for op in uses.clone() {
             assert_eq!(cluster.apply(Actor::System, op).is_ok(), works, "{ops:?}");
         }
     }
@@ -103,6 +111,19 @@ fn only_what_a_device_password_made_ends_with_it() {
     }
     cluster.admin(Op::RevokeToken { id: phone });
     assert_eq!(row_count(&cluster), rows);
+}
+
+#[test]
+fn a_device_password_makes_only_as_many_keys_as_one_command_can_revoke() {
+    let mut cluster = cluster();
+    let phone = cluster.admin(device("boss", 1));
+    for secret in (100..200).take(DEPENDENT_TOKENS_MAX) {
+        make(&mut cluster, phone, token("ann", secret, None));
+    }
+    let newest = cluster.index;
+    cluster.apply(bearer("boss", phone), token("bob", 2, None)).unwrap_err();
+    cluster.admin(Op::RevokeToken { id: newest });
+    make(&mut cluster, phone, token("bob", 2, None));
 }
 
 #[test]

@@ -13,13 +13,13 @@ fn a_bound_token_ends_when_its_peer_leaves_for_good() {
     let first = query::members(&plain.state, None, 1).unwrap().remove(0);
     let peer = PeerId::from_public_key([2; 32]);
     let second = Member { raft_id: 2, peer, name: name("a1"), ..first.clone() };
-    let expires = WallTime::from_unix_millis(1 << 41);
-    plain.admin(Op::Invite { secret_hash: [2; 32], expires, label: name("") });
-    plain.admin(Op::Join { secret_hash: [2; 32], member: second.clone() });
     let bind = Op::from(AccountOp::BindTokenFile { token: 1, peer: first.peer });
     plain.apply(Actor::System, bind.clone()).unwrap_err();
     let level = FeatureLevel::RESILIENCE;
     plain.raise_level(level);
+    let expires = WallTime::from_unix_millis(1 << 41);
+    plain.admin(Op::Invite { secret_hash: [2; 32], expires, label: name("") });
+    plain.admin(Op::Join { secret_hash: [2; 32], member: second.clone() });
     plain.run("admin", bind.clone()).unwrap_err();
     let mut bound = plain.clone();
     bound.apply(Actor::System, bind.clone()).unwrap();

@@ -45,8 +45,10 @@ const TABLE: &str = "
     issued-key      boss    tokens                   yes     yes    yes     yes    yes";
 
 /// The other `POST` routes that create something or need no authentication.
-const NOT_CREDENTIALS: [&str; 8] = [
+const NOT_CREDENTIALS: [&str; 10] = [
+    "alerts",
     "cluster/peers",
+    "content",
     "friends",
     "groups",
     "invitation/check",
