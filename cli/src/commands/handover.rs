@@ -40,6 +40,12 @@ pub(super) async fn hand_over(
     let request = ApiRequest::write(Method::POST, path, format!("hand over from {name} to {to}"));
     let done: Handover =
         request.json(&HandoverRequest { to: to.to_owned() }).send(endpoints).await?;
+    if done.was_disabled {
+        output::warning(&format!(
+            "{name} was disabled, but the links and follows that passed on now work again; \
+             `shoal share rm ID` revokes a link"
+        ));
+    }
     if json {
         return output::json(&json!({ "name": name, "handover": done }));
     }
@@ -48,8 +54,8 @@ pub(super) async fn hand_over(
     lines.extend((done.pins > 0).then(|| format!("passed pins to {to}: {}", done.pins)));
     lines.extend(done.passed.iter().map(|it| format!("passed {} to {}", describe(it), it.giver)));
     lines.extend(done.ended.iter().map(|it| match it.active {
-        true => format!("ended {}, who has access to the whole bucket", describe(it)),
-        false => format!("ended {}, which gave no access", describe(it)),
+        true => format!("ended {}, who now uses that path instead of Shared/", describe(it)),
+        false => format!("ended {}, which had stopped working", describe(it)),
     }));
     lines.push(format!("removed user {name}"));
     lines.iter().try_for_each(|line| output::line(&output::plain(line)))

@@ -188,11 +188,29 @@ fn hints_name_options_that_any_user_can_use() {
 }
 
 #[test]
-fn removing_a_user_names_the_shares_that_end() {
+fn a_removal_or_a_change_of_owner_says_what_becomes_of_shares() {
     let f = Fixture::new();
     let given = json!({ "shares": [{ "id": "7", "kind": "share", "bucket": "b", "key": "p/",
         "recipient": "@crew", "giver": "ann", "active": true }] });
     f.peer.script("GET /api/v1/users/ann/shares", &[(200, &given.to_string())]);
     f.peer.script("DELETE /api/v1/users/ann", &[(200, "")]);
     assert_exit(&f.run("user rm ann"), 0, "ended share 7 of b/p/ with @crew");
+
+    let done = json!({ "buckets": ["b"], "pins": 0, "passed": given["shares"], "ended": [],
+        "was_disabled": true });
+    f.peer.script("POST /api/v1/users/bob/handover", &[(200, &done.to_string())]);
+    let output = f.run("user rm bob --to ann");
+    assert_exit(&output, 0, "now work again");
+    assert!(text(&output).contains("passed share 7 of b/p/ with @crew to ann"));
+
+    let bucket =
+        r#"{"name":"c","owner":"ann","created":"2026","objects":0,"versions":0,"bytes":0}"#;
+    f.peer.script("GET /api/v1/buckets/c", &[(200, bucket)]);
+    f.peer.script("PATCH /api/v1/buckets/c", &[(200, bucket)]);
+    let before = given.to_string().replace(r#""b""#, r#""c""#);
+    let after = before.replace("true", "false");
+    f.peer.script("GET /api/v1/users/ann/shares", &[(200, &before), (200, &after)]);
+    let output = f.run("bucket set c --owner bob");
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && notes.contains("stopped share 7 of c/p/"), "{notes}");
 }

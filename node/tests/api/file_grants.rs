@@ -1,9 +1,12 @@
 //! Shares with people in the native API and S3. The permission table covers each route's status.
 
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 use super::content_search::{set_indexed, wait_for_hits};
 use super::daemon::{Daemon, Expect, User};
+use super::policy_documents::deny;
 use super::s3_client::S3;
 
 /// Shares `BUCKET/KEY` with a user, and returns the id.
@@ -197,10 +200,10 @@ async fn only_an_editor_learns_that_a_file_was_deleted() {
         .expect(200)
         .await;
     let s3 = S3::new(&daemon, "bob").await;
-    put(&ann, "all/trip/gone").await;
-    ann.request("DELETE objects/box/all/trip/gone").expect(200).await;
     for (access, reason) in [("read", "gone does not exist"), ("write", "gone was deleted")] {
         share(&ann, "box/all/trip/", "bob", access).await;
+        put(&ann, "all/trip/gone").await;
+        ann.request("DELETE objects/box/all/trip/gone").expect(200).await;
         let reply = bob.request("GET objects/box/all/trip/gone").expect(404).await;
         assert!(reply.body.contains(reason), "{access}: {}", reply.body);
         let reply = s3.request("GET /box/all/trip/gone").expect(404).await;
@@ -251,6 +254,30 @@ async fn no_route_shows_an_editor_what_was_deleted_before_the_share() {
 }
 
 #[tokio::test]
+async fn a_listing_skips_a_bounded_amount_of_hidden_history() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let s3 = S3::new(&daemon, "bob").await;
+    for _ in 0..15 {
+        put(&ann, "all/old").await;
+        ann.request("DELETE objects/box/all/old").expect(200).await;
+    }
+    share(&ann, "box/all/", "bob", "write").await;
+    // An expensive policy lowers the bound to about 20 rows.
+    let slow = deny("*", "*", &vec![format!("box/*{}x*", "?".repeat(500)); 37].join(" "));
+    S3::new(&daemon, "ann").await.put_policy("box", &[slow]).expect(204).await;
+    for listing in
+        [bob.request("GET versions/box/all/old"), s3.request("GET /box?prefix=all%2F&versions=")]
+    {
+        assert!(listing.expect(403).await.body.contains("smaller folder"));
+    }
+    s3.request("GET /box?prefix=all%2Ftrip%2F&versions=").expect(200).await;
+    s3.request("HEAD /box/all/old").expect(404).await;
+    bob.request("GET objects/box/all/old").expect(404).await;
+}
+
+#[tokio::test]
 async fn a_handover_resumes_and_keeps_a_share_that_has_no_trash() {
     let daemon = Daemon::start(&[]).await;
     let ann = owner(&daemon).await;
@@ -271,4 +298,27 @@ async fn a_handover_resumes_and_keeps_a_share_that_has_no_trash() {
         bob.request("GET objects/plain/f").expect(200).await;
     }
     daemon.admin("GET /api/v1/users/ann/shares").expect(404).await;
+}
+
+#[tokio::test]
+async fn an_upload_to_a_drop_box_outlasts_the_handover_of_a_disabled_user() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let link = json!({ "bucket": "box", "key": "in/", "upload": {} });
+    let path = ann.request("POST shares").json(&link).expect(201).await.text("path");
+    let address = daemon.address("daemon started", "http").await;
+    let mut upload = TcpStream::connect(address).await.unwrap();
+    let headers = "host: h\r\ncontent-length: 1\r\nexpect: 100-continue\r\nconnection: close";
+    upload
+        .write_all(format!("PUT {path}/a HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())
+        .await
+        .unwrap();
+    upload.read_u8().await.unwrap();
+
+    daemon.admin("POST /api/v1/users/ann/disable").expect(200).await;
+    let request = daemon.admin("POST /api/v1/users/ann/handover").json(&json!({ "to": "admin" }));
+    assert_eq!(request.expect(200).await.json()["was_disabled"], true);
+    upload.write_all(b"x").await.unwrap();
+    upload.read_to_end(&mut Vec::new()).await.unwrap();
+    assert_eq!(daemon.admin("GET /api/v1/objects/box/in/a").expect(200).await.body, "x");
 }

@@ -98,6 +98,10 @@ async fn a_timeline_has_only_what_its_user_owns_or_was_given() {
         assert_eq!(get(&bob, &format!("photos{query}")).await["photos"], shared);
         assert_eq!(get(&bob, &format!("photos/months{query}")).await["months"][0]["count"], 1);
     }
+    for (method, expected) in [("PUT", json!([])), ("DELETE", shared)] {
+        bob.request(&format!("{method} shared/{id}/hidden")).expect(204).await;
+        assert_eq!(get(&bob, "photos").await["photos"], expected);
+    }
 
     ann.request(&format!("DELETE file-grants/{id}")).expect(204).await;
     bob.request("GET photos?bucket=album").expect(404).await;

@@ -3,18 +3,18 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A share with a user or a group, or a link.
+/// A share with a user or a group, a link, or a follow.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GivenShare {
     /// The id for revoking it.
     pub id: String,
-    /// `share` or `link`.
+    /// `share`, `link` or `follow`.
     pub kind: String,
     /// Bucket name.
     pub bucket: String,
     /// The file's key or the folder's prefix.
     pub key: String,
-    /// A user, or `@` and a group; null for a link.
+    /// A user, or `@` and a group; null for a link or follow.
     pub recipient: Option<String>,
     /// The user on whose access it relies.
     pub giver: String,
@@ -25,7 +25,7 @@ pub struct GivenShare {
 /// Response to `GET users/{name}/shares`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GivenShares {
-    /// The user's shares, and then their links.
+    /// The user's shares, links and follows, in that order.
     pub shares: Vec<GivenShare>,
 }
 
@@ -44,8 +44,10 @@ pub struct Handover {
     pub buckets: Vec<String>,
     /// The number of pins that were passed on.
     pub pins: usize,
-    /// The shares and links that have a new giver.
+    /// The shares, links and follows that have a new giver.
     pub passed: Vec<GivenShare>,
     /// Those whose giver had lost access, and the shares with their new giver.
     pub ended: Vec<GivenShare>,
+    /// Whether the user was disabled, so that the links and follows that passed on work again.
+    pub was_disabled: bool,
 }

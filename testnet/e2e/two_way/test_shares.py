@@ -154,6 +154,19 @@ def test_share_handed_over(fixture: Fixture) -> None:
     assert fixture.get("file1") == b"edited"
 
 
+def test_share_giver_removed(fixture: Fixture) -> None:
+    laptop = recipient(fixture, "--write")
+    token = fixture.cluster.add_restricted_user("leaver")
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--owner", "leaver")
+    give(fixture, "--write", "--token", token)
+    laptop.sync()
+    assert "passed share" in fixture.cluster.shoal("user", "rm", "leaver", "--to", "admin")
+    laptop.write({"file1": b"edited"})
+    laptop.sync()
+    laptop.assert_files({**FILES, "file1": b"edited"})
+    assert fixture.get("file1") == b"edited"
+
+
 def open_to_others(fixture: Fixture, name: str) -> None:
     """Shares a file or folder by link, and with a new user."""
     user = f"{fixture.bucket}-{name.strip('/').replace('/', '-')}"

@@ -42,7 +42,9 @@ pub(super) async fn in_bucket<T: Send + 'static>(
         let Some(rights) = principal.visible(state, &name)? else {
             return Ok(Err(missing::bucket(&name)));
         };
-        match query(&SharedHistory::new(state, &rights), &rights) {
+        let history = SharedHistory::new(state, &rights);
+        let result = query(&history, &rights);
+        match history.check_cost().map_err(|fault| Stop::Refused(fault.into())).and(result) {
             Ok(found) => Ok(Ok(found)),
             Err(Stop::Refused(failure)) => Ok(Err(failure)),
             Err(Stop::Unreadable(error)) => Err(error),

@@ -4,6 +4,7 @@ use axum::http::HeaderMap;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Acl, access_settings};
 use protocol_metadata::metadata::s3::{self, BucketChange, S3Op, VersionChange};
 use protocol_metadata::metadata::{
@@ -79,8 +80,9 @@ pub(super) async fn revoke_deleted(
         if !s3::query::config(state, &wanted.bucket)?.versioning.is_configured() {
             return Ok(None);
         }
-        let newest = query::versions(state, &wanted.bucket, &wanted.key, None, 1)?.pop();
-        let marker = newest.filter(ObjectVersion::is_delete_marker);
+        let newest = s3::query::find(state, &wanted.bucket, &wanted.key, None)?;
+        let newest = SharedHistory::new(state, &rights).filter(&wanted.key, newest)?;
+        let marker = newest.map(|it| it.object).filter(ObjectVersion::is_delete_marker);
         marker.map(|marker| info::object(state, &rights, &wanted, &marker, false)).transpose()
     };
     let marker = api.node.meta().read(Freshness::Latest, read).await?;

@@ -14,7 +14,9 @@ use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::handover::{Cursor, Holding, plan};
 use protocol_metadata::metadata::path_grant::{self, GrantState, Recipient};
 use protocol_metadata::metadata::share::query::{self as links, Index};
-use protocol_metadata::metadata::{Op, Refusal, Source, SourceError, UserName, query};
+use protocol_metadata::metadata::{
+    Access, Op, Principal, Refusal, Source, SourceError, UserName, follows, query,
+};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::{named, proposed};
@@ -31,7 +33,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new().routes(routes!(list_given)).routes(routes!(hand_over))
 }
 
-/// Lists the shares and links that would end if a user were removed without a handover.
+/// Lists the shares, links and follows that would end if a user were removed without a handover.
 ///
 /// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/users/{name}/shares",
@@ -71,9 +73,18 @@ async fn hand_over(
         // A mistyped name must not remove even a user who has nothing.
         let nothing = [step(&user, &to, Holding::Pins(Vec::new()))];
         dry_run(&caller.meta(&api), new_request(api.node.env()), &nothing, &caller.actor()).await?;
+        let name = user.clone();
+        let read = move |state: &dyn Source| Principal::named(state, &name);
+        let leaver = api.node.meta().read(Freshness::Local, read).await?;
+        report.was_disabled = leaver.is_some_and(|it| !it.is_active());
+        let note = match report.was_disabled {
+            true => ". Links and follows that have already passed on work again",
+            false => "",
+        };
         for _ in 0..PASSES {
             pass_all(&api, &caller, &user, &to, &mut report).await.map_err(|Failure(fault)| {
-                let detail = format!("{}; then repeat the handover to finish it", fault.detail);
+                let detail =
+                    format!("{}; then repeat the handover to finish it{note}", fault.detail);
                 Fault { detail, ..fault }
             })?;
         }
@@ -128,14 +139,16 @@ async fn pass_all(
     Ok(())
 }
 
-/// Returns a user's shares and links with their ids, or `None` if the user does not exist.
+/// Returns a user's shares, links and follows by id, or `None` if the user does not exist.
 async fn given_by(api: &Api, user: UserName) -> Result<Option<Vec<(u64, GivenShare)>>, Failure> {
     let now = api.node.env().wall();
     let read = move |state: &dyn Source| {
         let grants = path_grant::query::of_giver(state, &user)?;
         let links = links::shares(state, Index::User(&user), None, usize::MAX)?;
+        let follows = follows::query::follows(state)?.into_iter().filter(|it| it.user == user);
+        let ids = grants.iter().map(|it| it.id).chain(links.iter().map(|it| it.id));
         let mut given = Vec::new();
-        for id in grants.iter().map(|it| it.id).chain(links.iter().map(|it| it.id)) {
+        for id in ids.chain(follows.map(|it| it.id)) {
             given.extend(describe(state, id, now)?.map(|share| (id, share)));
         }
         Ok(query::user(state, &user)?.and(Some(given)))
@@ -153,6 +166,19 @@ fn describe(state: &dyn Source, id: u64, now: WallTime) -> Result<Option<GivenSh
             recipient: None,
             giver: link.creator.to_string(),
             active: link.rights(state, &Arc::default(), now)?.is_ok(),
+        }));
+    }
+    if let Some(follow) = follows::query::follow(state, id)? {
+        let user = Principal::named(state, &follow.user)?.filter(Principal::is_active);
+        let rights = user.map(|it| it.rights(state, &follow.to.bucket)).transpose()?.flatten();
+        return Ok(Some(GivenShare {
+            id: id.to_string(),
+            kind: "follow".to_owned(),
+            bucket: follow.to.bucket.to_string(),
+            key: follow.to.prefix,
+            recipient: None,
+            giver: follow.user.to_string(),
+            active: rights.is_some_and(|it| it.highest_access() >= Access::Write),
         }));
     }
     let Some(grant) = path_grant::query::grant(state, id)? else { return Ok(None) };

@@ -7,7 +7,7 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{
-    BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query,
+    BucketName, ListQuery, ObjectName, Principal, Source, SourceError, query, s3,
 };
 
 use crate::common::Api;
@@ -31,8 +31,8 @@ pub(super) async fn object(
         let Some(rights) = principal.visible(state, &name.bucket)? else {
             return Ok(bucket(&name.bucket));
         };
-        let state = &SharedHistory::new(state, &rights);
-        let newest = query::versions(state, &name.bucket, &name.key, None, 1)?.pop();
+        let newest = s3::query::find(state, &name.bucket, &name.key, None)?;
+        let newest = SharedHistory::new(state, &rights).filter(&name.key, newest)?;
         let key = name.key.as_str();
         // The right to list current objects does not cover their history.
         let may_see_history = version.is_some()
@@ -41,7 +41,7 @@ pub(super) async fn object(
         let newest = newest.filter(|_| may_see_history && !rights.hides_deletion(key));
         let reason = match (newest, version) {
             (Some(_), Some(version)) => format!("has no version {version}"),
-            (Some(newest), None) if newest.is_delete_marker() => "was deleted".to_owned(),
+            (Some(newest), None) if newest.object.is_delete_marker() => "was deleted".to_owned(),
             (None, None) if is_folder(state, &rights, &name)? => {
                 "does not exist; it is a folder, which `shoal download`, `cp` and `mv` accept with -r".to_owned()
             }

@@ -301,7 +301,8 @@ impl Call {
         let find = move |state: &dyn Source, opened: Opened| {
             let bucket = &opened.bucket.name;
             let rights = &opened.rights;
-            let found = s3_query::find(&SharedHistory::new(state, rights), bucket, &key, id)?;
+            let found = s3_query::find(state, bucket, &key, id)?;
+            let found = SharedHistory::new(state, rights).filter(&key, found)?;
             let mut found = found.filter(|it| {
                 !(it.object.is_delete_marker() && rights.hides_deletion(key.as_str()))
             });

@@ -25,6 +25,8 @@ pub const GROUPS: &[fn(&mut World)] = &[
     folders::deepest,
     path_grants::nested,
     path_grants::givers,
+    path_grants::shared_versions,
+    path_grants::pins,
     buckets::settings,
     buckets::scans,
     buckets::removal,

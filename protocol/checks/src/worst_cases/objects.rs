@@ -60,6 +60,11 @@ fn measure_longest_move(world: &mut World, from: &ObjectName, to: &ObjectName) {
 
 pub(super) fn many_versions(world: &mut World) {
     world.state = "many small versions";
+    move_and_discard_many(world);
+}
+
+/// Fills the history of the key `0`.
+pub(super) fn move_and_discard_many(world: &mut World) {
     let [from, to] = [0, 1].map(|number| ObjectName { bucket: bucket(0), key: padded(number, 1) });
     world.write(&from, &small_object(), 2_100);
     add_side_effects(world);

@@ -1,7 +1,8 @@
 //! Commands on shares with users and groups, and the creation of a home.
 
 use protocol_base::limits::*;
-use protocol_metadata::metadata::accounts::handover::Holding;
+use protocol_base::{Cid, Codec};
+use protocol_metadata::metadata::accounts::handover::{HANDOVER_STEP, Holding};
 use protocol_metadata::metadata::accounts::{AccountOp, GroupName, GroupOp};
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
 use protocol_metadata::metadata::s3::Origin;
@@ -12,6 +13,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::inputs::*;
+use super::objects::move_and_discard_many;
 use super::world::World;
 
 fn named(key: &str) -> ObjectName {
@@ -105,4 +107,29 @@ pub(super) fn givers(world: &mut World) {
     let rename = move_op(named(&(folder(0) + "f")), named(&(folder(1) + "g")));
     world.measure(Actor::User(name.clone()), [rename, hide(id)]);
     world.measure(admin(), [Op::RemoveUser { name }, Op::Group(GroupOp::Remove { group })]);
+}
+
+/// Each version has a further row, which names its share.
+pub(super) fn shared_versions(world: &mut World) {
+    world.state = "many shared versions";
+    create_users(world, 1);
+    world.write(&named("0"), &small_object(), 1);
+    world.run_as(owner(), give(named("0"), Recipient::User(user(1))));
+    move_and_discard_many(world);
+}
+
+/// The heir needs a home, and each pin replaces one of theirs.
+pub(super) fn pins(world: &mut World) {
+    world.state = "most pins in a handover";
+    world.run_as(owner(), Op::Setting(SettingOp::CreateHome));
+    let roots = Vec::from_iter((0..HANDOVER_STEP).map(|it| Cid::of(Codec::Raw, &it.to_be_bytes())));
+    for &root in &roots {
+        for actor in [owner(), admin()] {
+            world.run_as(actor, Op::Pin { root, size: 1, upload: world.upload() });
+        }
+        world.run_as(owner(), Op::SetPin { root, public: true });
+    }
+    let holding = Holding::Pins(roots);
+    let op = AccountOp::HandOver { user: user(0), to: UserName::admin(), holding };
+    world.measure(admin(), [op.into()]);
 }

@@ -1,9 +1,9 @@
 //! `bob` leaves, and the restricted user `heir` takes over.
 
-use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::handover::{Cursor, HANDOVER_STEP, Holding, plan};
+use protocol_metadata::metadata::accounts::{AccountOp, LoginOp, PasswordHash};
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
-use protocol_metadata::metadata::{Access, Op, QuotaOp, SettingOp, home, query, share};
+use protocol_metadata::metadata::{Access, Op, QuotaOp, Role, SettingOp, home, query, share};
 
 use super::give;
 use super::restores::upgraded_with;
@@ -23,6 +23,12 @@ fn sharing() -> (Drive, u64) {
     (drive, link)
 }
 
+fn add_follow() -> Op {
+    let to = Folder { bucket: name("box"), prefix: "far/".into() };
+    let origin = protocol_base::ClusterId::from_bytes([9; 16]);
+    FollowOp::Add { origin, from: to.clone(), to, max_bytes: 9, publish: false }.into()
+}
+
 /// Plans from the start, as after an interruption.
 fn next_step(drive: &Drive) -> Option<Op> {
     let mut cursor = Cursor::default();
@@ -40,9 +46,7 @@ fn everything_passes_and_works_after_each_step() {
     let (mut drive, link) = sharing();
     drive.run(give("f", "heir", Access::Read));
     drive.run(Op::Setting(SettingOp::CreateHome));
-    let to = Folder { bucket: name("box"), prefix: "far/".into() };
-    let origin = protocol_base::ClusterId::from_bytes([9; 16]);
-    drive.run(FollowOp::Add { origin, from: to.clone(), to, max_bytes: 9, publish: false }.into());
+    drive.run(add_follow());
     for number in 0..4 * HANDOVER_STEP {
         drive.cluster.pin("bob", &number.to_string());
     }
@@ -102,4 +106,32 @@ fn a_handover_lifts_no_deny_and_revives_no_share() {
     drive.deny("bob", "s3:DeleteObjectVersion", "*");
     drive.cluster.admin(op);
     assert_eq!(drive.shared(), "f");
+}
+
+#[test]
+fn a_handover_does_not_resume_a_denied_follow() {
+    let mut drive = upgraded_with("put f 1");
+    drive.cluster.admin(create_restricted("heir"));
+    drive.run(add_follow());
+    drive.deny("bob", "s3:PutObject", "far/*");
+    let refusal = drive.cluster.run("admin", step(Holding::Bucket(name("box")))).unwrap_err();
+    assert!(refusal.to_string().contains("remove follow"), "{refusal}");
+}
+
+#[test]
+fn without_a_token_in_the_cluster_an_heir_with_a_password_is_enough() {
+    let mut cluster = upgraded_with("put f 1").cluster;
+    let hash = PasswordHash { memory_kib: 300, passes: 2, salt: [5; 16], digest: [6; 32] };
+    for user in ["old", "new"] {
+        cluster.admin(Op::CreateUser { name: name(user), role: Role::Admin });
+    }
+    cluster.admin(Op::Login(LoginOp::SetPassword { user: name("new"), hash, verified: None }));
+    cluster.admin(AccountOp::Disable { user: name("admin") }.into());
+    for (user, to, is_allowed) in [("new", "old", false), ("old", "new", true)] {
+        let holding = Holding::Pins(Vec::new());
+        let pass = AccountOp::HandOver { user: name(user), to: name(to), holding };
+        for op in [pass.into(), Op::RemoveUser { name: name(user) }] {
+            assert_eq!(cluster.run("new", op).is_ok(), is_allowed, "{user}");
+        }
+    }
 }

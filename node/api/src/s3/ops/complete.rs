@@ -63,7 +63,8 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
     // An earlier or a concurrent attempt may have succeeded.
     let wanted = name.clone();
     let read = move |state: &dyn Source, opened: Opened| {
-        let version = query::completed(&SharedHistory::new(state, &opened.rights), &wanted, id)?;
+        let version = query::completed(state, &wanted, id)?;
+        let version = SharedHistory::new(state, &opened.rights).filter(&wanted.key, version)?;
         let version = version.filter(|version| version.attributes.md5 == md5);
         // The response confirms the content, so it is only for its writer and its readers.
         let user = opened.principal.as_ref().map_or("anonymous", |it| it.user().name.as_str());

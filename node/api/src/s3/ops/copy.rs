@@ -71,7 +71,8 @@ impl CopyFrom {
         let context = Arc::clone(&call.context);
         let read = move |state: &dyn Source, opened: Opened| {
             let source = Opened::open(state, &bucket, opened.principal, &context)?;
-            let found = query::find(&SharedHistory::new(state, &source.rights), &bucket, &key, id)?;
+            let found = query::find(state, &bucket, &key, id)?;
+            let found = SharedHistory::new(state, &source.rights).filter(&key, found)?;
             let get = Operation::on_object(Action::GetObject.versioned(id.is_some()), key.as_str());
             let get = get.with_existing_tags(found.as_ref().map(|found| &found.object.tags));
             source.rights.check_source(&get).map_err(|refusal| source.refused(refusal))?;

@@ -152,7 +152,9 @@ pub(in crate::s3) async fn versions(
     let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
         let history = SharedHistory::new(state, &opened.rights);
-        Ok((s3_query::versions(&history, &opened.bucket.name, &wanted, id)?, opened))
+        let page = s3_query::versions(&history, &opened.bucket.name, &wanted, id);
+        history.check_cost()?;
+        Ok((page?, opened))
     };
     let (page, opened) = call.read(read).await?;
     // Clients expect versions and delete markers interleaved in order, but `s3s` keeps them in

@@ -69,9 +69,7 @@ impl Step<'_> {
         }
         let mut totals = self.totals()?;
         if user.role == Role::Admin {
-            if self.is_last_admin(name, AdminAccess::Token)? {
-                return Err(Refusal::LastAdmin { user: name.clone() }.into());
-            }
+            self.check_admin_removal(name)?;
             totals.admins -= 1;
         }
         totals.users = totals.users.saturating_sub(1);
@@ -209,6 +207,18 @@ impl Step<'_> {
             }
         }
         self.effect(Effect::TokensChanged);
+        Ok(())
+    }
+
+    /// Checks that another administrator keeps lasting access. From feature level 5 a cluster can
+    /// have no permanent token, and then a password is enough.
+    pub(super) fn check_admin_removal(&self, name: &UserName) -> Result<(), Stop> {
+        let loses_no_token =
+            self.level()? >= FeatureLevel::RESILIENCE && self.permanent_tokens(name)?.is_empty();
+        let access = if loses_no_token { AdminAccess::TokenOrPassword } else { AdminAccess::Token };
+        if self.is_last_admin(name, access)? {
+            return Err(Refusal::LastAdmin { user: name.clone() }.into());
+        }
         Ok(())
     }
 

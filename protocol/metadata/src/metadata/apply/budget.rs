@@ -25,6 +25,9 @@ const PAGE_ROWS: usize = 64;
 /// The most permission checks that a command makes for one version.
 const CHECKS_PER_VERSION: usize = 3;
 
+/// Cost of moving the row that says which shares held a version, from feature level 5.
+const AUDIENCE_COST: usize = VERSION_COST / 2;
+
 /// Versions that a command handles whatever they cost, so that it always makes progress.
 const VERSIONS_MIN: usize = 2;
 
@@ -54,6 +57,8 @@ impl Step<'_> {
             let rights = self.rights(bucket)?.filter(Rights::tests_tags);
             check_cost = check_cost.max(rights.map_or(0, |rights| rights.check_cost()));
         }
+        let audience = |number| path_grant::rows::audience(&name.bucket, &name.key, number);
+        let was_shared = !self.draft.scan(&audience(0), Some(&audience(u64::MAX)), 1)?.is_empty();
         let prefix = keys::versions(&name.bucket, &name.key);
         let mut from = prefix.clone();
         let mut count = 0;
@@ -66,6 +71,9 @@ impl Step<'_> {
                 let attributes = s3::keys::attributes(&name.bucket, &name.key, number);
                 cost += VERSION_COST + NAME_BYTE_COST * name_bytes + row.len();
                 cost += self.draft.get(&attributes)?.map_or(0, |row| row.len());
+                if was_shared && let Some(row) = self.draft.get(&audience(number))? {
+                    cost += AUDIENCE_COST + row.len();
+                }
                 // The versions without tags share their checks.
                 if check_cost > 0
                     && !table::value::<ObjectVersion>(key, row)?.tags.as_map().is_empty()

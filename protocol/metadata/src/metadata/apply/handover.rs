@@ -5,7 +5,6 @@
 
 use protocol_base::limits::{LIST_ROWS_MAX, USER_SHARES_MAX};
 
-use super::access::AdminAccess;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::access::Access;
 use crate::metadata::accounts::handover::{HANDOVER_STEP, Holding, lasting_charge};
@@ -15,7 +14,6 @@ use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::policy::Rights;
 use crate::metadata::principal::Principal;
 use crate::metadata::quota::{self, UploadCharge};
-use crate::metadata::refusal::Refusal;
 use crate::metadata::share::query::{Index, shares};
 use crate::metadata::value::{Bucket, Role};
 use crate::metadata::{home, keys, path_grant};
@@ -30,10 +28,8 @@ impl Step<'_> {
         holding: &Holding,
     ) -> Result<(), Stop> {
         self.require_admin()?;
-        if self.existing_user(user)?.role == Role::Admin
-            && self.is_last_admin(user, AdminAccess::Token)?
-        {
-            return Err(Refusal::LastAdmin { user: user.clone() }.into());
+        if self.existing_user(user)?.role == Role::Admin {
+            self.check_admin_removal(user)?;
         }
         let heir = self.existing_user(to)?;
         if user == to || !self.is_active(to)? {

@@ -4,13 +4,14 @@
 //! could edit. Each version records that in its own [`Audience`], so the answer survives renames
 //! and the removal of other versions. [`SharedHistory`] hides the other rows from every query.
 
-use core::cell::RefCell;
+use core::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use protocol_base::WallTime;
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::limits::SCAN_ROWS;
+use protocol_base::limits::cost::PAGE_COST_MAX;
+use protocol_base::{Fault, Kind, WallTime};
 
 use super::query::load;
 use super::rows::{self, Audience, SharedPath};
@@ -20,6 +21,9 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::trash::lineage::Position;
 use crate::metadata::trash::{self, TrashRefusal};
 use crate::metadata::{keys, query, s3, table};
+
+/// Cost of the lookups that find a row to be hidden. Its key and a permission check add to it.
+const HIDDEN_ROW_COST: usize = 256;
 
 /// The origin of a shared item, and the start of the requester's history in it. Without a start,
 /// they see all of it.
@@ -32,6 +36,8 @@ pub struct SharedHistory<'a> {
     rights: &'a Rights,
     /// The windows of the paths that were looked up.
     by_path: RefCell<BTreeMap<String, Option<Window>>>,
+    /// The cost of the hidden rows that scans have skipped.
+    skipped_cost: Cell<usize>,
 }
 
 /// Returns the folders of a key, outermost first, and the key itself.
@@ -43,7 +49,20 @@ pub(in crate::metadata) fn paths_to(key: &str) -> impl Iterator<Item = &str> {
 impl<'a> SharedHistory<'a> {
     #[must_use]
     pub fn new(source: &'a dyn Source, rights: &'a Rights) -> Self {
-        Self { source, rights, by_path: RefCell::default() }
+        Self { source, rights, by_path: RefCell::default(), skipped_cost: Cell::new(0) }
+    }
+
+    /// Returns the refusal for a query that failed because it met too many hidden rows.
+    ///
+    /// A shorter page is no alternative, because its cursor would name a hidden file. The kind is
+    /// `Denied`, with which two-way sync continues without the trash, as it does for a reader.
+    pub fn check_cost(&self) -> Result<(), Fault> {
+        if self.skipped_cost.get() <= PAGE_COST_MAX {
+            return Ok(());
+        }
+        let detail = "too much of this history is older than your share; choose a smaller folder, \
+                      or ask its owner to restore the files";
+        Err(Fault::new(Kind::Denied, detail))
     }
 
     /// Checks that the requester's history of a key or prefix reaches back to a time.
@@ -96,6 +115,16 @@ impl<'a> SharedHistory<'a> {
         Ok(window)
     }
 
+    /// Hides the result of a lookup in the whole history, which unlike a scan skips no rows.
+    pub fn filter(
+        &self,
+        key: &ObjectKey,
+        found: Option<s3::Version>,
+    ) -> Result<Option<s3::Version>, SourceError> {
+        let Some(found) = found else { return Ok(None) };
+        Ok(self.shows_version(key, found.object.version)?.then_some(found))
+    }
+
     fn shows_version(&self, key: &ObjectKey, version: u64) -> Result<bool, SourceError> {
         let starts = self.starts(key.as_str())?;
         let bucket = &self.rights.bucket().name;
@@ -138,7 +167,7 @@ impl Source for SharedHistory<'_> {
         }
     }
 
-    /// Cost: a few reads for each row of history, including the hidden rows that it skips.
+    /// Cost: a few reads for each row of history, including hidden ones. See [`Self::check_cost`].
     fn scan(
         &self,
         from: &[u8],
@@ -155,8 +184,15 @@ impl Source for SharedHistory<'_> {
             let page = self.source.scan(&from, until, batch)?;
             let next = page.get(batch - 1).map(|(last, _)| keys::next(last.to_vec()));
             for (row, value) in page {
-                if shown.len() < limit && self.shows(&row)? {
+                if shown.len() == limit {
+                    break;
+                }
+                if self.shows(&row)? {
                     shown.push((row, value));
+                } else {
+                    let cost = HIDDEN_ROW_COST + row.len() + self.rights.check_cost();
+                    self.skipped_cost.set(self.skipped_cost.get() + cost);
+                    self.check_cost().map_err(|fault| SourceError { detail: fault.detail })?;
                 }
             }
             let Some(next) = next else { break };

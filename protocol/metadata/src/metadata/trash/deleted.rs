@@ -58,6 +58,10 @@ pub fn list(
     };
     let rules = s3::query::lifecycle(source, bucket)?;
     let examine = |key: &ObjectKey| -> Result<Option<Deleted>, ApplyError> {
+        // For the editor of a share, reading a second version can skip many hidden ones.
+        if source.get(&keys::object(bucket, key))?.is_some() {
+            return Ok(None);
+        }
         let (markers, content) = markers_and_content(source, bucket, key)?;
         let Some((marker, successor)) = markers.first().zip(markers.last()) else {
             return Ok(None);

@@ -61,6 +61,12 @@ impl Step<'_> {
                 return Err(ShareRefusal::GivenByOther(old.giver).into());
             }
             self.remove_path_grants(slice::from_ref(&old))?;
+            // Removing a folder's only grant deleted this row, but the folder is still moving.
+            if let Some(successor) = &path.departure.successor
+                && self.level()? >= FeatureLevel::RESILIENCE
+            {
+                self.set(rows::predecessor(bucket, successor), &key.as_str())?;
+            }
             let history_start =
                 if old.access == access { old.history_start } else { history_start };
             PathGrant { access, giver, history_start, ..old }
