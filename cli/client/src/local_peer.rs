@@ -1,7 +1,7 @@
 //! Finds the administration socket of the peer on this machine.
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -48,7 +48,6 @@ pub(crate) fn find(token: &Token) -> Result<Option<Socket>, Fault> {
     if !cfg!(target_os = "linux") {
         return Ok(None);
     }
-    let has_socket = |data_dir: &Path| data_dir.join(ADMIN_SOCKET).exists();
     if let Some(data_dir) = variable("SHOAL_DATA_DIR") {
         return has_socket(&data_dir).then(|| Socket::open(&data_dir)).transpose();
     }
@@ -63,9 +62,8 @@ pub(crate) fn find(token: &Token) -> Result<Option<Socket>, Fault> {
                 let detail = "you are not logged in; run `shoal login`, or use sudo to administer the peer on this machine";
                 return Err(Fault::new(Kind::Denied, detail));
             }
-            Err(error) if variable("SHOAL_CONFIG").is_some() => {
-                let reason = io_fault("cannot read", &file, &error).detail;
-                output::warning(&format!("ignoring SHOAL_CONFIG: {reason}"));
+            Err(error) if variable("SHOAL_CONFIG").is_some() || file.exists() => {
+                warn_of_unreadable(&file, &error);
                 continue;
             }
             Err(_) => continue,
@@ -77,14 +75,31 @@ pub(crate) fn find(token: &Token) -> Result<Option<Socket>, Fault> {
         })?;
         let setting = |name: &str| settings.get(name).and_then(toml::Value::as_str);
         let data_dir = setting("data-dir").map(PathBuf::from).or_else(|| default_dir.clone());
+        // The peer's working directory is unknown, and this one may hold someone else's socket.
+        let data_dir = data_dir.filter(|it| it.is_absolute() || variable("SHOAL_CONFIG").is_some());
         // A peer that serves HTTPS is not at the default endpoint, so report that its socket is missing.
         if let Some(data_dir) =
-            data_dir.filter(|it| has_socket(it) || setting("tls") == Some("auto"))
+            data_dir.filter(|it| setting("tls") == Some("auto") || has_socket(it))
         {
             return Socket::open(&data_dir).map(Some);
         }
     }
     Ok(None)
+}
+
+/// Returns whether this user can read the configuration of a peer on this machine.
+pub(crate) fn is_configured() -> bool {
+    config_files(&Token::None).iter().any(|file| File::open(file).is_ok())
+}
+
+fn has_socket(data_dir: &Path) -> bool {
+    let exists = data_dir.join(ADMIN_SOCKET).try_exists();
+    exists.inspect_err(|error| warn_of_unreadable(data_dir, error)).unwrap_or(false)
+}
+
+fn warn_of_unreadable(path: &Path, error: &io::Error) {
+    let reason = io_fault("cannot read", path, error).detail;
+    output::warning(&format!("not using the local peer's socket: {reason}"));
 }
 
 fn config_files(token: &Token) -> Vec<PathBuf> {

@@ -49,7 +49,13 @@ impl Profile {
     fn renewal(&self, name: &str) -> String {
         let flag = if name == DEFAULT { String::new() } else { format!(" --profile {name:?}") };
         let hint = if self.user.is_some() { "" } else { ", with --user NAME to use a password" };
-        format!("run `shoal login{flag}` again{hint}")
+        let hides_socket = name == DEFAULT && crate::local_peer::is_configured();
+        let other = if hides_socket {
+            ", or `shoal logout` as the same user to administer this machine's peer without a login"
+        } else {
+            ""
+        };
+        format!("run `shoal login{flag}` again{hint}{other}")
     }
 
     /// Returns the given endpoints, and then the other learned ones.

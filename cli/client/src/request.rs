@@ -19,6 +19,9 @@ use crate::endpoint::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing, UNAVAILABLE
 use crate::error::EndpointError;
 use crate::response::{json_body, send_request};
 
+/// Extra time for the local peer to say why a write timed out. There is no other peer to try.
+const SOCKET_GRACE: Duration = Duration::from_secs(10);
+
 /// The idempotency key of a write.
 const REQUEST_HEADER: &str = "x-shoal-request";
 
@@ -185,7 +188,9 @@ impl ApiRequest {
         if self.method != Method::GET {
             request = request.body(self.body.clone());
         }
-        match send_request(peer, &self.operation, request, self.timeout).await {
+        let grace = if endpoints.uses_socket() { SOCKET_GRACE } else { Duration::ZERO };
+        match send_request(peer, &self.operation, request, self.timeout.saturating_add(grace)).await
+        {
             Err(EndpointError::Response(fault))
                 if self.has_password && fault.kind == Kind::Busy =>
             {

@@ -15,6 +15,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
+use x509_parser::extensions::GeneralName;
 
 use crate::trust::{ClusterRoot, Trust, is_public_name};
 
@@ -43,14 +44,22 @@ fn webpki_verifier(
     builder.build().map_err(|error| setup_failed(&error))
 }
 
-fn is_private_address(name: &ServerName<'_>) -> bool {
-    match name.to_str().parse::<IpAddr>() {
-        Ok(IpAddr::V4(ip)) => {
-            ip.is_private() || ip.is_loopback() || matches!(ip.octets(), [100, 64..=127, ..])
-        }
-        Ok(IpAddr::V6(ip)) => ip.is_loopback() || ip.is_unique_local(),
-        Err(_) => false,
-    }
+/// Returns whether `name` is an address that the constraints of `root` explicitly permit.
+fn permits_address(root: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
+    let address = match name.to_str().parse::<IpAddr>() {
+        Ok(IpAddr::V4(ip)) => ip.octets().to_vec(),
+        Ok(IpAddr::V6(ip)) => ip.octets().to_vec(),
+        Err(_) => return false,
+    };
+    let Ok((_, root)) = x509_parser::parse_x509_certificate(root) else { return false };
+    let Ok(Some(constraints)) = root.name_constraints() else { return false };
+    constraints.value.excluded_subtrees.is_none()
+        && constraints.value.permitted_subtrees.iter().flatten().any(|subtree| {
+            let GeneralName::IPAddress(bytes) = subtree.base else { return false };
+            let (network, mask) = bytes.split_at(bytes.len() / 2);
+            bytes.len() == 2 * address.len()
+                && address.iter().zip(network).zip(mask).all(|((a, b), mask)| a & mask == b & mask)
+        })
 }
 
 fn setup_failed(error: &dyn Error) -> Fault {
@@ -157,8 +166,9 @@ impl Verifier {
         let mut roots = self.roots();
         let old = roots.cluster.clone().filter(|root| root.0.as_ref() != last.as_ref())?;
         // A connection to an address gets all of the peer's names, and the successor may have added some.
-        // Every root permits private addresses, so skipping its constraints there grants nothing.
-        let webpki = webpki_verifier(&[old.0], !is_private_address(name)).ok()?;
+        // The constraints then apply to that address alone, since the client relies on no other name.
+        let checks_all_names = !permits_address(&old.0, name);
+        let webpki = webpki_verifier(&[old.0], checks_all_names).ok()?;
         let verified =
             webpki.verify_server_cert(certificate, intermediates, name, &[], now).ok()?;
         roots.announced = Some(ClusterRoot(last.clone().into_owned()));

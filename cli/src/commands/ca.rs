@@ -1,11 +1,13 @@
 //! `shoal cluster ca`: prints or replaces the root certificate of the cluster's own CA.
 
+use std::time::Duration;
+
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::discovery::link_base;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use cli_client::trust::{ClusterRoot, is_public_name};
+use cli_client::trust::{ClusterRoot, Trust, is_public_name};
 use cli_client::{profile, status};
 use protocol_api::{PeerDetails, RootCertificate};
 use protocol_base::{Fault, Kind};
@@ -14,6 +16,10 @@ use serde_json::json;
 
 use super::confirm::confirm;
 use crate::args::CaArgs;
+
+/// How long to wait for a peer to serve the new root. Peers check for one every 2 s.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Result<(), Failure> {
     let mut root = endpoints.root().await?;
@@ -69,8 +75,21 @@ async fn replace(endpoints: &Endpoints) -> Result<ClusterRoot, Fault> {
     });
     if endpoints.trust().cluster_ca.is_some() && endpoints.last_used().is_https() {
         profile::update_used(endpoints, |saved| saved.cluster_ca = Some(root.clone()));
+        let trust = Trust { ca_cert: None, cluster_ca: Some(root.clone()) };
+        Box::pin(wait_for_switch(&endpoints.with_learned(&[], &trust)?)).await;
     }
     Ok(root)
+}
+
+/// Waits until a client that trusts only the new root can connect, so that the next command works.
+#[expect(clippy::disallowed_methods, reason = "the client is not simulated: it waits in real time")]
+async fn wait_for_switch(endpoints: &Endpoints) {
+    let switched = async {
+        while endpoints.root().await.is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(SWITCH_TIMEOUT, switched).await.ok();
 }
 
 /// Says where to get the cluster's root and how to check it, if a browser needs it to open `base`.

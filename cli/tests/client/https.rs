@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use protocol_api::certificate_fingerprint;
-use rcgen::{BasicConstraints, Certificate, CertificateParams, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, DnType, GeneralSubtree, IsCa, KeyPair,
+    NameConstraints,
+};
 use rustls::pki_types::PrivateKeyDer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
@@ -143,6 +146,44 @@ fn roots_are_loaded_only_for_https() {
     assert_exit(&run(&https, "SSL_CERT_FILE", "missing"), 2, "SSL_CERT_FILE");
     assert_exit(&run(&https, "SHOAL_CA_CERT", "missing"), 2, "--ca-cert missing");
     assert_exit(&run(&https, "SHOAL_CA_CERT", "junk"), 2, "no certificate found");
+}
+
+#[test]
+fn a_successor_is_bound_by_the_old_roots_constraints_and_by_the_overlap() {
+    let subtree = |name: &str| match name.parse() {
+        Ok(network) => GeneralSubtree::IpAddress(network),
+        Err(()) => GeneralSubtree::DnsName(name.to_owned()),
+    };
+    for (host, permitted, excluded, overlap_end_year, status) in [
+        ("127.0.0.1", "127.0.0.0/8", None, 4000, 0),
+        ("127.0.0.1", "127.0.0.0/8", None, 2001, 5),
+        ("127.0.0.1", "127.0.0.0/8", Some("127.0.0.1/32"), 4000, 5),
+        ("127.0.0.1", "10.0.0.0/8", None, 4000, 5),
+        ("127.0.0.1", "::/0", None, 4000, 5),
+        ("localhost", "127.0.0.0/8", None, 4000, 5),
+    ] {
+        let [(old, old_key), (new, new_key)] = ["old", "new"].map(|name| self_signed(name, 4000));
+        let mut params = old.params().clone();
+        params.name_constraints = Some(NameConstraints {
+            permitted_subtrees: vec![subtree("new"), subtree(permitted)],
+            excluded_subtrees: excluded.into_iter().map(subtree).collect(),
+        });
+        let old = params.self_signed(&old_key).unwrap();
+        let mut params = new.params().clone();
+        params.not_after = rcgen::date_time_ymd(overlap_end_year, 1, 1);
+        let cross = params.signed_by(&new_key, &old, &old_key).unwrap();
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new(["127.0.0.1", "localhost"].map(String::from)).unwrap();
+        let leaf = params.signed_by(&key, &new, &new_key).unwrap();
+
+        let peer = login::peer();
+        peer.script("GET /ca.crt", &[(200, &old.pem())]);
+        let proxy = TlsProxy::with_chain(&peer, &[&leaf, &cross, &new], &key);
+        let url = proxy.url.replace("127.0.0.1", host);
+        let link = format!("{url}/#ca={}", certificate_fingerprint(old.der()));
+        let login = shoal(&[], &["login", &link, "--token", "t"], home().path());
+        assert_exit(&login, status, if status == 0 { "" } else { "TLS" });
+    }
 }
 
 #[test]

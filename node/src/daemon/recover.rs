@@ -37,14 +37,15 @@ Stop any old peer that still runs: it may keep serving, or accepting writes, on 
 
 const LOST_SECRETS: &str = "\
 An unencrypted blocks disk has no secrets, so prefer a metadata backup that is as recent.
-  - Passwords, S3 keys, alerts, webhooks and single sign-on must be set up again. Tokens stay valid.
+  - Passwords, S3 keys, alerts, webhooks and single sign-on must be set up again. Users' tokens stay valid.
   - Links get new addresses, and devices must trust a new certificate authority.
   - The cluster can no longer publish to other clusters.
 ";
 
 const NEXT_STEPS: &str = "\
 Recovered. Next:
-  1. Start this peer as usual. Add --reset-admin-token if your token is lost or newer than the recovered metadata.
+  1. Start this peer as usual. Add --reset-admin-token if your token is lost, came from a lost
+     data directory, or is newer than the recovered metadata.
   2. For each other survivor, run `shoal cluster invite`, then start it with --rejoin TICKET.
      Replace each lost peer in the same way, with --join TICKET. It adopts surviving blocks disks.
   3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use futures::future::join_all;
+use futures::future::{join_all, join3};
 use node_api::config::{Config, S3Address, Settings, Source};
 use node_api::http::{self, AdminSocket, Api, HealthSocket, RouterOptions, ServerCertificate};
 use node_api::token;
@@ -285,10 +285,11 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         &config.s3.domains,
         &config.website_domains,
     );
+    let mut socket_server = None;
     // These are the two ways in which a client finds the data directory.
     if config_file.is_some() || matches!(sources.get("data-dir"), Some(Source::Environment(_))) {
         match AdminSocket::bind(data_dir.path()) {
-            Ok(socket) => drop(tokio::spawn(socket.serve(routers.native.clone(), stop.clone()))),
+            Ok(socket) => socket_server = Some(socket.serve(routers.native.clone(), stop.clone())),
             Err(err) => {
                 warn!(%err, "cannot create admin.sock; clients on this machine must log in")
             }
@@ -301,7 +302,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     });
     // Shutdown also waits for renewals, which may hold the only copy of a rotated token.
     let renewals = http::renew_accounts(Arc::clone(&api), stop.clone());
-    let server = tokio::spawn(futures::future::join(join_all(servers), renewals));
+    let server = tokio::spawn(join3(join_all(servers), join_all(socket_server), renewals));
     info!(
         cluster = %node.cluster(),
         peer = %node.peers().view().own(),

@@ -111,6 +111,7 @@ fn saved_logins_follow_a_replaced_ca_but_its_link_ends() {
 
     assert_fails(&admin.run("cluster ca --replace"), 2, "--yes");
     let replaced = admin.json(&daemon, "cluster ca --replace --yes");
+    assert!(admin.run("ls").status.success());
     assert_eq!(replaced["fingerprint"], admin.retry(&daemon, "cluster ca --fingerprint"));
     assert!(other.run("ls").status.success());
     let saved = fs::read_to_string(other.home.path().join(".config/shoal/learned.toml")).unwrap();

@@ -3,8 +3,8 @@
 
 use protocol_base::{Prng, WallTime};
 use protocol_metadata::metadata::notification::{
-    NotificationOp, NotificationRefusal, Rule, SignedRequest, WebhookChange, WebhookSecret,
-    retry_delay,
+    EventKind, NotificationOp, NotificationRefusal, Rule, SignedRequest, WebhookChange,
+    WebhookSecret, retry_delay,
 };
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, Command, Op, Refusal, RequestId};
@@ -64,6 +64,7 @@ fn encodings_are_unchanged() {
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'!');
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
     assert_golden(&lines, include_str!("golden.txt"));
+    assert_eq!(postcard::to_allocvec(&EventKind::Post).unwrap(), [10]);
 }
 
 #[test]

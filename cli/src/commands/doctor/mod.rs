@@ -38,7 +38,7 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
         let requests = learned.into_iter().map(|peer| status::fetch_from(endpoints, peer));
         snapshots.extend(join_all(requests).await.into_iter().flatten());
     }
-    let mut findings = check_endpoints(&snapshots, &errors);
+    let mut findings = check_endpoints(&snapshots, &errors, endpoints.uses_socket());
     // During a partition or an upgrade, use the best-informed peer.
     let best = snapshots
         .iter()
@@ -71,11 +71,16 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     }
 }
 
-fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault]) -> Vec<Finding> {
+fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault], uses_socket: bool) -> Vec<Finding> {
     let mut check = Check::new("endpoints");
     for fault in errors {
-        let fallback = "Check the URL, that shoald is running with that --http address, and the firewall. \
-             If the peer was removed, run `shoal login` with the current endpoints.";
+        let fallback = if uses_socket {
+            "Start the peer with `sudo shoald setup`, or `shoald setup --user` if it is your own. \
+             Under systemd, `journalctl -t shoald` shows why it stopped."
+        } else {
+            "Check the URL, that shoald is running with that --http address, and the firewall. \
+             If the peer was removed, run `shoal login` with the current endpoints."
+        };
         // Token and TLS errors end with their own remedy.
         let own = fault
             .detail

@@ -4,7 +4,6 @@
 mod access;
 mod account_state;
 mod acl;
-mod admin_socket;
 mod alerts;
 mod audit;
 mod backup;
@@ -97,11 +96,10 @@ use super::common::problem::{self, Failure};
 use super::common::route::routes;
 
 pub use super::common::Api;
-pub use admin_socket::AdminSocket;
 pub use health::is_ready;
 pub use health_socket::HealthSocket;
 pub use oidc::renew_accounts;
-pub use server::{ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
+pub use server::{AdminSocket, ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
 pub use trust::plain_router;
 
 /// The default and maximum page size of a listing.

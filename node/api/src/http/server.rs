@@ -1,6 +1,7 @@
 //! The HTTP server: accepts connections within a budget, terminates TLS and shuts down gracefully.
 #![expect(clippy::disallowed_methods, reason = "the HTTP server is not simulated")]
 
+mod admin_socket;
 mod certificate;
 mod reject;
 
@@ -30,6 +31,7 @@ use tracing::{debug, warn};
 
 use crate::common::allowance::{Allowance, Holder};
 use crate::common::client::{Connection, network_of};
+pub use admin_socket::AdminSocket;
 pub use certificate::ServerCertificate;
 use reject::Overflow;
 
@@ -144,7 +146,7 @@ pub async fn serve_with(
             if may_warn(&mut last_warning) {
                 warn!(limit = connections_max, "too many HTTP connections; responding with 503");
             }
-            overflow.reject(stream, tls).await;
+            overflow.reject(negotiate(stream, tls, Some(error_format))).await;
             continue;
         };
         let router = router.clone();

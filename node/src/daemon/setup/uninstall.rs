@@ -45,7 +45,7 @@ pub(crate) fn run(flags: &ArgMatches) -> anyhow::Result<()> {
     let (config, sudo) = (&plan.config, machine.sudo());
     let scope = if machine.is_system { "" } else { " --user" };
     print_line(&format!(
-        "The peer is stopped. These remain, so `{sudo}shoald setup{scope}` brings it back:"
+        "The peer is stopped. These remain, so `{sudo}shoald setup{scope}` brings it back while it is a member:"
     ))?;
     let others = [&config.settings.data_dir, &machine.config_file, &machine.program];
     let log = Some(&machine.log_file).filter(|path| path.exists());

@@ -1,6 +1,8 @@
 //! Commands on a machine that setup made: they need no login, and its token ends with its removal.
 
+use std::io::{Read, Write};
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -48,10 +50,21 @@ fn a_witness_resets_the_password_and_diagnoses_a_lost_quorum() {
     first.request("POST /api/v1/invitation/accept", &accept.to_string());
     expect(witness.shoal("ls").env("SHOAL_ENDPOINT", first.http.to_string()), 2, "serves HTTPS");
 
+    let profile = format!(
+        "[default]\nendpoints = ['https://{}']\ntoken = 'revoked'\nca-cert = '~/ca.pem'",
+        first.http
+    );
+    first.write("ca.pem", &expect(&mut first.shoal("cluster ca"), 0, "BEGIN"));
+    first.write("config/shoal/profiles.toml", &profile);
+    expect(&mut first.shoal("ls"), 5, "shoal logout");
+    expect(&mut first.shoal("logout"), 0, "");
+
     first.kill();
+    expect(&mut first.shoal("doctor"), 6, "Start the peer");
     expect(&mut first.shoal("ls"), 6, "the peer is stopped");
     expect(&mut witness.shoal("doctor"), 8, "FAILURE  quorum");
     expect(&mut witness.shoal("cluster status"), 0, "cluster home");
+    expect(&mut witness.shoal("user invite admin"), 6, "quorum");
     witness.kill();
     expect(witness.shoald().arg("config"), 0, &long_path);
 }
@@ -85,6 +98,20 @@ fn removing_the_first_machine_revokes_its_token_unless_it_was_configured_by_hand
         assert_eq!(expect(&mut second.shoal("doctor"), 0, "").contains("admin-token"), is_by_hand);
         expect(&mut second.shoal("user invite admin"), 0, "invitation");
     }
+}
+
+#[test]
+fn the_socket_refuses_excess_connections() {
+    let home = founder();
+    let connect = || UnixStream::connect(home.path("data/shoal/admin.sock")).unwrap();
+    let idle: Vec<_> = std::iter::repeat_with(connect).take(128).collect();
+    let mut excess = connect();
+    excess.write_all(b"GET /readyz HTTP/1.0\r\n\r\n").unwrap();
+    let mut response = String::new();
+    excess.read_to_string(&mut response).unwrap();
+    assert!(response.contains("too many open connections"), "{response}");
+    drop(idle);
+    expect(&mut home.shoal("ls"), 0, "");
 }
 
 #[test]

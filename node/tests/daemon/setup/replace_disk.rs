@@ -130,14 +130,15 @@ fn reinstalled_machines_are_set_up_with_their_old_disks() {
     first.set_up(&["--cluster=home", "--blocks-dir=hdd"]);
     second.set_up(&["--join", &first.ticket(), "--blocks-dir=hdd"]);
     first.request("PUT /api/v1/objects/box/note", "kept");
-    let token = first.read("data/shoal/admin-token");
+    // The token in `admin-token` ends with the lost disk. Others stay valid.
+    let key = first.json("POST /api/v1/tokens", r#"{"user": "admin"}"#);
     let [(second, _), (first, cluster)] = [second, first].map(reinstall);
 
     first.assert_refused(&["--cluster=home", "--blocks-dir=hdd"], "shoald recover --from");
     let recover = ["recover", "--data-dir=data/shoal", "--blocks-dir=hdd", "--from=hdd", "--yes"];
     let output = shoald(&first.path(""), "true").args(recover).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    first.write("data/shoal/admin-token", &token);
+    first.write("data/shoal/admin-token", key["token"].as_str().unwrap());
     first.set_up(&["--blocks-dir=hdd"]);
     assert!(second.set_up(&["--join", &first.ticket(), "--blocks-dir=hdd"]).contains("adopts"));
     assert_eq!(second.read("data/shoal/cluster-id"), cluster);

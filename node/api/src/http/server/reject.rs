@@ -8,11 +8,10 @@ use axum::http::StatusCode;
 use protocol_api::Problem;
 use protocol_base::{Fault, Kind};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::{ErrorFormat, ServerCertificate, negotiate};
+use super::ErrorFormat;
 use crate::s3::error_document;
 
 /// How long a rejected connection stays open.
@@ -35,7 +34,10 @@ impl Overflow {
 
     /// Responds with 503 in the background. When full, closes the oldest connection first, so that
     /// idle clients cannot keep others waiting.
-    pub(super) async fn reject(&mut self, stream: TcpStream, tls: Option<ServerCertificate>) {
+    pub(super) async fn reject<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        &mut self,
+        stream: impl Future<Output = io::Result<S>> + Send + 'static,
+    ) {
         self.tasks.retain(|task| !task.is_finished());
         if self.tasks.len() >= self.capacity
             && let Some(mut oldest) = self.tasks.pop_front()
@@ -52,9 +54,7 @@ impl Overflow {
                 detail: "this peer has too many open connections; retry or use another peer".into(),
                 retry_after: Some(Duration::from_secs(1)),
             };
-            let response = async {
-                respond(negotiate(stream, tls, Some(format)).await?, &fault, format).await
-            };
+            let response = async { respond(stream.await?, &fault, format).await };
             // The client may be gone, which needs no handling.
             timeout(REJECTION_TIMEOUT, response).await.ok();
         }));
