@@ -3,7 +3,7 @@
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154
 
 first_pages=(s3-clients applications websites folders two-way-sync webdav accounts encryption erasure-coding)
-last_pages=(witness disks system-disk disaster-recovery outside-access leaving)
+last_pages=(witness disks system-disk outside-access leaving disaster-recovery)
 
 # Prints why a command cannot run here, if it cannot.
 obstacle() {
@@ -15,7 +15,7 @@ obstacle() {
         installation:*docker* | kubernetes:*) echo 'needs Docker or Kubernetes' ;;
         *'mount -t davfs '* | *'rclone mount '*) echo 'needs FUSE' ;;
         *'shoal oidc configure '*) echo 'needs a provider; see the oidc suite' ;;
-        off-site-copy:*@(restic |rclone |restored/)*) echo 'needs an SFTP server; the off-site suite runs it' ;;
+        off-site-copy:*@(restic |rclone |restored/)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
         *'shoal cluster replace '*) echo 'waits for new hardware' ;;
         *': mc '*) command -v mc >/dev/null || echo 'mc is not installed; the s3-applications suite runs it' ;;
     esac
@@ -95,7 +95,7 @@ prepare() {
             log_in 5 spare && stop 5 && cp -p /etc/shoal/encryption.key old.key && cp -p old.key new.key
             openssl rand -hex 32 >new.key
             ;;
-        off-site-copy:*fsck) cp new.key /etc/shoal/encryption.key && on 5 shoald setup ;;
+        off-site-copy:*fsck) on 5 shoald setup ;;
         friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && command="on 4 $command" ;;
         friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:photos/2024/oslo.jpg && command="on 4 $command" ;;
         search:*holiday*)
@@ -118,16 +118,17 @@ prepare() {
             command="HOME=$HOME/machine6 SHOAL_HTTP=127.0.0.6:4780 SHOAL_S3=off SHOAL_LISTEN=/ip4/127.0.0.6/tcp/0 $command"
             command="prints 'daemon started' ${command@Q}"
             ;;
-        installation:*recover) stop 5 ;;
+        installation:*recover) stop 5 && cp new.key /etc/shoal/encryption.key ;;
         networks:*setup*) machine=7 && command+=' --cluster office' ;;
         operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
+        leaving:*uninstall) machine=7 ;;
         witness:*setup*) machine=8 ;;
         disks:*) machine=2 ;;
         system-disk:*export*) stop 4 && rm -r restored ;;
         system-disk:*setup*) machine=9 ;;
-        disaster-recovery:*'recover --from'*) stop 9 && cp /mnt/offsite/metadata.backup . ;;
+        disaster-recovery:*'recover --from'*) stop 9 && stop 8 && stop 3 && stop 2 && stop 1 && cp /mnt/offsite/metadata.backup . ;;
     esac || return
     [[ $command != *TICKET* ]] || fill TICKET "$(on 1 shoal cluster invite)"
 }

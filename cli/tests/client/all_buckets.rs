@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use protocol_base::Prng;
 use serde_json::{Value, json};
@@ -53,6 +53,7 @@ fn buckets_with(keys: &[&'static str]) -> BTreeMap<&'static str, Bucket> {
 
 #[test]
 fn only_the_bucket_that_was_copied_changes_its_copy() {
+    let (mut overwrites, mut deletions, mut refusals) = (0, 0, 0);
     for seed in 0..6 {
         let (f, mut prng) = (Fixture::new(), Prng::new(seed));
         let mut cluster = buckets_with(&KEYS);
@@ -79,6 +80,7 @@ fn only_the_bucket_that_was_copied_changes_its_copy() {
                 drop(fs::remove_dir_all(f.path("cache-home")));
             }
             let is_trusted = !is_unreadable && prng.below(5) == 0;
+            let deletes = prng.below(4) != 0;
             let mut is_complete = true;
             for (source, bucket) in &cluster {
                 let copy = disk.entry(source).or_default();
@@ -86,11 +88,22 @@ fn only_the_bucket_that_was_copied_changes_its_copy() {
                 let is_accepted = copy.created == bucket.created || entries == 0 || is_trusted;
                 if !is_accepted || (is_unreadable && *source == name) {
                     is_complete = false;
-                } else {
-                    *copy = bucket.clone();
+                    refusals += usize::from(!is_accepted);
+                    continue;
                 }
+                for (key, old) in &copy.files {
+                    let new = bucket.files.get(key);
+                    overwrites += usize::from(new.is_some_and(|new| new != old));
+                    deletions += usize::from(deletes && new.is_none());
+                }
+                if deletes {
+                    copy.files.clear();
+                }
+                copy.files.extend(bucket.files.clone());
+                copy.created = bucket.created;
             }
-            let output = f.run(&[COPY, if is_trusted { " --trust-source" } else { "" }].concat());
+            let line = if deletes { COPY } else { COPY.trim_end_matches(" --delete") };
+            let output = f.run(&[line, if is_trusted { " --trust-source" } else { "" }].concat());
             assert_eq!(output.status.success(), is_complete, "{seed} {step} {output:?}");
             for (source, copy) in &disk {
                 for key in KEYS {
@@ -100,6 +113,7 @@ fn only_the_bucket_that_was_copied_changes_its_copy() {
             }
         }
     }
+    assert!(overwrites > 0 && deletions > 0 && refusals > 0, "{overwrites} {deletions} {refusals}");
 }
 
 #[test]
@@ -134,11 +148,26 @@ fn shares_and_pins_are_copied_and_outlast_their_sources() {
     let pin: Value = serde_json::from_str(&pin).unwrap();
     reply(&f, "content?", &json!({ "objects": [pin], "prefixes": [] }));
     assert_eq!(f.counts(COPY, 0), [4, 0, 0, 0, 0]);
+    f.objects(&[("one", b"new"), ("two", b"two")]);
+    f.peer.script("GET /api/v1/unreadable/", &[(403, &refused(403, "denied", "no").1)]);
+    assert_eq!(f.counts(&format!("{COPY} --exclude Trip"), 0), [1, 1, 0, 0, 0]);
     f.remote(&["one"]);
     serve(&f, &BTreeMap::new());
     reply(&f, "shared", &json!({ "shared": [crate::shared::share("9", "Trip", "p/")] }));
     assert_eq!(f.counts(COPY, 4), [0, 0, 1, 1, 0]);
     assert_eq!(f.read("usb/Shared with me/Trip/two"), "two");
-    assert_eq!(f.read("usb/Shared with me/memo"), "one");
+    assert_eq!(f.read("usb/Shared with me/memo"), "new");
     assert_eq!(f.read(&format!("usb/By CID/{cid}")), "pin");
+}
+
+#[test]
+fn a_file_without_a_recorded_time_gets_that_of_its_upload() {
+    for (metadata, time) in [(json!({}), 1_767_323_045), (json!({ "mtime": "1000" }), 1000)] {
+        let f = crate::preserve::fixture(2, &metadata);
+        serve(&f, &BTreeMap::new());
+        reply(&f, "buckets?", &json!({ "buckets": [summary("b", 0)] }));
+        reply(&f, "buckets/b", &summary("b", 0));
+        assert_eq!(f.counts(&format!("{COPY} --preserve"), 0), [1, 0, 0, 0, 0]);
+        assert_eq!(f.path("usb/b/p/f").metadata().unwrap().mtime(), time);
+    }
 }

@@ -9,7 +9,7 @@ use crate::fake::object;
 use crate::folders::Fixture;
 
 /// Returns a peer at a feature level that lists `b/p/f` with this user metadata.
-fn fixture(level: u32, metadata: &Value) -> Fixture {
+pub(crate) fn fixture(level: u32, metadata: &Value) -> Fixture {
     let f = Fixture::new();
     let settings = json!({
         "replicas": 1, "grace_ms": 0, "gc_paused": false, "recoveries": 0, "members": [],

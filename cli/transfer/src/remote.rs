@@ -100,6 +100,10 @@ impl Folder {
         Ok(Self::bound(share))
     }
 
+    pub fn is_shared_file(&self) -> bool {
+        self.share.is_some() && !self.location.prefix.ends_with('/')
+    }
+
     pub fn share(&self) -> Option<&ShareBinding> {
         self.share.as_deref()
     }

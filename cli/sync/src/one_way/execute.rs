@@ -122,7 +122,10 @@ impl<T: Transport> Execution<'_, T> {
 
     async fn inspect(&self, state: &mut SyncState<'_>, indexes: &[usize]) -> Result<(), Fault> {
         let mut lost = BTreeMap::new();
-        if let Some(source) = self.lineage.remote_source() {
+        // The check lists the folder, which the recipient of a single file may not do. No other
+        // local file is overwritten then, and a failed download leaves the old copy.
+        if let Some(source) = self.lineage.remote_source().filter(|it| !it.folder.is_shared_file())
+        {
             let pass = self.options.pass.filter(|it| it.scope.is_some() && state.destroys_early());
             let in_other_passes = pass.map(|pass| pass.queue.backlog().oldest_paths());
             let mut keys: Vec<&str> =

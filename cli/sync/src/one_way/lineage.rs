@@ -50,7 +50,8 @@ pub(crate) struct Lineage<'a> {
     pub(crate) required_identity: Option<&'a str>,
     /// False for a command that has no `--trust-source` and overwrites only with `--force`.
     pub(crate) checks_source: bool,
-    stale_reads_before: u64,
+    /// The count of reads without a quorum, taken before the source was listed.
+    pub(crate) stale_reads_before: u64,
     is_accepted: Cell<bool>,
     has_warned: Cell<bool>,
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-use rustix::fs::{Timespec, Timestamps, UTIME_OMIT, XattrFlags};
+use rustix::fs::{Timespec, Timestamps, UTIME_NOW, XattrFlags};
 
 use super::files::open_regular;
 
@@ -25,7 +25,8 @@ pub fn set_mode(file: &File, mode: u32) -> io::Result<()> {
 pub fn set_modified(file: &File, time: (i64, i64)) -> io::Result<()> {
     let (tv_sec, tv_nsec) = time;
     let times = Timestamps {
-        last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
+        // Drivers on libfuse 2, such as exfat-fuse, ignore a request that omits one of the times.
+        last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_NOW },
         last_modification: Timespec { tv_sec, tv_nsec },
     };
     Ok(rustix::fs::futimens(file, &times)?)

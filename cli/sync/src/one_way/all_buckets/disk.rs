@@ -1,6 +1,6 @@
 //! Adapts names and attributes to a file system that cannot store them all, such as exFAT.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
@@ -57,14 +57,22 @@ impl DiskLimits {
         Folding { case: self.ignores_case, unicode: cfg!(target_os = "macos") }.fold(path)
     }
 
-    /// Returns a path for `key` that the disk accepts and that is not in `taken`, and adds it there.
-    pub(super) fn local_path(self, key: &str, taken: &mut BTreeSet<String>) -> String {
-        let mut path = key.split('/').map(|name| self.escape(name)).collect::<Vec<_>>().join("/");
-        while !path.ends_with('/') && !taken.insert(self.fold(&path)) {
-            let dot = path.rfind('.').filter(|dot| !path[*dot..].contains('/'));
-            let suffix = format!("~{:08x}", u32::from_be_bytes(short_hash(key)));
-            path.insert_str(dot.unwrap_or(path.len()), &suffix);
+    /// Returns a path for `key` that the disk accepts and that no other file or folder has.
+    /// `taken` maps each folded path to the key or folder that it was given to.
+    pub(super) fn local_path(self, key: &str, taken: &mut BTreeMap<String, String>) -> String {
+        let (mut path, mut original) = (String::new(), String::new());
+        for name in key.split('/') {
+            original.push_str(name);
+            path.push_str(&self.escape(name));
+            while *taken.entry(self.fold(&path)).or_insert_with(|| original.clone()) != original {
+                let dot = path.rfind('.').filter(|dot| !path[*dot..].contains('/'));
+                let suffix = format!("~{:08x}", u32::from_be_bytes(short_hash(&original)));
+                path.insert_str(dot.unwrap_or(path.len()), &suffix);
+            }
+            original.push('/');
+            path.push('/');
         }
+        path.pop();
         path
     }
 
@@ -86,7 +94,7 @@ impl DiskLimits {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
     use cli_base::platform::names::{System, check_path};
 
@@ -96,12 +104,16 @@ mod tests {
     fn every_key_gets_its_own_valid_name_on_exfat() {
         let exfat =
             DiskLimits { ignores_case: true, has_windows_names: true, ..DiskLimits::default() };
-        let (mut taken, mut paths) = (BTreeSet::new(), BTreeSet::new());
+        let (mut taken, mut paths) = (BTreeMap::new(), BTreeSet::new());
         for key in ["A.txt", "a.txt", "a%3Ab", "a:b", "etc./é?", "etc./É?", "../x", "x ", "\n"] {
             let path = exfat.local_path(key, &mut taken);
             assert_eq!(check_path(System::Windows, &path), Ok(()), "{path}");
             assert!(paths.insert(path.to_lowercase()), "{path}");
-            assert_eq!(DiskLimits::default().local_path(key, &mut BTreeSet::new()), key);
+            assert_eq!(DiskLimits::default().local_path(key, &mut BTreeMap::new()), key);
         }
+        assert_eq!(exfat.local_path("D/x", &mut taken), "D/x");
+        let folder = exfat.local_path("d/", &mut taken);
+        assert!(folder.starts_with("d~"), "{folder}");
+        assert_eq!(exfat.local_path("d/y", &mut taken), format!("{folder}y"));
     }
 }

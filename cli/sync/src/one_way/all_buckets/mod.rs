@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+use chrono::DateTime;
 use cli_base::failure::io_fault;
 use cli_base::platform;
-use cli_base::target::BucketPrefix;
+use cli_base::target::{BucketPrefix, Name};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::origin::Origin;
@@ -93,7 +94,7 @@ impl AllBuckets<'_> {
 
     async fn sources(self, limits: DiskLimits) -> Result<Vec<Source>, Fault> {
         let filter = self.options.filter;
-        let (mut sources, mut managed, mut taken) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut sources, mut managed, mut taken) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
         let request = ApiRequest::get("buckets", "list buckets");
         let mut pages = Pages::new(self.endpoints, request, None, None);
         while let Some(page) = pages.next::<Buckets>().await? {
@@ -170,12 +171,10 @@ impl AllBuckets<'_> {
         let filter = &options.filter.below(&source.directory).excluding_state(directory);
         let delete = options.delete && source.file.is_none();
         let options = SyncOptions { filter, delete, ..options };
-        let sync = SyncContext { endpoints, directory, folder: &source.folder, preserve, options };
-        let mut lineage = pull::lineage(sync);
-        lineage.required_identity = Some(&source.identity);
+        let stale_reads_before = endpoints.stale_reads();
 
         let (mut files, mut keys, mut taken) =
-            (RemoteFiles::new(), BTreeMap::new(), BTreeSet::new());
+            (RemoteFiles::new(), BTreeMap::new(), BTreeMap::new());
         for (key, mut file) in self.list(source).await? {
             let path = manifest.limits.local_path(source.file.as_ref().unwrap_or(&key), &mut taken);
             if filter.excludes_key(&path) {
@@ -199,23 +198,36 @@ impl AllBuckets<'_> {
         }
         options.report.enter(&source.directory);
         let folder = &source.folder.clone().with_aliases(keys);
-        pull::run_listed(SyncContext { folder, ..sync }, &lineage, files).await.map(drop)
+        let sync = SyncContext { endpoints, directory, folder, preserve, options };
+        let mut lineage = pull::lineage(sync);
+        lineage.required_identity = Some(&source.identity);
+        lineage.stale_reads_before = stale_reads_before;
+        pull::run_listed(sync, &lineage, files).await.map(drop)
     }
 
     async fn list(self, source: &Source) -> Result<RemoteFiles, Fault> {
+        let Self { endpoints, preserve, .. } = self;
+        let describe = |name: Name, mut object: Object| {
+            let mut file = RemoteFile::of(&name, &object)?;
+            file.customer_key = object.status.customer_key;
+            if preserve {
+                // The time of the upload is the best date for a file that recorded none.
+                if let Ok(uploaded) = DateTime::parse_from_rfc3339(&object.modified) {
+                    let mtime = object.metadata.entry("mtime".to_owned());
+                    mtime.or_insert_with(|| uploaded.timestamp().to_string());
+                }
+                file.attributes = FileAttributes::parse(&object.metadata).map_err(Box::new);
+            }
+            Ok::<_, Fault>(file)
+        };
         if source.file.is_none() {
-            let files =
-                source.folder.list(self.endpoints, &Filter::default(), self.preserve).await?;
+            let everything = &Filter::default();
+            let files = source.folder.list_as(endpoints, everything, preserve, describe).await?;
             return Ok(files.unwrap_or_default());
         }
         let name = source.folder.listed_name("");
-        let object: Object = ApiRequest::object_metadata(&name, None).send(self.endpoints).await?;
-        let mut file = RemoteFile::of(&name, &object)?;
-        file.customer_key = object.status.customer_key;
-        if self.preserve {
-            file.attributes = FileAttributes::parse(&object.metadata).map_err(Box::new);
-        }
-        Ok(RemoteFiles::from([(String::new(), file)]))
+        let object = ApiRequest::object_metadata(&name, None).send(endpoints).await?;
+        Ok(RemoteFiles::from([(String::new(), describe(name, object)?)]))
     }
 
     async fn copy_pins(self) -> Result<(), Fault> {

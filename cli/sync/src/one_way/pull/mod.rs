@@ -65,7 +65,7 @@ pub(crate) async fn run(sync: SyncContext<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Syncs the objects of a listing that was made after `lineage`, and returns the writable ones.
+/// Syncs the objects of a listing, and returns the writable ones.
 pub(super) async fn run_listed(
     sync: SyncContext<'_>,
     lineage: &Lineage<'_>,
