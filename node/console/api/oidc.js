@@ -41,17 +41,17 @@ export async function signInWithProvider(offer) {
  * @param {{ link?: boolean }} body
  */
 export async function startSignIn(next, body = {}) {
-  /** @type {{ url: string, fallback_url?: string | null }} */
-  const { url, fallback_url } = await request("POST", apiUrl(["oidc", "start"]), { body });
+  /** @type {{ url: string, fallback_urls?: string[] }} */
+  const { url, fallback_urls = [] } = await request("POST", apiUrl(["oidc", "start"]), { body });
   store(RETURN_KEY, next);
-  store(FALLBACK_KEY, fallback_url ?? "");
+  store(FALLBACK_KEY, fallback_urls.join(" "));
   return url;
 }
 
-/** Returns, only once, the provider's page for this sign-in without the optional scopes. */
+/** Returns the provider's next page for this sign-in with fewer scopes, or "" if none is left. */
 export function takeFallbackUrl() {
-  const url = readStored(FALLBACK_KEY);
-  store(FALLBACK_KEY, "");
+  const [url = "", ...rest] = readStored(FALLBACK_KEY).split(" ");
+  store(FALLBACK_KEY, rest.join(" "));
   return url;
 }
 
@@ -63,6 +63,7 @@ export async function finishSignIn(body) {
   await request("POST", apiUrl(["oidc", "finish"]), { body });
   const next = readStored(RETURN_KEY);
   store(RETURN_KEY, "");
+  store(FALLBACK_KEY, "");
   return /^#\/(?!oidc)/.test(next) ? next : "#/files";
 }
 

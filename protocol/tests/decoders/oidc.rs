@@ -78,6 +78,15 @@ fn a_flow_resumes_only_with_its_own_cookie_and_in_time() {
 }
 
 #[test]
+fn a_refresh_token_has_its_stated_expiry() {
+    for (seconds, expires) in [(0, None), (61, Some(NOW.after_millis(60_000)))] {
+        let body = json!({ "id_token": "i", "refresh_token": "r", "refresh_expires_in": seconds });
+        let tokens = ProviderTokens::parse(200, body.to_string().as_bytes(), NOW).unwrap();
+        assert_eq!(tokens.refresh_token.unwrap().expires, expires);
+    }
+}
+
+#[test]
 fn only_an_error_about_the_grant_is_a_refusal() {
     for (status, body, is_refusal) in [
         (400, r#"{"error":"invalid_grant"}"#, true),
@@ -89,7 +98,7 @@ fn only_an_error_about_the_grant_is_a_refusal() {
         (400, "", false),
         (200, "{}", false),
     ] {
-        let error = ProviderTokens::parse(status, body.as_bytes()).unwrap_err();
+        let error = ProviderTokens::parse(status, body.as_bytes(), NOW).unwrap_err();
         assert_eq!(error == TokenError::Refused, is_refusal, "{status} {body}");
     }
 }

@@ -14,6 +14,7 @@ export async function withProvider(use) {
   const issuer = `http://127.0.0.1:${server.address().port}`;
   const provider = { issuer, person: {} };
   let nonce;
+  let scope;
 
   const documents = {
     "/.well-known/openid-configuration": () => ({
@@ -21,7 +22,7 @@ export async function withProvider(use) {
       authorization_endpoint: `${issuer}/authorize`,
       token_endpoint: `${issuer}/token`,
       jwks_uri: `${issuer}/keys`,
-      scopes_supported: ["openid", "offline_access"],
+      scopes_supported: ["openid", "groups", "offline_access"],
     }),
     "/keys": () => ({ keys: [publicKey.export({ format: "jwk" })] }),
     "/token"() {
@@ -34,11 +35,15 @@ export async function withProvider(use) {
   };
   server.on("request", (request, response) => {
     const { pathname, searchParams } = new URL(request.url, issuer);
+    // The provider advertises two scopes, but rejects one here and the other on its page.
+    if (pathname === "/token" && scope.includes("offline_access")) {
+      return response.writeHead(400).end(JSON.stringify({ error: "not_allowed" }));
+    }
     if (pathname !== "/authorize") return response.end(JSON.stringify(documents[pathname]?.()));
     nonce = searchParams.get("nonce");
     const back = `${searchParams.get("redirect_uri")}?state=${searchParams.get("state")}`;
-    // The provider advertises this scope, but does not allow it to this client.
-    if (searchParams.get("scope").includes("offline_access")) {
+    scope = searchParams.get("scope");
+    if (scope.includes("groups")) {
       return response.writeHead(302, { Location: `${back}&error=invalid_scope` }).end();
     }
     response.setHeader("Content-Type", "text/html");

@@ -31,6 +31,12 @@ test("an administrator sets up a provider, a new user signs in and another links
   await expect(ui.region("Provider")).toContainText(/5(\.0)?\sGiB/);
 
   const { page } = visitor;
+  // The provider rejects offline access only after its page, so the console returns there.
+  async function allow() {
+    await visitor.link("Allow").click();
+    await expect(page).toHaveURL(/scope=openid%20profile%20email&/);
+    await visitor.link("Allow").click();
+  }
   provider.person = { sub: "1", preferred_username: "ann", groups: ["/Staff"] };
   await visitor.open("files");
   await expect(visitor.button("Sign in with Acme")).toBeVisible();
@@ -39,20 +45,19 @@ test("an administrator sets up a provider, a new user signs in and another links
   await visitor.link("Deny").click();
   await expect(page.getByRole("alert")).toContainText("cancelled");
   await visitor.expectAccessible();
-  await visitor.link("Go to sign-in").click();
-  await visitor.click("Sign in with Acme");
+  await visitor.link("Try again with fewer permissions").click();
   await visitor.link("Allow").click();
   await expect(page.getByRole("alert")).toContainText("not in the group");
   provider.person.groups = ["Staff"];
   await visitor.link("Go to sign-in").click();
   await visitor.click("Sign in with Acme");
-  await visitor.link("Allow").click();
+  await allow();
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("My files");
   expect(new URL(page.url()).search).toBe("");
   expect((await cluster.api("GET", "users/ann")).groups).toEqual(["team"]);
   await ui.page.reload();
   await expect(ui.region("Last refusal")).toContainText("/Staff");
-  await expect(ui.page.getByText("ann: no refresh token")).toBeVisible();
+  await expect(ui.page.getByText("ann: no valid refresh token")).toBeVisible();
   await ui.inspect("single-sign-on");
 
   await page.request.delete(`${cluster.url}/api/v1/session`, { headers: { "X-Shoal-CSRF": "1" } });
@@ -71,7 +76,7 @@ test("an administrator sets up a provider, a new user signs in and another links
   await visitor.submit("Continue", { "Current password": "wrong" });
   await expect(page.getByRole("dialog").getByRole("alert")).toContainText("wrong");
   await visitor.submit("Continue", { "Current password": "correct horse" });
-  await visitor.link("Allow").click();
+  await allow();
   await expect(visitor.region("Single sign-on")).toContainText(provider.issuer);
   await expect(visitor.button("Set password")).toBeHidden();
   await page.goto("about:blank");

@@ -232,6 +232,14 @@ def main(suite: Suite) -> None:
     check_renewals(cluster, provider, browser, suite.options.measure)
     print("ok: the account follows the provider, and survives a wrong client secret")
 
+    earlier = provider.issuer
+    provider.issuer += "/"
+    provider.rotate_key()
+    cluster.shoal("oidc", "configure", "--issuer", provider.issuer, "--client-secret-file", "client-secret")
+    cluster.shoal("oidc", "relink", "--issuer", earlier)
+    sign_in(cluster, provider, ["team"])
+    print("ok: the account moves to a new issuer")
+
     provider.server.kill()
     renew_until(cluster, "oidc/provider", "discovery document")
     assert "the last renewal failed" in cluster.shoal("doctor", "--json", status=None)

@@ -3,7 +3,7 @@
 import { finishSignIn, startSignIn, takeFallbackUrl } from "../../api/oidc.js";
 import { currentSession } from "../../api/session.js";
 import { asSentence, errorText } from "../../lib/format.js";
-import { html } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
 import { notice, waiting } from "../../ui/elements.js";
 
@@ -37,12 +37,6 @@ async function proceed(next) {
     location.replace(next && !currentSession() ? await startSignIn(next) : "#/files");
     return;
   }
-  // A provider may advertise a scope that it does not allow this client.
-  const fallbackUrl = takeFallbackUrl();
-  if (fallbackUrl && response.get("error") === "invalid_scope") {
-    location.replace(fallbackUrl);
-    return;
-  }
   const code = response.get("code");
   if (!code) throw new Error(refusal(response.get("error") ?? ""));
   history.replaceState(null, "", await finishSignIn({ code, state: response.get("state") ?? "" }));
@@ -53,7 +47,18 @@ async function proceed(next) {
 /** @type {import("../../lib/routes.js").Page} */
 export function callbackPage(params) {
   let failure = "";
+  // A provider may advertise a scope that it does not allow this client or this person.
+  const errorCode = providerResponse?.get("error");
+  let fallbackUrl = "";
   proceed(params.get("next")).catch((error) => {
+    if (errorCode || errorText(error).startsWith("the provider gave no token")) {
+      fallbackUrl = takeFallbackUrl();
+    }
+    // Someone who may have cancelled decides whether to try again.
+    if (fallbackUrl && errorCode !== "access_denied") {
+      location.replace(fallbackUrl);
+      return;
+    }
     failure = asSentence(errorText(error));
     redraw();
   });
@@ -61,6 +66,7 @@ export function callbackPage(params) {
   const failed = () =>
     html`<h1>Single sign-on failed</h1>
       ${notice("bad", failure)}
+      ${fallbackUrl ? html`<a href=${fallbackUrl}>Try again with fewer permissions</a>` : nothing}
       <a href="#/files">${currentSession() ? "Go to files" : "Go to sign-in"}</a>`;
   const pending = () =>
     html`<h1>Signing in</h1>

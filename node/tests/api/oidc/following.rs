@@ -39,6 +39,16 @@ async fn a_rotating_token_survives_failures_and_only_a_refusal_disables() {
     whoami().expect(200).await;
     assert_eq!(office.read("users/ann").await["groups"], json!([]));
     assert_eq!(office.read("oidc/provider").await["warnings"], json!([]));
+
+    // A lost response explains the next refusal, so only the browser must sign in again.
+    let create = browser(&office.daemon, session.cookie(), "POST tokens").json(&json!({}));
+    let device = create.expect(201).await.text("token");
+    provider().refresh_error = Some((504, ""));
+    office.renew_until("users/ann/oidc", "HTTP 504").await;
+    provider().refresh_error = Some((400, r#"{"error":"invalid_grant"}"#));
+    office.renew_until("oidc/provider", "ann: no valid refresh token").await;
+    whoami().expect(401).await;
+    office.daemon.guest("GET /api/v1/whoami").bearer_auth(device).expect(200).await;
 }
 
 #[tokio::test]

@@ -48,19 +48,20 @@ impl Discovery {
         Ok(found)
     }
 
-    /// Returns the configured scopes, and those that the provider advertises for groups and for
-    /// refresh tokens, if the cluster needs them.
+    /// Returns the lists of scopes to try, in order. The first adds the advertised scopes for groups
+    /// and refresh tokens, if the cluster needs them. The last has only the configured scopes.
     #[must_use]
-    pub fn scopes(&self, provider: &OidcProvider, can_renew: bool) -> String {
-        let mut scopes: Vec<&str> = provider.scopes.split(' ').collect();
+    pub fn scope_choices(&self, provider: &OidcProvider, can_renew: bool) -> Vec<String> {
+        let mut choices = vec![provider.scopes.clone()];
         let uses_groups = provider.relevant_groups().next().is_some();
         for (scope, is_needed) in [("groups", uses_groups), ("offline_access", can_renew)] {
             let is_advertised = self.scopes_supported.iter().flatten().any(|it| it == scope);
-            if is_needed && is_advertised && !scopes.contains(&scope) {
-                scopes.push(scope);
+            if is_needed && is_advertised && !provider.scopes.split(' ').any(|it| it == scope) {
+                choices =
+                    choices.into_iter().flat_map(|it| [format!("{it} {scope}"), it]).collect();
             }
         }
-        scopes.join(" ")
+        choices
     }
 
     /// Returns whether the client secret goes in the request's body instead of its header.

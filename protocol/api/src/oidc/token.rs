@@ -2,13 +2,18 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::accounts::oidc::{OidcProvider, RefreshToken};
+use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::metadata::accounts::oidc::{
+    OidcProvider, REFRESH_TOKEN_BYTES_MAX, RefreshToken,
+};
 use serde_json::Value;
 
 use super::discovery::Discovery;
 use super::flow::{encode_form, escape};
 use crate::SecretText;
+
+/// After an error that starts with this, the console retries a sign-in with fewer scopes.
+const NO_TOKEN: &str = "the provider gave no token";
 
 /// Error codes about the person or their grant. `invalid_code` is Glewlwyd's.
 const GRANT_ERRORS: [&str; 3] = ["invalid_grant", "access_denied", "invalid_code"];
@@ -37,7 +42,7 @@ impl TokenRequest {
         Self::new(
             provider,
             discovery,
-            vec![("grant_type", "refresh_token"), ("refresh_token", &token.0)],
+            vec![("grant_type", "refresh_token"), ("refresh_token", &token.secret)],
         )
     }
 
@@ -82,6 +87,8 @@ pub enum TokenError {
     Unexplained,
     /// The response says nothing about the person.
     Failed(Fault),
+    /// No response arrived, so the provider may have acted on the request.
+    Unanswered(Fault),
 }
 
 impl From<TokenError> for Fault {
@@ -89,22 +96,32 @@ impl From<TokenError> for Fault {
         let advice = match error {
             TokenError::Refused => "the code may be used or expired, so start again",
             TokenError::Unexplained => "it gave no reason, so an administrator must check its log",
-            TokenError::Failed(fault) => return fault,
+            TokenError::Failed(fault) | TokenError::Unanswered(fault) => return fault,
         };
-        Self::new(Kind::Denied, format!("the provider refused to issue a token; {advice}"))
+        Self::new(Kind::Denied, format!("{NO_TOKEN}; {advice}"))
     }
 }
 
 impl ProviderTokens {
-    /// Parses a response with the HTTP status `status`.
-    pub fn parse(status: u16, body: &[u8]) -> Result<Self, TokenError> {
+    /// Parses a response with the HTTP status `status`, to a request from the time `sent`.
+    pub fn parse(status: u16, body: &[u8], sent: WallTime) -> Result<Self, TokenError> {
         let response: Value = serde_json::from_slice(body).unwrap_or_default();
         let text =
             |name: &str| response[name].as_str().filter(|it| !it.is_empty()).map(str::to_owned);
+        // Zero means no expiry. The provider may have rounded the last second up.
+        let expires = ["refresh_expires_in", "refresh_token_expires_in"]
+            .into_iter()
+            .find_map(|name| response[name].as_u64()?.checked_sub(1))
+            .map(|seconds| sent.after_millis(seconds.saturating_mul(1000)));
+        // An oversized token stays too long to be stored, but its command must fit in the log.
+        let refresh_token = text("refresh_token").map(|mut secret| {
+            secret.truncate(secret.floor_char_boundary(2 * REFRESH_TOKEN_BYTES_MAX));
+            RefreshToken { secret, expires }
+        });
         let tokens = Self {
             id_token: text("id_token").map(SecretText),
             access_token: text("access_token").map(SecretText),
-            refresh_token: text("refresh_token").map(RefreshToken),
+            refresh_token,
         };
         let code = response["error"].as_str().unwrap_or_default();
         let (kind, advice) = match status {
@@ -119,7 +136,8 @@ impl ProviderTokens {
             400 | 403 => (Kind::Denied, "sign in again, or check the provider's log"),
             _ => (Kind::Unavailable, "try again later"),
         };
-        let detail = format!("the provider gave no token (HTTP {status}); {advice}");
-        Err(TokenError::Failed(Fault::new(kind, detail)))
+        let fault = Fault::new(kind, format!("{NO_TOKEN} (HTTP {status}); {advice}"));
+        // A proxy in front of the provider reports a lost response with 504.
+        Err(if status == 504 { TokenError::Unanswered(fault) } else { TokenError::Failed(fault) })
     }
 }

@@ -30,9 +30,9 @@ pub struct StartOidc {
 pub struct OidcRedirect {
     /// The provider's page, which the browser opens next.
     pub url: String,
-    /// The page to open if the provider responds with `invalid_scope`. It requests only the
-    /// configured scopes. Null if `url` does too.
-    pub fallback_url: Option<String>,
+    /// The pages to try in turn if the provider rejects the sign-in. They omit optional scopes.
+    #[serde(default)]
+    pub fallback_urls: Vec<String>,
 }
 
 /// Body of `POST oidc/finish`: the parameters with which the provider sent the browser back.

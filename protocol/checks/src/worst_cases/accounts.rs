@@ -137,7 +137,7 @@ fn single_sign_on(world: &mut World, session: u64) {
         secret_hash: hash(world.index),
         client: label(),
     };
-    let token = || Some(RefreshToken("0".repeat(REFRESH_TOKEN_BYTES_MAX)));
+    let token = || Some(RefreshToken::new("0".repeat(REFRESH_TOKEN_BYTES_MAX)));
     let details = || ClaimDetails { display_name: label(), ..ClaimDetails::default() };
     let link = sign_in(world, 0, Some(session));
     world.measure(Actor::System, [oidc(OidcOp::SignIn(Box::new(link.clone())))]);

@@ -1,7 +1,9 @@
 //! Tests of the single sign-on commands of feature level 5.
 
+use protocol_metadata::metadata::Outcome;
 use protocol_metadata::metadata::accounts::oidc::{
-    self, ClaimDetails, GroupsClaim, OidcAdmission, RefreshToken, RenewalResult, Verdict,
+    self, ClaimDetails, GroupsClaim, OidcAdmission, REFRESH_TOKEN_BYTES_MAX, RefreshToken,
+    RenewalResult, Verdict,
 };
 use protocol_metadata::metadata::accounts::{AccountOp, AccountState, DisabledBy};
 use protocol_metadata::metadata::rescue::omit_secrets;
@@ -9,7 +11,7 @@ use protocol_metadata::metadata::rescue::omit_secrets;
 use super::*;
 
 fn secret(number: u64) -> Option<RefreshToken> {
-    Some(RefreshToken(format!("refresh-{number}")))
+    Some(RefreshToken::new(format!("refresh-{number}")))
 }
 
 fn admit(cluster: &Cluster, mut sign_in: OidcSignIn) -> Op {
@@ -39,7 +41,11 @@ fn start(cluster: &mut Cluster, at_ms: u64) -> Result<u64, Refusal> {
 }
 
 fn finish(lease: u64, verdict: Verdict) -> Op {
-    let result = RenewalResult { user: name("cy"), lease, refresh_token: secret(lease), verdict };
+    finish_with(lease, secret(lease), verdict)
+}
+
+fn finish_with(lease: u64, refresh_token: Option<RefreshToken>, verdict: Verdict) -> Op {
+    let result = RenewalResult { user: name("cy"), lease, refresh_token, verdict };
     op(OidcOp::FinishRenewal(Box::new(result)))
 }
 
@@ -77,9 +83,43 @@ fn the_account_follows_each_verdict_but_not_against_an_administrator() {
     let lease = start(&mut cluster, 120_000).unwrap();
     cluster.apply(Actor::System, finish(lease, confirmed(GroupsClaim::Present))).unwrap();
     assert_eq!(state(&cluster), AccountState::Disabled(DisabledBy::Admin));
+    assert_eq!(cluster.apply(Actor::System, admit(&cluster, staff())), Ok(Outcome::Done));
+    assert_eq!(oidc::query::refresh_token(&cluster.state, &name("cy")), Ok(secret(0)));
 
     let rows = omit_secrets(cluster.state.into_iter().collect()).unwrap();
     assert!(rows.iter().all(|(_, row)| !String::from_utf8_lossy(row).contains("refresh-")));
+}
+
+#[test]
+fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
+    let renewed = |token| Some((token, confirmed(GroupsClaim::Present)));
+    let expiring = |at_ms| {
+        let expires = Some(WallTime::from_unix_millis(at_ms));
+        renewed(Some(RefreshToken { secret: "next".to_owned(), expires }))
+    };
+    let oversized = Some(RefreshToken::new("x".repeat(REFRESH_TOKEN_BYTES_MAX + 1)));
+    let timeout = || Some((None, Verdict::Unanswered("timeout".to_owned())));
+    // Renewals are two minutes apart. `None` is one whose peer crashed.
+    for (case, results, stays_active) in [
+        ("expired", vec![expiring(120_000)], true),
+        ("not yet expired", vec![expiring(120_001)], false),
+        ("sliding expiry", vec![expiring(1), renewed(None)], false),
+        ("oversized", vec![renewed(oversized)], true),
+        ("crash", vec![renewed(secret(1)), None], true),
+        ("timeout", vec![renewed(secret(1)), timeout()], true),
+        ("no rotation", vec![renewed(secret(0)), None, timeout()], false),
+        ("recovered", vec![renewed(secret(1)), None, renewed(secret(2))], false),
+    ] {
+        let mut cluster = cluster();
+        for (result, round) in results.into_iter().chain([Some((None, Verdict::Refused))]).zip(0..)
+        {
+            let lease = start(&mut cluster, round * 120_000).unwrap();
+            if let Some((token, verdict)) = result {
+                cluster.apply(Actor::System, finish_with(lease, token, verdict)).unwrap();
+            }
+        }
+        assert_eq!(state(&cluster) == AccountState::Active, stays_active, "{case}");
+    }
 }
 
 #[test]
@@ -121,6 +161,7 @@ fn encodings_are_unchanged() {
         op(OidcOp::StartRenewal { user: name("cy"), version: 1, revision: 2 }),
         finish(lease, confirmed(GroupsClaim::Withheld)),
         finish(lease, Verdict::Failed("down".to_owned())),
+        finish(lease, Verdict::Unanswered("timeout".to_owned())),
         op(OidcOp::Relink { user: name("cy"), from: Some(name("dee")) }),
         op(OidcOp::SetDefaultQuota(Some(500))),
     ] {

@@ -57,6 +57,7 @@ impl ProviderClient {
 
     pub(super) async fn request_tokens(
         &self,
+        api: &Api,
         discovery: &Discovery,
         exchange: TokenRequest,
     ) -> Result<ProviderTokens, TokenError> {
@@ -68,10 +69,11 @@ impl ProviderClient {
         if let Some(SecretText(value)) = exchange.authorization {
             request = request.header(header::AUTHORIZATION, value);
         }
+        let sent = api.node.env().wall();
         let (status, body) = send(request)
             .await
-            .map_err(|reason| TokenError::Failed(failed("token endpoint", &reason)))?;
-        ProviderTokens::parse(status, &body)
+            .map_err(|reason| TokenError::Unanswered(failed("token endpoint", &reason)))?;
+        ProviderTokens::parse(status, &body, sent)
     }
 }
 

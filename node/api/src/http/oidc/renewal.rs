@@ -29,6 +29,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause before a result is proposed again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long one result is proposed. The next round of renewals waits for it.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 /// Renewals that wait for the provider at once.
 const RENEWALS_MAX: usize = 8;
 
@@ -97,22 +100,31 @@ async fn renew(
         Ok(round) => round.ask(api, renewal, &account.subject, &token).await,
         Err(fault) => (None, Err(fault.clone())),
     };
-    if let (Err(fault), None) = (&verdict, &renewal.error) {
-        warn!(%user, "cannot renew a single sign-on account: {fault}");
-    }
     let verdict = verdict.unwrap_or_else(|fault| Verdict::Failed(fault.detail));
+    if let (Verdict::Failed(reason) | Verdict::Unanswered(reason), None) =
+        (&verdict, &renewal.error)
+    {
+        warn!(%user, "cannot renew a single sign-on account: {reason}");
+    }
     let finish =
         OidcOp::FinishRenewal(Box::new(RenewalResult { user, lease, refresh_token, verdict }));
-    // Only this task knows the next token, so it outwaits a loss of the quorum.
+    // Only this task knows the next token, so it outwaits a short loss of the quorum.
     let request = new_request(env);
-    loop {
-        match commit(request, finish.clone()).await {
-            Err(fault) if fault.kind != Kind::Invalid && !api.is_stopping() => {
-                env.sleep_until(env.now().after(RETRY_INTERVAL)).await
+    let deadline = env.now().after(COMMIT_TIMEOUT);
+    while let Err(fault) = commit(request, finish.clone()).await {
+        match fault.kind {
+            // A sign-in or another peer has ended the lease.
+            Kind::Invalid => return Err(fault),
+            Kind::Unavailable | Kind::Busy if env.now() < deadline && !api.is_stopping() => {
+                env.sleep_until(env.now().after(RETRY_INTERVAL)).await;
             }
-            result => return result.map(drop),
+            _ => {
+                warn!(user = %renewal.user, "cannot store a single sign-on renewal: {fault}");
+                break;
+            }
         }
     }
+    Ok(())
 }
 
 /// What the renewals that are due together share.
@@ -141,7 +153,7 @@ impl Round {
         token: &RefreshToken,
     ) -> (Option<RefreshToken>, Result<Verdict, Fault>) {
         let request = TokenRequest::refresh(&self.provider, &self.discovery, token);
-        match self.client.request_tokens(&self.discovery, request).await {
+        match self.client.request_tokens(api, &self.discovery, request).await {
             Ok(tokens) => (tokens.refresh_token.clone(), self.verify(api, subject, &tokens).await),
             Err(TokenError::Refused) => (None, Ok(Verdict::Refused)),
             Err(TokenError::Unexplained)
@@ -149,6 +161,7 @@ impl Round {
             {
                 (None, Ok(Verdict::Refused))
             }
+            Err(TokenError::Unanswered(fault)) => (None, Ok(Verdict::Unanswered(fault.detail))),
             Err(error) => (None, Err(error.into())),
         }
     }
@@ -172,7 +185,7 @@ impl Round {
         let flow = SignInFlow::start(&self.provider, "", None, api.node.env().wall());
         let request = flow.token_request(&self.discovery, &self.redirect_uri, "client-check");
         matches!(
-            self.client.request_tokens(&self.discovery, request).await,
+            self.client.request_tokens(api, &self.discovery, request).await,
             Err(TokenError::Refused)
         )
     }

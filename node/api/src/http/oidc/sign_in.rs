@@ -46,6 +46,8 @@ const SIGN_INS_MAX: usize = 32;
 /// How long a browser remembers that it has used the provider. Browsers allow no more.
 const USED_COOKIE_LIFETIME: Duration = Duration::from_secs(400 * 86_400);
 
+const DISABLED: &str = "this account is disabled; ask an administrator to enable it";
+
 const GROUPS_WITHHELD: &str = "the provider did not send your groups, because there are too many; an administrator must limit them to those assigned to this application";
 
 /// What the sign-ins on one peer share.
@@ -110,7 +112,7 @@ impl ProviderAccess {
         let Self { provider, redirect_uri, client, .. } = self;
         let discovery = client.discover(&provider.issuer).await?;
         let exchange = flow.token_request(&discovery, redirect_uri, code);
-        let tokens = client.request_tokens(&discovery, exchange).await?;
+        let tokens = client.request_tokens(api, &discovery, exchange).await?;
         let missing = || Fault::new(Kind::Unavailable, "the provider gave no ID token");
         let id_token = tokens.id_token.as_ref().ok_or_else(missing)?;
         let keys = client.key_set(&discovery).await?;
@@ -169,12 +171,13 @@ async fn start(
     // A browser that signs in a second time was signed out, and may now serve another person.
     let reauthenticate =
         start.link || cookie::value_in(&request.headers, &used_cookie_name(&services)).is_some();
-    let url_for = |scopes: &str| {
-        flow.authorization_url(&discovery, &access.redirect_uri, scopes, reauthenticate)
-    };
-    let url = url_for(&discovery.scopes(&access.provider, access.can_renew));
-    let fallback_url = Some(url_for(&access.provider.scopes)).filter(|fallback| *fallback != url);
-    Ok(([cookie], Json(OidcRedirect { url, fallback_url })).into_response())
+    let mut urls =
+        discovery.scope_choices(&access.provider, access.can_renew).into_iter().map(|scopes| {
+            flow.authorization_url(&discovery, &access.redirect_uri, &scopes, reauthenticate)
+        });
+    let redirect =
+        OidcRedirect { url: urls.next().unwrap_or_default(), fallback_urls: urls.collect() };
+    Ok(([cookie], Json(redirect)).into_response())
 }
 
 /// Finishes a sign-in on any peer: exchanges the provider's code for a session cookie.
@@ -216,7 +219,8 @@ async fn finish(
     };
     let details = claims.details();
     let is_withheld = details.groups_claim == GroupsClaim::Withheld;
-    if !access.provider.admits(&sign_in.groups) {
+    let is_admitted = access.provider.admits(&sign_in.groups);
+    if !is_admitted {
         info!(name = %sign_in.name, "refusing a sign-in without the required group: {}", details.summary);
     } else if is_withheld && !access.provider.mappings.is_empty() {
         warn!(name = %sign_in.name, "cannot map the groups of a sign-in: {}", details.summary);
@@ -229,10 +233,11 @@ async fn finish(
     let meta = api.node.meta().for_client(&context_of(&request.extensions));
     let outcome = propose(&meta, new_request(api.node.env()), op, Actor::System).await?;
     let Outcome::TokenCreated { id } = outcome else {
-        if is_withheld {
-            return Err(Fault::new(Kind::Denied, GROUPS_WITHHELD).into());
-        }
-        return Err(Failure(AccountRefusal::NotAdmitted.into()));
+        return Err(Failure(match (is_admitted, is_withheld) {
+            (true, _) => Fault::new(Kind::Denied, DISABLED),
+            (false, true) => Fault::new(Kind::Denied, GROUPS_WITHHELD),
+            (false, false) => AccountRefusal::NotAdmitted.into(),
+        }));
     };
     let caller =
         Credential::Session(secret_hash).caller(&api, &services, &[Freshness::Since(id)]).await?;

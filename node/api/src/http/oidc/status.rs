@@ -53,8 +53,8 @@ pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings
     }
     settings.warnings.extend(warning(
         &without_token,
-        "no refresh token, so changes at the provider go unnoticed until the next sign-in",
-        "At the provider, allow refresh tokens and the scope offline_access. Then have them sign in again.",
+        "no valid refresh token, so changes at the provider go unnoticed until the next sign-in",
+        "Have them sign in again. If this recurs, allow refresh tokens and the scope offline_access at the provider. Disable anyone who has left.",
     ));
     settings.warnings.extend(warning(
         &failing,

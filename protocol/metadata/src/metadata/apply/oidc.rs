@@ -139,8 +139,9 @@ impl Step<'_> {
             self.restart_renewals(&user, &provider, admission)?;
             self.follow_display_name(&user, &admission.details.display_name)?;
             is_changed |= self.set_disabled(&user, DisabledBy::Provider, false)?;
+        } else {
+            self.require_active(&user)?;
         }
-        self.require_active(&user)?;
         self.cap_credentials(&user)?;
         if known.is_none() {
             self.offer_home(&user)?;
@@ -149,6 +150,10 @@ impl Step<'_> {
             self.actor = Actor::User(user.clone());
             let recorded = Box::new(OidcSignIn { name: user.clone(), ..sign_in.clone() });
             self.audit_for(&user, OidcOp::SignIn(recorded))?;
+        }
+        // A rejection would lose the refresh token, which the user needs once they are enabled.
+        if !self.is_active(&user)? {
+            return Ok(Outcome::Done);
         }
         let expires = account.expires.min(self.at.after_millis(LOGIN_TTL_MS_MAX));
         self.add_login_session(user, None, &sign_in.secret_hash, expires, &sign_in.client)

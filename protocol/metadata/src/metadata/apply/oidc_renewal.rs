@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::accounts::keys::Section;
 use crate::metadata::accounts::oidc::{
-    self, ClaimDetails, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, REFRESH_TOKEN_BYTES_MAX,
-    RefreshToken, Renewal, RenewalResult, Verdict, summary_of,
+    self, ClaimDetails, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, RefreshToken, Renewal,
+    RenewalResult, Verdict, summary_of,
 };
 use crate::metadata::accounts::{DisabledBy, GroupName, clean_display_name, query};
 use crate::metadata::name::{Label, UserName};
@@ -22,7 +22,7 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let earlier = oidc::query::renewal(&self.draft, user)?.filter(|it| it.belongs_to(provider));
         let renewal = match (&admission.refresh_token, earlier) {
-            (Some(_), earlier) => Renewal {
+            (Some(token), earlier) if token.is_storable() => Renewal {
                 user: user.clone(),
                 issuer: provider.issuer.clone(),
                 client_id: provider.client_id.clone(),
@@ -31,6 +31,8 @@ impl Step<'_> {
                 attempted: None,
                 confirmed: self.at,
                 has_succeeded: earlier.as_ref().is_some_and(|it| it.has_succeeded),
+                rotates: false,
+                may_be_spent: false,
                 seen_claim: earlier.and_then(|it| it.seen_claim),
                 error: None,
             },
@@ -40,7 +42,7 @@ impl Step<'_> {
             {
                 Renewal { version: self.index, confirmed: self.at, ..earlier }
             }
-            (None, _) => {
+            _ => {
                 self.delete_renewal(user);
                 return Ok(());
             }
@@ -55,9 +57,10 @@ impl Step<'_> {
         revision: u64,
     ) -> Result<Outcome, Stop> {
         let provider = self.provider_at(revision)?;
-        let renewal = oidc::query::renewal(&self.draft, user)?
+        let mut renewal = oidc::query::renewal(&self.draft, user)?
             .filter(|renewal| renewal.version == version && renewal.is_due(&provider, self.at))
             .ok_or_else(|| invalid(format!("the renewal of {user} is not due")))?;
+        renewal.may_be_spent |= renewal.rotates && renewal.lease.is_some();
         let id = self.index;
         self.set_renewal(
             &Renewal { version: id, lease: Some(id), attempted: Some(self.at), ..renewal },
@@ -73,22 +76,45 @@ impl Step<'_> {
             .filter(|renewal| renewal.lease == Some(*lease) && self.user().is_none())
             .ok_or_else(|| invalid(format!("the sender has no lease on the renewal of {user}")))?;
         renewal.lease = None;
-        self.set_renewal(&renewal, refresh_token.as_ref())?;
+        let sent = oidc::query::refresh_token(&self.draft, user)?;
+        if let Some(next) = refresh_token {
+            renewal.rotates |= sent.as_ref().is_some_and(|sent| sent.secret != next.secret);
+            renewal.may_be_spent = !next.is_storable();
+        } else if matches!(verdict, Verdict::Confirmed { .. }) {
+            renewal.may_be_spent = false;
+        } else if matches!(verdict, Verdict::Unanswered(_)) {
+            renewal.may_be_spent |= renewal.rotates;
+        }
+        self.set_renewal(&renewal, refresh_token.as_ref().filter(|it| it.is_storable()))?;
         // A later sign-in knows better, and later settings may mention other groups.
         let provider = query::oidc_provider(&self.draft)?
             .filter(|provider| renewal.version == *lease && provider.revision < *lease);
         let Some(provider) = provider else { return Ok(Outcome::Done) };
 
-        let before = self.followed_state(user)?;
+        let before @ (was_disabled, _) = &self.followed_state(user)?;
+        // A token that worked after its stated expiry has a sliding one.
+        let has_expired = sent
+            .and_then(|token| token.expires)
+            .is_some_and(|expires| renewal.confirmed < expires && expires <= self.at);
         renewal.error = None;
         match verdict {
             Verdict::Confirmed { groups, details } => {
-                self.confirm(&mut renewal, &provider, groups, details)?
+                self.confirm(&mut renewal, &provider, groups, details)?;
+            }
+            // The provider would refuse this token for anyone. Devices and links keep working, as
+            // without a token, and the next visit to the console fetches a new one.
+            Verdict::Refused if !was_disabled && (has_expired || renewal.may_be_spent) => {
+                self.delete_renewal(user);
+                self.sign_out_everywhere(user)?;
+                self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
+                return Ok(Outcome::Done);
             }
             Verdict::Refused => {
                 self.set_disabled(user, DisabledBy::Provider, true)?;
             }
-            Verdict::Failed(reason) => renewal.error = Some(summary_of(reason)),
+            Verdict::Failed(reason) | Verdict::Unanswered(reason) => {
+                renewal.error = Some(summary_of(reason));
+            }
         }
         // The provider is asked about a leaver only until their credentials expire.
         if *verdict == Verdict::Refused && self.at >= self.linked_account(user)?.expires {
@@ -96,7 +122,7 @@ impl Step<'_> {
         } else {
             self.set_renewal(&renewal, None)?;
         }
-        if self.followed_state(user)? != before {
+        if self.followed_state(user)? != *before {
             self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
         }
         Ok(Outcome::Done)
@@ -191,11 +217,6 @@ impl Step<'_> {
         token: Option<&RefreshToken>,
     ) -> Result<(), Stop> {
         if let Some(token) = token {
-            if token.0.len() > REFRESH_TOKEN_BYTES_MAX {
-                return Err(invalid(format!(
-                    "the provider's refresh token exceeds {REFRESH_TOKEN_BYTES_MAX} bytes"
-                )));
-            }
             self.set(Section::OidcRefreshToken.of(renewal.user.as_str()), token)?;
         }
         Ok(self.set(Section::OidcRenewal.of(renewal.user.as_str()), renewal)?)

@@ -46,7 +46,7 @@ impl Generator {
         if query::level(&world.map).unwrap() < FeatureLevel::RESILIENCE {
             return OidcOp::SignIn(Box::new(sign_in));
         }
-        let refresh_token = self.one_in(2).then(|| RefreshToken(world.index.to_string()));
+        let refresh_token = self.one_in(2).then(|| RefreshToken::new(world.index.to_string()));
         let details = ClaimDetails::default();
         let renewal = oidc::query::renewals(&world.map).unwrap().pop().filter(|_| self.one_in(2));
         let Some(oidc::Renewal { user, version, lease, .. }) = renewal else {

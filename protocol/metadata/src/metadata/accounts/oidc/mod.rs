@@ -89,8 +89,8 @@ pub enum OidcOp {
     /// Makes a user local and ends their sessions. Their tokens keep their current expiry. For
     /// administrators.
     Unlink { user: UserName },
-    /// Replaces `SignIn` from feature level 5. Without the required group, it disables the user,
-    /// opens no session and gives `Outcome::Done`. For peers.
+    /// Replaces `SignIn` from feature level 5. Without the required group, it disables the user.
+    /// A refused or disabled person gets no session, and the outcome is `Outcome::Done`. For peers.
     Admit(Box<OidcAdmission>),
     /// Takes the lease on a refresh token, if it is due and neither the [`Renewal::version`] nor the
     /// provider's revision has changed. Gives the lease as `Outcome::TokenCreated`. For peers.
@@ -162,7 +162,7 @@ impl OidcOp {
                 let reason = match &result.verdict {
                     Verdict::Confirmed { details, .. } => &details.summary,
                     Verdict::Refused => "it refused the refresh token",
-                    Verdict::Failed(reason) => reason,
+                    Verdict::Failed(reason) | Verdict::Unanswered(reason) => reason,
                 };
                 ("oidc.renew", format!("update {} from the provider: {reason}", result.user))
             }

@@ -26,7 +26,22 @@ const LEASE_MS: u64 = 2 * 60_000;
 
 /// A provider's refresh token. `Debug` hides it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RefreshToken(pub String);
+pub struct RefreshToken {
+    pub secret: String,
+    /// When the token expires, if the provider said so.
+    pub expires: Option<WallTime>,
+}
+
+impl RefreshToken {
+    #[must_use]
+    pub const fn new(secret: String) -> Self {
+        Self { secret, expires: None }
+    }
+
+    pub(in crate::metadata) const fn is_storable(&self) -> bool {
+        self.secret.len() <= REFRESH_TOKEN_BYTES_MAX
+    }
+}
 
 impl fmt::Debug for RefreshToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,6 +66,10 @@ pub struct Renewal {
     pub confirmed: WallTime,
     /// Whether the provider has ever renewed this user's tokens for this client.
     pub has_succeeded: bool,
+    /// Whether a renewal has replaced the token since the sign-in.
+    pub rotates: bool,
+    /// Whether the token may have a successor that was never stored.
+    pub may_be_spent: bool,
     /// The groups claim that an earlier renewal had. Some providers omit an empty claim, and others
     /// omit it from every renewal, so only a claim that disappears means "no groups".
     pub seen_claim: Option<String>,
@@ -111,6 +130,8 @@ pub enum Verdict {
     Refused,
     /// The response says nothing about the person, for this reason.
     Failed(String),
+    /// No response arrived, for this reason. The provider may still have rotated the token.
+    Unanswered(String),
 }
 
 /// The result of one renewal.

@@ -23,6 +23,7 @@ struct LinkedUser {
     groups: BTreeSet<GroupName>,
     is_restricted: bool,
     is_refused: bool,
+    disabled_by_admin: bool,
     renewal: Option<Renewal>,
     refresh_token: Option<RefreshToken>,
 }
@@ -62,6 +63,11 @@ impl OidcView {
                 groups: accounts::query::groups_of(state, &name)?,
                 is_restricted: Principal::of(state, user)?.is_restricted(),
                 is_refused: accounts::query::is_disabled_by(state, &name, DisabledBy::Provider)?,
+                disabled_by_admin: accounts::query::is_disabled_by(
+                    state,
+                    &name,
+                    DisabledBy::Admin,
+                )?,
                 renewal: oidc::query::renewal(state, &name)?,
                 refresh_token: oidc::query::refresh_token(state, &name)?,
             };
@@ -174,14 +180,19 @@ fn check_admission<'a>(
     after: &'a OidcView,
 ) -> Result<Option<&'a UserName>, String> {
     let provider = before.provider.as_ref().ok_or("a sign-in had no provider")?;
-    if provider.admits(&sign_in.groups) {
-        return check_sign_in(sign_in, before, after).map(Some);
-    }
     let identity = (provider.issuer.clone(), sign_in.subject.clone());
     let known = after.linked.iter().find(|(_, user)| user.identity == identity);
-    if before.sessions != after.sessions
-        || known.is_some_and(|(_, it)| !it.is_refused || !it.groups.is_empty())
-    {
+    let is_admitted = provider.admits(&sign_in.groups);
+    if is_admitted && known.is_none_or(|(_, user)| !user.disabled_by_admin) {
+        return check_sign_in(sign_in, before, after).map(Some);
+    }
+    let has_wrong_access = if is_admitted {
+        after.sessions.iter().any(|session| !before.sessions.contains(session))
+    } else {
+        before.sessions != after.sessions
+            || known.is_some_and(|(_, it)| !it.is_refused || !it.groups.is_empty())
+    };
+    if has_wrong_access {
         return Err(format!("a refused sign-in left access to {known:?}"));
     }
     Ok(known.map(|(name, _)| name))
@@ -197,14 +208,16 @@ fn check_renewal<'a>(
     let (old, new) =
         before.linked.get(name).zip(after.linked.get(name)).ok_or("a local user was renewed")?;
     if old.renewal.as_ref().is_none_or(|it| it.lease != Some(result.lease))
-        || (result.verdict != Verdict::Refused && new.refresh_token != result.refresh_token)
+        || (result.refresh_token.is_some() && new.refresh_token != result.refresh_token)
     {
         return Err(format!("a renewal of {name} had no lease, or lost the next token"));
     }
     let provider = before.provider.as_ref().filter(|it| it.revision < result.lease);
     let is_refused = match (&result.verdict, provider) {
-        (Verdict::Failed(_), _) | (_, None) => return Ok(None),
-        (Verdict::Refused, _) => true,
+        (Verdict::Failed(_) | Verdict::Unanswered(_), _) | (_, None) => return Ok(None),
+        (Verdict::Refused, _) => {
+            old.is_refused || old.renewal.as_ref().is_some_and(|it| !it.may_be_spent)
+        }
         (Verdict::Confirmed { groups, .. }, Some(provider)) => !provider.admits(groups),
     };
     if new.is_refused != is_refused || (is_refused && new.expires != old.expires) {

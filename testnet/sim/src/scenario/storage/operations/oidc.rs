@@ -96,7 +96,7 @@ pub(super) async fn follow_provider(mut client: Client) -> Result<(), Fault> {
     let groups = |client: &mut Client| {
         (!client.one_in(3)).then(|| PROVIDER_GROUP.to_owned()).into_iter().collect()
     };
-    let token = |client: &mut Client| Some(RefreshToken(client.prng.next_u64().to_string()));
+    let token = |client: &mut Client| Some(RefreshToken::new(client.prng.next_u64().to_string()));
     let details = ClaimDetails::default;
     if !client.one_in(4) {
         let sign_in = OidcSignIn {
@@ -123,11 +123,14 @@ pub(super) async fn follow_provider(mut client: Client) -> Result<(), Fault> {
     drop(client.commit(Actor::User(UserName::admin()), change.into(), None).await);
     let start = OidcOp::StartRenewal { user: user.clone(), version, revision };
     let lease = created(send(&mut client, start).await?);
-    let verdict = match client.prng.below(4) {
+    let verdict = match client.prng.below(5) {
         0 => Verdict::Refused,
-        1 => Verdict::Failed("timeout".to_owned()),
+        1 => Verdict::Failed("wrong client".to_owned()),
+        2 => Verdict::Unanswered("timeout".to_owned()),
         _ => Verdict::Confirmed { groups: groups(&mut client), details: details() },
     };
-    let result = RenewalResult { user, lease, refresh_token: token(&mut client), verdict };
+    let refresh_token = token(&mut client)
+        .filter(|_| !matches!(verdict, Verdict::Refused | Verdict::Unanswered(_)));
+    let result = RenewalResult { user, lease, refresh_token, verdict };
     send(&mut client, OidcOp::FinishRenewal(Box::new(result))).await.map(drop)
 }
