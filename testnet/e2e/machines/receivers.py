@@ -7,6 +7,7 @@ import http.server
 import socketserver
 import ssl
 import threading
+from contextlib import suppress
 
 from harness import certificates
 
@@ -64,7 +65,12 @@ class Smtp(socketserver.StreamRequestHandler):
 
     server: Inbox
 
+    # A client that does not trust the certificate ends the handshake.
     def handle(self) -> None:
+        with suppress(ssl.SSLError):
+            self.converse()
+
+    def converse(self) -> None:
         self.reply("220 ready")
         while words := self.rfile.readline().decode().split():
             if words[0] == "EHLO":

@@ -107,7 +107,9 @@ fn headline(topic: &Topic, incident: &Incident) -> String {
     match (topic.concern, incident.stage == Stage::Over) {
         (Concern::LostFiles, false) => "Files are lost".to_owned(),
         (Concern::LostFiles, true) => "The lost files were restored or deleted".to_owned(),
-        (Concern::Quorum, false) => "Too few machines respond to serve your files".to_owned(),
+        (Concern::Quorum, false) => {
+            "A machine reaches too few others to serve your files".to_owned()
+        }
         (Concern::Quorum, true) => "Enough machines respond again".to_owned(),
         (Concern::Machine, false) => format!("Machine {machine} is offline"),
         (Concern::Machine, true) => format!("Machine {machine} is no longer missing"),
@@ -123,9 +125,18 @@ fn headline(topic: &Topic, incident: &Incident) -> String {
 }
 
 /// Returns two lines: what this peer found, and the remedy.
-pub(super) fn details(finding: &Finding, status: &Status) -> String {
+pub(super) fn details(topic: &Topic, finding: &Finding, status: &Status) -> String {
     let observer = machine_name(status, Some(&status.peer_id));
-    let remedy = plain(finding.remedy.as_deref().unwrap_or_default());
+    let unreachable = status.peers.iter().filter(|member| !member.reachable);
+    let others = plain(&unreachable.map(|it| name(&it.peer)).collect::<Vec<_>>().join(", "));
+    // Doctor's remedy leads to recovery, which does harm if only the sender is cut off.
+    let remedy = if topic.concern == Concern::Quorum && !others.is_empty() {
+        format!(
+            "{observer} cannot reach {others}. Check the network of {observer} first, because the others may still work. Then turn on any machine that is off, and run `sudo shoal doctor`."
+        )
+    } else {
+        plain(finding.remedy.as_deref().unwrap_or_default())
+    };
     format!("Seen from {observer}: {}\nWhat to do: {remedy}", plain(&finding.message))
 }
 

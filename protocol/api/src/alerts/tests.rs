@@ -102,7 +102,7 @@ fn each_event_is_sent_once_although_the_senders_die() {
     let mut world = World { is_off: [true, false, false], ..World::default() };
     world.expect(6, &["Machine a is offline"]);
     world.is_off[1] = true;
-    world.expect(2, &["no quorum"]);
+    world.expect(2, &["c cannot reach a, b. Check the network of c first"]);
     world.expect(20, &[]);
     world.is_off = [true; 3];
     world.expect(1, &[]);

@@ -195,7 +195,7 @@ impl Tracker {
             if finding.severity == Severity::Failure { Stage::Failure } else { Stage::Warning };
         if stage > incident.stage {
             incident.stage = stage;
-            incident.details = details(finding, status);
+            incident.details = details(topic, finding, status);
         }
         for id in receivers {
             incident.delivered.entry(*id).or_default();
