@@ -100,6 +100,15 @@ fn assert_exit(output: &Output, status: i32, message: &str) {
     assert!(stderr.lines().count() <= 1, "more than a line: {stderr}");
 }
 
+/// Asserts success, and that standard error has exactly one line for each note.
+#[track_caller]
+fn assert_notes(output: &Output, notes: &[&str]) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert_eq!(stderr.lines().count(), notes.len(), "{stderr}");
+    assert!(stderr.lines().zip(notes).all(|(line, note)| line.contains(note)), "{stderr}");
+}
+
 fn text(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }

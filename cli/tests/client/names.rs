@@ -7,7 +7,10 @@ use protocol_base::Cid;
 use serde_json::{Value, json};
 
 use crate::fake::{FakePeer, LOST, OnContent, object, refused};
-use crate::{MIB, assert_exit, bytes_of, command, home, json as json_of, shoal, text, write_tree};
+use crate::{
+    MIB, assert_exit, assert_notes, bytes_of, command, home, json as json_of, shoal, text,
+    write_tree,
+};
 
 /// Returns an object of the content `cid` as JSON.
 fn meta(cid: Cid, size: usize) -> String {
@@ -503,7 +506,7 @@ fn publishes_unnamed_content_by_cid() {
     });
     peer.script("PATCH /api/v1/content/", &[(200, &pin.to_string())]);
     let published = shoal(&[&peer.url], &["publish", &cid], home.path());
-    assert_exit(&published, 0, "");
+    assert_notes(&published, &["public link", "this URL works"]);
     assert_eq!(text(&published), format!("published {cid}\n"));
     let recorded = peer.recorded(&format!("PATCH /api/v1/content/{cid}"));
     assert_eq!(recorded[0].body, r#"{"public":true}"#);

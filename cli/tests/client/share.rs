@@ -5,7 +5,7 @@ use std::fs::File;
 use serde_json::{Value, json};
 
 use crate::folders::Fixture;
-use crate::{assert_exit, command, json as json_of, text};
+use crate::{assert_exit, assert_notes, command, json as json_of, text};
 
 const CREATE: &str = "POST /api/v1/shares";
 
@@ -71,7 +71,7 @@ fn ls_mentions_people_on_standard_error() {
     let page = json!({ "shares": [link("7", None)], "next": null });
     f.peer.script("GET /api/v1/shares", &[(200, &page.to_string())]);
     let output = f.run("share ls");
-    assert_exit(&output, 0, "--people");
+    assert_notes(&output, &["this URL works", "--people"]);
     assert_eq!(text(&output).lines().count(), 2);
     assert!(f.run("share ls --json").stderr.is_empty());
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::fake::{object, refused};
 use crate::folders::Fixture;
-use crate::{assert_exit, json as json_of, text};
+use crate::{assert_exit, assert_notes, json as json_of, text};
 
 fn with(mut document: Value, fields: &Value) -> Value {
     document.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -95,7 +95,7 @@ fn publish_prints_links() {
     );
     assert!(text(&f.run("publish b/t")).ends_with(&format!("  {url}/ipfs/{cid}/\n")));
     respond(&f, "PATCH content/", &version(&f, "", &json!({ "bucket": null, "key": null })));
-    assert_exit(&f.run(&format!("publish {cid}")), 0, &format!("{url}/ipfs/{cid}"));
+    assert_notes(&f.run(&format!("publish {cid}")), &[&format!("{url}/ipfs/{cid}"), "URL works"]);
     respond(&f, "PUT buckets/box/public", &bucket(&json!({ "public": true })));
     let published = text(&f.run("publish --bucket box"));
     assert_eq!(published, format!("published bucket box  {url}/public/box/\n"));
