@@ -154,9 +154,9 @@ fn single_sign_on(world: &mut World, session: u64) {
         let op = OidcOp::SignIn(Box::new(sign_in(world, subject, None)));
         world.measure_and_run(Actor::System, oidc(op));
     }
-    let other = OidcSignIn { name: user(2), ..sign_in(world, 10, None) };
+    let other = OidcSignIn { name: user(GRANTS_MAX + 1), ..sign_in(world, 10, None) };
     world.measure_and_run(Actor::System, oidc(OidcOp::SignIn(Box::new(other))));
-    let relink = OidcOp::Relink { user: user(2), from: Some(user(1)) };
+    let relink = OidcOp::Relink { user: user(GRANTS_MAX + 1), from: Some(user(1)) };
     world.measure(admin(), [relink, OidcOp::SetDefaultQuota(Some(1))].map(oidc));
     world.measure(
         admin(),
