@@ -149,6 +149,7 @@ test("a user works in the one folder that a policy allows", async ({
   await ui.click("Edit", ui.region("Policy"));
   await ui.submit("User reads and writes", { Folder: "home/ines/", User: "ines" });
   await ui.complete("Save");
+  await expect(ui.region("Policy")).toContainText("ines");
   await ui.click("Sign out");
   await expect(ui.button("Sign in")).toBeVisible();
 

@@ -128,6 +128,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/files/live.js",
     "pages/files/location.js",
     "pages/files/media.js",
+    "pages/files/new-home.js",
     "pages/files/picker.js",
     "pages/files/pins.js",
     "pages/files/preferences.js",
