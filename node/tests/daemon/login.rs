@@ -120,7 +120,7 @@ fn saved_logins_follow_a_replaced_ca_but_its_link_ends() {
         replaced["pem"].as_str()
     );
     assert_fails(&other.run(&format!("login {link} --token t")), 5, "does not match the link");
-    other.log_in(&daemon, replaced["link"].as_str().unwrap(), 1);
+    other.log_in(&daemon, replaced["link"].as_str().unwrap(), 2);
 }
 
 #[test]
@@ -153,9 +153,11 @@ fn a_login_through_one_peer_survives_its_loss() {
         let ticket = laptop.retry(&founder, "cluster invite");
         Daemon::start(dir.path(), "true", &["--tls", "auto", "--join", &ticket])
     });
-    laptop.retry(&founder, "cluster config --replicas 3 --url https://files.example");
+    laptop.retry(&founder, "cluster config --replicas 3");
     laptop.wait_for_three_voters(&founder);
     laptop.log_in(&founder, &link, 3);
+    // A later login would also learn this URL, which leads nowhere.
+    laptop.retry(&founder, "cluster config --url https://files.example");
     fs::write(laptop.home.path().join("file"), "content").unwrap();
     laptop.retry(&founder, "upload file --to box/file");
 
