@@ -139,7 +139,7 @@ fn missing_data_ends_no_problem() {
             .entry("id-b".into())
             .or_default()
             .certificates
-            .push(CertificateStatus::default());
+            .push(CertificateStatus { kind: "peer".into(), ..CertificateStatus::default() });
     };
     for (defect, minutes, text) in
         [(lost, 1, "shoal fsck"), (disk, 6, "in b has failed"), (certificate, 6, "Renew")]
@@ -212,9 +212,10 @@ fn random_faults_cause_no_flood_and_every_problem_ends() {
             *restarted = Tracker::restore(&restarted.saved_ledger());
         }
         world.cannot_send = [false; 3];
-        inbox.extend(world.run(30));
-        // Each side of the link reports at most three episodes.
-        assert!((2..=12).contains(&inbox.len()), "seed {seed}: {inbox:#?}");
+        // The majority hears of no sighting for up to 18 minutes, so the lost quorum can have a fourth
+        // episode, which ends after 64 minutes. The offline machine has at most three.
+        inbox.extend(world.run(70));
+        assert!((2..=14).contains(&inbox.len()), "seed {seed}: {inbox:#?}");
         for topic in inbox.iter().flat_map(|message| &message.topics) {
             let last = inbox.iter().rfind(|message| message.topics.contains(topic)).unwrap();
             assert!(!last.body.contains("What to do"), "seed {seed}: {last:?}");
