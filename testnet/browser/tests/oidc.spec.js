@@ -10,7 +10,9 @@ test("an administrator sets up a provider, a new user signs in and another links
   visitor,
   cluster,
   provider,
+  expectedErrors,
 }) => {
+  expectedErrors.push(/status of 403.*oidc\/finish/, /status of 401.*session/);
   await cluster.api("PATCH", "cluster/options", { url: cluster.url });
   await cluster.api("POST", "groups", { name: "team" });
   await ui.signIn("single-sign-on");
