@@ -8,6 +8,7 @@ use protocol_checks::worst_cases::GROUPS;
 use protocol_checks::worst_cases::world::{Work, World};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::oidc::OidcOp;
+use protocol_metadata::metadata::alerts::AlertOp;
 use protocol_metadata::metadata::follows::FollowOp;
 use protocol_metadata::metadata::friends::FriendOp;
 use protocol_metadata::metadata::https::HttpsOp;
@@ -44,6 +45,7 @@ fn all_commands() -> BTreeSet<String> {
     add("Setting.Friend", variants::<FriendOp>(json!("?")));
     add("Setting.Follow", variants::<FollowOp>(json!("?")));
     add("Setting.Https", variants::<HttpsOp>(json!("?")));
+    add("Setting.Alert", variants::<AlertOp>(json!("?")));
     commands
 }
 
