@@ -112,17 +112,16 @@ async fn renew(
     let request = new_request(env);
     let deadline = env.now().after(COMMIT_TIMEOUT);
     while let Err(fault) = commit(request, finish.clone()).await {
-        match fault.kind {
-            // A sign-in or another peer has ended the lease.
-            Kind::Invalid => return Err(fault),
-            Kind::Unavailable | Kind::Busy if env.now() < deadline && !api.is_stopping() => {
-                env.sleep_until(env.now().after(RETRY_INTERVAL)).await;
-            }
-            _ => {
-                warn!(user = %renewal.user, "cannot store a single sign-on renewal: {fault}");
-                break;
-            }
+        // A sign-in or another peer has ended the lease.
+        if fault.kind == Kind::Invalid {
+            return Err(fault);
         }
+        let is_temporary = matches!(fault.kind, Kind::Unavailable | Kind::Busy);
+        if !is_temporary || env.now() >= deadline || api.is_stopping() {
+            warn!(user = %renewal.user, "cannot store a single sign-on renewal: {fault}");
+            break;
+        }
+        env.sleep_until(env.now().after(RETRY_INTERVAL)).await;
     }
     Ok(())
 }
