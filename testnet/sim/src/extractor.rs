@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use node_runtime::env::Extractor;
+use futures::{StreamExt as _, TryStreamExt as _};
+use node_runtime::env::{Extractor, StoredFile, ThumbnailFuture};
 use protocol_base::{Fault, Kind, Prng};
 use protocol_federation::text::{Extraction, SkipReason, Text, Tools};
 
@@ -138,6 +138,14 @@ impl Extractor for FakeExtractor {
                 return Ok(Extraction { outcome: Err(SkipReason::Timeout), lacked: Tools::NONE });
             }
             Ok(Self::expected(&file, self.tools))
+        })
+    }
+
+    /// Returns the file itself, so that a check can tell which file a thumbnail shows.
+    fn thumbnail<'a>(&'a self, file: &'a dyn StoredFile, _edge: usize) -> ThumbnailFuture<'a> {
+        Box::pin(async move {
+            let pieces: Vec<Bytes> = file.read(0..file.size()).try_collect().await?;
+            Ok(Ok(pieces.concat()))
         })
     }
 }

@@ -27,7 +27,8 @@ pub(super) fn content(number: u64) -> Bytes {
     match number % 11 {
         0 => [&[0xFF][..], text.as_bytes()].concat().into(),
         1 | 2 => format!("{}{text}", FakeExtractor::SCAN).into(),
-        3 | 4 => format!("{}{text}", FakeExtractor::PDF).into(),
+        // The signature sends a request for a thumbnail to the parser.
+        3 | 4 => format!("{}%PDF-{text}", FakeExtractor::PDF).into(),
         5 => text.repeat(300).into(),
         6 => format!("{}{text}", FakeExtractor::MAIL).into(),
         7 | 8 => format!("{}{text}", FakeExtractor::SLOW).into(),

@@ -1,16 +1,18 @@
-//! The `texts` scenario: extraction jobs, the exchange of texts and the sweep, under faults.
+//! The `texts` scenario: extraction jobs, the exchange of texts, thumbnails and sweeps, under faults.
 //!
 //! Clients write, rename and delete documents, retry failed ones, and turn indexing on and off. The
 //! peers have differing tools and parsers that sometimes fail. They have no search index.
 
 mod checks;
 pub mod documents;
+mod thumbnails;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
+use node_peer::objects::ThumbnailSize;
 use protocol_base::Prng;
 use protocol_federation::text::Tools;
 use protocol_metadata::metadata::{ObjectName, Op};
@@ -28,6 +30,9 @@ use documents::{TIMEOUT, propose, set_indexed};
 const INDEXED: &str = "indexed";
 const TOGGLED: &str = "toggled";
 const EMPTY: &str = "empty";
+
+/// The number of different keys in a bucket.
+const KEYS: u64 = 20;
 
 /// The checks after the faults, and the pause before each. Together they outlast a file's backoff.
 const SETTLE_ROUNDS: usize = 60;
@@ -53,6 +58,7 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let cluster = Cluster::new(&world, &oracle, plan, options.placements.clone());
     let hosts = cluster.hosts();
     hosts.iter().for_each(|host| equip(&world, host, &mut prng));
+    let mut thumbnails = 0;
     if operator::form(&cluster).await && create_buckets(&hosts[0]).await {
         hosts
             .iter()
@@ -68,6 +74,7 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         if let Err((property, detail)) = settle(&cluster).await {
             oracle.record_violation(property, detail);
         }
+        thumbnails = thumbnails::check_swept(&cluster).await;
     } else {
         oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());
     }
@@ -79,9 +86,11 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let digest = world.digest();
     let peers = hosts.len();
     Outcome {
-        summary: format!("seed {seed} digest {digest} peers {peers} extractions {extractions}"),
+        summary: format!(
+            "seed {seed} digest {digest} peers {peers} extractions {extractions} thumbnails {thumbnails}"
+        ),
         violations: oracle.violations(),
-        counts: BTreeMap::from([("extractions", extractions)]),
+        counts: BTreeMap::from([("extractions", extractions), ("thumbnails", thumbnails)]),
         lines: world.lines(),
     }
 }
@@ -110,7 +119,10 @@ async fn create_buckets(host: &Host) -> bool {
 
 fn draw_name(prng: &mut Prng) -> ObjectName {
     let bucket = if prng.chance(2, 3) { INDEXED } else { TOGGLED };
-    let number = prng.below(20);
+    numbered_name(bucket, prng.below(KEYS))
+}
+
+fn numbered_name(bucket: &str, number: u64) -> ObjectName {
     let extension = if number < 4 { "png" } else { "doc" };
     documents::name(bucket, &format!("{number}.{extension}"))
 }
@@ -141,6 +153,11 @@ async fn run_client(cluster: &Cluster, mut prng: Prng, until: u64) {
             13..=20 => documents::rename(name, draw_name(&mut prng)),
             21..=23 => {
                 host.call(TIMEOUT, checks::retry_timeouts).await;
+                continue;
+            }
+            draw @ 24..=25 => {
+                let size = if draw == 24 { ThumbnailSize::Small } else { ThumbnailSize::Large };
+                thumbnails::view_all(cluster, host, size).await;
                 continue;
             }
             _ => {
