@@ -68,11 +68,11 @@ impl Token {
     pub fn rejection(&self, url: &Url) -> String {
         let advice = match (self, self.header_for(url).is_some()) {
             (Self::Explicit(_), _) => {
-                "the token is invalid or revoked, or has expired; pass another with --token or SHOAL_TOKEN (with single sign-on, first sign in again in the console)"
+                "the token is invalid or revoked, or has expired; pass another with --token or SHOAL_TOKEN"
             }
-            (Self::Saved { renewal, .. }, true) => &format!(
-                "the profile's token is invalid or revoked, or has expired; {renewal} (with single sign-on, first sign in again in the console)"
-            ),
+            (Self::Saved { renewal, .. }, true) => {
+                &format!("the profile's token is invalid or revoked, or has expired; {renewal}")
+            }
             (Self::Saved { .. }, false) => {
                 "the profile's token was not sent because this endpoint is not in the profile; run `shoal login` for it, or use --token or SHOAL_TOKEN"
             }
