@@ -30,7 +30,7 @@ use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::{DisplayName, FeatureLevel};
 use rustix::fs::Mode;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -263,6 +263,9 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         stopping: AtomicBool::new(false),
         private_metrics: settings.private_metrics,
     });
+    // The handlers come before the servers, so a daemon that has reported readiness stops gracefully.
+    let handler = |kind| signal(kind).context("cannot install signal handlers");
+    let signals = [handler(SignalKind::terminate())?, handler(SignalKind::interrupt())?];
     if let Some(socket) = health_socket {
         tokio::spawn(socket.serve(Arc::clone(&api)));
     }
@@ -332,7 +335,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         warn!(%http, "the API is not encrypted, so tokens can be read on the network; set --tls auto, or --tls-cert and --tls-key, or use a TLS proxy");
     }
 
-    let outcome = wait_for_shutdown(&node, &failed).await;
+    let outcome = wait_for_shutdown(&node, &failed, signals).await;
     api.stopping.store(true, Ordering::Relaxed);
     stop.cancel();
     let stopping = tokio::time::Instant::now();
@@ -373,11 +376,11 @@ pub(crate) async fn capacity_of(settings: &Settings, disk: &RealDisk) -> anyhow:
 }
 
 /// Waits for a signal or a fatal error. After a signal, a second one exits the process at once.
-async fn wait_for_shutdown(node: &Node<RealEnv>, failed: &CancellationToken) -> anyhow::Result<()> {
-    let mut terminate =
-        signal(SignalKind::terminate()).context("cannot install signal handlers")?;
-    let mut interrupt =
-        signal(SignalKind::interrupt()).context("cannot install signal handlers")?;
+async fn wait_for_shutdown(
+    node: &Node<RealEnv>,
+    failed: &CancellationToken,
+    [mut terminate, mut interrupt]: [Signal; 2],
+) -> anyhow::Result<()> {
     tokio::select! {
         biased; // report a failure ahead of a signal
         reason = node.failed() => bail!(describe_failure(&reason)),
