@@ -35,10 +35,8 @@ impl Socket {
     pub(crate) fn attach(&self, builder: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
         // A socket's address holds only 107 bytes, so it names the directory by a descriptor.
         #[cfg(target_os = "linux")]
-        let builder = {
-            let descriptor = std::os::fd::AsRawFd::as_raw_fd(&*self.directory);
-            builder.unix_socket(format!("/proc/self/fd/{descriptor}/{ADMIN_SOCKET}"))
-        };
+        let builder = builder
+            .unix_socket(cli_base::platform::descriptor_path(&self.directory).join(ADMIN_SOCKET));
         builder
     }
 }

@@ -14,6 +14,8 @@ pub use portable::{check_download_path, relative_key, sync_directory, sync_tree}
 pub use system::attributes::{
     hide, inherit, inherit_group, open_for_attributes, set_mode, set_modified,
 };
+#[cfg(target_os = "linux")]
+pub use system::directories::descriptor_path;
 pub use system::directories::{
     create_private, create_symlink, lock_directory, rename_new, sync_directory_strictly,
     sync_file_system,

@@ -18,6 +18,13 @@ pub fn create_private(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }
 
+/// Returns a short path of an open directory, which is valid until the directory is closed.
+#[cfg(target_os = "linux")]
+#[must_use]
+pub fn descriptor_path(directory: &File) -> std::path::PathBuf {
+    format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(directory)).into()
+}
+
 pub fn create_symlink(target: &[u8], path: &Path) -> io::Result<()> {
     symlink(OsStr::from_bytes(target), path)
 }
