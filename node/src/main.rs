@@ -136,7 +136,7 @@ fn init_logging(settings: &Settings) {
     // - Kademlia warns every minute while a peer is alone, which is normal.
     // - Guests that exceed their request limits must not be able to fill the log.
     // - s3s logs every client error as an error, and signatures at the debug level.
-    // - rustls warns of any stranger's malformed handshake.
+    // - rustls warns of any client's malformed handshake.
     // - `raft_inner` logs an error for each message that arrives during a normal shutdown.
     let quiet = "s3s=off,libp2p_kad=error,libp2p_request_response=error,openraft=error,\
                  openraft::raft::raft_inner=off,rustls=off";

@@ -366,7 +366,7 @@ async fn costly(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
         let request = ctx.http.request(Method::GET, &format!("{b0}/api/v1/search"));
         request.query(&[("q", query)])
     };
-    for bytes in [1 << 20, 60_000, 2_000] {
+    for bytes in [1 << 20, 60_000, protocol_federation::search::BEST_QUERY_BYTES_MAX + 1] {
         // The daemon may reject the request before it has been sent completely.
         ensure!(call(get("a".repeat(bytes))).await.done().is_err(), "{bytes} bytes were searched");
     }

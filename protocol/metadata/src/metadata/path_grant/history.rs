@@ -1,7 +1,7 @@
 //! The part of a bucket's history that the editors of a share see, from feature level 5.
 //!
 //! An editor sees an earlier version only if it was current in the shared file or folder while they
-//! could edit. Each version records that in its own [`Audience`], so the answer survives renames
+//! could edit. Each version records that in its own `Audience`, so the answer survives renames
 //! and the removal of other versions. [`SharedHistory`] hides the other rows from every query.
 
 use core::cell::{Cell, RefCell};

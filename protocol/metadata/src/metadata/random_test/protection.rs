@@ -225,7 +225,13 @@ impl Change<'_> {
             );
             let Some(limit) = found.and_then(|bucket| bucket.quota_bytes) else { continue };
             let limit = thinning.map_or(limit, |_| limit.saturating_mul(HISTORY_QUOTA_FACTOR));
-            let counts_parts = is_latest(self.after) && self.actor.user().is_some();
+            // Completing an upload turns parts into a version, so it is no growth for any actor.
+            let is_completion = matches!(
+                self.op,
+                Op::S3(S3Op::Put(put)) if matches!(put.origin, Origin::Multipart(_))
+            );
+            let counts_parts =
+                is_latest(self.after) && (self.actor.user().is_some() || is_completion);
             let [old, new] = [self.before, self.after].map(|world| {
                 let stored = keys().flat_map(|it| world.versions(&it));
                 let uploads = multiparts(world).into_iter();
