@@ -47,7 +47,7 @@ pub fn invitations(source: &dyn Source) -> Result<Vec<Invitation>, SourceError> 
 }
 
 /// Returns whether `cluster` can redeem an invitation. Checking this before proposing keeps
-/// strangers from filling the log. Cost: at most six reads.
+/// unknown users from filling the log. Cost: at most six reads.
 pub fn is_invited(
     source: &dyn Source,
     secret_hash: &[u8; 32],
