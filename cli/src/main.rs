@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use cli_base::failure::Failure;
 use cli_base::output;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Fault, Kind, sha256};
 
 use crate::args::{Action, Command, parse};
 
@@ -30,6 +30,8 @@ const BLOCKING_THREADS_MAX: usize = 160;
 const SHOWS_HELP: ErrorKind = ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
 /// The exit status after Ctrl-C, as in shells.
 const INTERRUPTED: u8 = 130;
+/// Lets tests count the passes over the data.
+const HASHED_BYTES_VARIABLE: &str = "SHOAL_TEST_HASHED_BYTES";
 
 fn main() -> ExitCode {
     let argv: Vec<_> = std::env::args_os().collect();
@@ -71,6 +73,9 @@ fn main() -> ExitCode {
     });
     // Do not wait for a thread that is blocked on standard input.
     runtime.shutdown_background();
+    if std::env::var_os(HASHED_BYTES_VARIABLE).is_some() {
+        output::warning(&format!("hashed {} bytes", sha256::hashed_bytes()));
+    }
     match result {
         Some(Ok(())) => ExitCode::SUCCESS,
         Some(Err(failure)) => {

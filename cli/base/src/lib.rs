@@ -6,6 +6,7 @@
 )]
 
 pub mod address;
+pub mod chunk_hash;
 pub mod failure;
 pub mod moment;
 pub mod output;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cli_base::chunk_hash;
 use cli_base::output;
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::{RequestBuilder, Response, StatusCode};
@@ -203,7 +204,8 @@ pub(crate) async fn verify_block(
     cid: Cid,
     bytes: Bytes,
 ) -> Result<Bytes, EndpointError> {
-    let hashed = tokio::task::spawn_blocking(move || (Cid::of(cid.codec(), &bytes), bytes)).await;
+    let hashed =
+        tokio::task::spawn_blocking(move || (chunk_hash::cid(cid.codec(), &bytes), bytes)).await;
     let (found, bytes) = hashed.map_err(|error| {
         EndpointError::Final(Fault::new(
             Kind::Internal,

@@ -33,8 +33,8 @@ fn content_is_verified_before_it_is_committed() {
     let f = Fixture::new();
     f.write("short", "hello");
     assert_exit(&f.run("upload short --to b/k"), 0, "");
-    let digest = "sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:";
-    assert_eq!(f.peer.recorded("PUT")[0].headers["content-digest"], digest);
+    let cid = Cid::of(Codec::Raw, b"hello");
+    assert_eq!(f.peer.recorded("PUT")[0].line, format!("PUT /api/v1/objects/b/k?cid={cid}"));
 
     f.write("long", vec![1; 2 * MIB]);
     f.remote(&["k"]);
@@ -49,6 +49,21 @@ fn content_is_verified_before_it_is_committed() {
             .iter()
             .all(|recorded| recorded.body == r#"{"op":"set"}"#)
     );
+}
+
+#[test]
+fn an_older_peer_gets_a_digest_instead_of_a_cid() {
+    for refusal in ["there is no query parameter \"cid\"", "unknown query parameter \"cid\""] {
+        let f = Fixture::new();
+        f.write("short", "hello");
+        f.peer
+            .script("PUT /api/v1/objects/b/k?cid=", &[(400, &refused(400, "invalid", refusal).1)]);
+        assert_exit(&f.run("upload short --to b/k"), 0, "");
+        let [first, second] = &f.peer.recorded("PUT")[..] else { panic!("expected two requests") };
+        let digest = "sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:";
+        assert_eq!(second.headers["content-digest"], digest);
+        assert_eq!(second.headers["x-shoal-request"], first.headers["x-shoal-request"]);
+    }
 }
 
 #[test]

@@ -257,6 +257,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     node.register_metrics(&mut registry);
     net.metrics().register(&mut registry);
     disk.register_metrics(&mut registry);
+    registry.register_collector(Box::new(node_drivers::env::HashedBytes));
     let api = Arc::new(Api {
         node: node.clone(),
         registry,

@@ -26,11 +26,12 @@ pub mod node {
 
 /// The object data path: uploads, downloads, range edits and locks.
 pub mod objects {
+    pub use node_peer::compat::objects::put_object_with_metadata;
     pub use node_peer::objects::{
         Acquire, Base, Change, Description, Download, EditAt, LockWaits, ObjectContext,
         ObjectMetrics, Root, UploadOptions, Uploaded, acquire_lock, begin_upload, block, download,
-        edit_object, end_upload, lock_name, pin_content, put_block, put_object,
-        put_object_with_metadata, refer, refer_with_base, upload_part,
+        edit_object, end_upload, lock_name, pin_content, put_block, put_object, refer,
+        refer_with_base, upload_part,
     };
 
     /// S3's entry points to the shared write path, and the assembly of multipart objects.

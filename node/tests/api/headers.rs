@@ -74,6 +74,27 @@ async fn a_body_that_fails_its_digest_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_body_with_another_cid_changes_nothing() {
+    let daemon = Daemon::start(&[]).await;
+    let long = "x".repeat(3 << 20);
+    for content in ["hello", &long] {
+        let cid = daemon.put("box/source", content).await;
+        let put = format!("PUT /api/v1/objects/box/f?cid={cid}");
+        daemon.admin(&put).body(content.to_owned()).expect(201).await;
+        for route in [put, format!("POST /api/v1/content?cid={cid}")] {
+            for body in [String::new(), format!("y{}", &content[1..])] {
+                let reply = daemon.admin(&route).body(body).expect(400).await;
+                assert!(reply.body.contains(&format!("instead of {cid}")), "{}", reply.body);
+            }
+        }
+        assert!(daemon.admin("GET /api/v1/objects/box/f").expect(200).await.body == content);
+        daemon.admin("DELETE /api/v1/objects/box/f").expect(200).await;
+    }
+    daemon.admin("PUT /api/v1/objects/box/f?cid=x").body("hello").expect(400).await;
+    assert!(daemon.admin("GET /api/v1/content").expect(200).await.json()["objects"][0].is_null());
+}
+
+#[tokio::test]
 async fn reads_honour_preconditions_and_ranges() {
     let daemon = Daemon::start(&[]).await;
     let cid = daemon.put("box/f", "0123456789").await;

@@ -12,12 +12,12 @@
 use core::fmt;
 use core::str::FromStr;
 
-use aws_lc_rs::digest::{self, SHA256};
 use multihash_codetable::Code;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::erasure::{Coding, Fragment, StorageClass};
 use crate::record::{codec_byte, codec_of};
+use crate::sha256;
 
 /// Multicodec of SHA-256.
 const SHA2_256: u64 = 0x12;
@@ -95,12 +95,10 @@ impl Cid {
     /// Size of the binary form: version, codec, hash code, hash length and digest.
     pub const BYTES: usize = 36;
 
-    /// Hashes a block. Cost: about 0.5 ms per MiB.
+    /// Hashes a block. Cost: about 0.5 ms per MiB with SHA instructions, and 5 ms without.
     #[must_use]
     pub fn of(codec: Codec, bytes: &[u8]) -> Self {
-        let mut digest = [0; 32];
-        digest.copy_from_slice(digest::digest(&SHA256, bytes).as_ref());
-        Self::from_digest(codec, digest)
+        Self::from_digest(codec, sha256::digest(bytes))
     }
 
     /// Returns the CID for an already computed digest.

@@ -27,6 +27,7 @@ pub mod placement;
 pub mod prng;
 pub mod record;
 pub mod sealing;
+pub mod sha256;
 pub mod time;
 pub mod timeouts;
 pub mod topology;

@@ -1,4 +1,4 @@
-"""A TCP proxy on loopback that records a client's traffic and tokens, and can stall or refuse its requests."""
+"""A TCP proxy on loopback that records a client's traffic and tokens, and can stall, corrupt or refuse requests."""
 
 import re
 import socket
@@ -18,6 +18,8 @@ class Relay:
         self.url = f"http://127.0.0.1:{self.server.getsockname()[1]}"
         self.bytes = 0
         self.limit: int | None = None
+        # The first of these sequences in each packet gets a flipped bit.
+        self.corrupts = b""
         self.changed = threading.Condition()
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -46,6 +48,8 @@ class Relay:
                     self.bytes += len(data)
                     self.tokens.update(token.decode() for token in re.findall(rb"Bearer ([!-~]+)\r\n", data))
                     self.changed.wait_for(lambda: not self.is_stalled())
+                if self.corrupts:
+                    data = data.replace(self.corrupts, bytes([self.corrupts[0] ^ 1]) + self.corrupts[1:], 1)
                 target.sendall(data)
         with suppress(OSError):
             target.shutdown(socket.SHUT_RDWR)

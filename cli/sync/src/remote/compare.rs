@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cli_base::chunk_hash;
 use cli_base::platform::{open_regular, read_exact_at};
 use cli_base::target::Name;
 use cli_client::endpoint::Endpoints;
@@ -21,7 +22,11 @@ pub(crate) fn read_block(path: &Path, size: u64, cid: Cid) -> Option<Bytes> {
     let fits = metadata.len() == size && size <= u64::from(BLOCK_BYTES_MAX);
     let mut bytes = vec![0; usize::try_from(size).ok().filter(|_| fits)?];
     read_exact_at(&file, &mut bytes, 0).ok()?;
-    cid.matches(&bytes).then(|| bytes.into())
+    is_block(&bytes, cid).then(|| bytes.into())
+}
+
+fn is_block(bytes: &[u8], cid: Cid) -> bool {
+    chunk_hash::cid(cid.codec(), bytes) == cid
 }
 
 /// Whether the file at `path` has the content of `remote`. If the file or the object is unreadable,
@@ -68,7 +73,7 @@ pub(crate) async fn starts_with(
                 let file = Arc::clone(&file);
                 blocking(move || {
                     let mut bytes = vec![0; bytes_len as usize];
-                    Ok(read_exact_at(&file, &mut bytes, start).is_ok() && cid.matches(&bytes))
+                    Ok(read_exact_at(&file, &mut bytes, start).is_ok() && is_block(&bytes, cid))
                 })
                 .await?
             }

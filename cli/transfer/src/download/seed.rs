@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cli_base::chunk_hash;
 use cli_base::platform;
 use protocol_base::Codec;
 use protocol_base::dag::BlockRequest;
@@ -44,5 +45,5 @@ impl Seed {
 pub(super) fn leaf_at(file: &File, start: u64, needed: BlockRequest) -> Option<Bytes> {
     let mut bytes = vec![0; usize::try_from(needed.bytes_hint).ok()?];
     platform::read_exact_at(file, &mut bytes, start).ok()?;
-    needed.cid.matches(&bytes).then(|| bytes.into())
+    (chunk_hash::cid(needed.cid.codec(), &bytes) == needed.cid).then(|| bytes.into())
 }

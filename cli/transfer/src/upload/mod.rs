@@ -1,6 +1,7 @@
 //! Sends files, directory trees and CAR archives to the cluster.
 
 pub mod car_import;
+pub mod checked;
 mod delta;
 pub mod journal;
 pub mod lease;

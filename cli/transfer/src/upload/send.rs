@@ -121,7 +121,9 @@ impl StreamUpload<'_> {
         let root = match root {
             Some(root) => root,
             // On a retry, the peer can return its stored response without reading the body.
-            None if self.source.is_rereadable() => self.root_of_source(chunker).await?,
+            None if self.source.is_rereadable() => {
+                self.source.hash(chunker).await.map_err(EndpointError::Final)?
+            }
             None => {
                 return Err(EndpointError::Final(failed.get().cloned().unwrap_or_else(|| {
                     let operation = &self.request.operation;
@@ -134,18 +136,6 @@ impl StreamUpload<'_> {
         };
         self.verify_receipt(peer, &root, &document)?;
         Ok(UploadResult { root: Some(root), response: document })
-    }
-
-    /// Hashes the source again without sending it, and returns its root.
-    async fn root_of_source(&self, chunker: Chunker) -> Result<Root, EndpointError> {
-        let SourceReader { mut blocks, failed, root } = self.source.read(chunker);
-        while blocks.recv().await.is_some() {}
-        let root = root.await.map_err(|error| self.reader_failed(&error))?;
-        root.ok_or_else(|| {
-            let unread =
-                || Fault::new(Kind::Internal, format!("cannot {}", self.request.operation));
-            EndpointError::Final(failed.get().cloned().unwrap_or_else(unread))
-        })
     }
 
     fn reader_failed(&self, error: &tokio::task::JoinError) -> EndpointError {

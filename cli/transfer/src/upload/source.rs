@@ -11,12 +11,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use cli_base::chunk_hash;
 use cli_base::failure::io_fault;
 use cli_base::platform::{self, FileFacts, open_regular};
 use protocol_api::FileAttributes;
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
+use protocol_base::sha256::{self, Digest};
 use protocol_base::{Cid, Codec, Fault, Kind};
-use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -26,6 +27,8 @@ use crate::{blocking, preserve};
 const PIECE_BYTES: usize = 1 << 20;
 /// Blocks read ahead of the network.
 const BLOCKS_AHEAD: usize = 2;
+/// The most chunks to hold so that they can share vector lanes.
+const BATCH_CHUNKS_MAX: usize = 8;
 
 /// An open input.
 #[derive(Clone, Debug)]
@@ -138,7 +141,12 @@ impl Source {
 
     /// Hashes the input with the fixed chunker, on the calling thread.
     pub fn root(&self) -> Result<Root, Fault> {
-        Ok(self.build(Chunker::Fixed, |_| true)?.expect("every block was accepted"))
+        self.root_with(Chunker::Fixed)
+    }
+
+    fn root_with(&self, chunker: Chunker) -> Result<Root, Fault> {
+        let batch = sha256::lanes().min(BATCH_CHUNKS_MAX);
+        Ok(self.build(chunker, batch, |_| true)?.expect("every block was accepted"))
     }
 
     /// Returns the size of a regular file.
@@ -171,21 +179,29 @@ impl Source {
         self.path.display().to_string()
     }
 
-    /// Returns the SHA-256 of the input, or `None` for a stream that is too long to buffer.
-    pub(crate) async fn sha256(&self) -> Result<Option<[u8; 32]>, Fault> {
-        if matches!(self.input, Input::Stream { rest: Some(_), .. }) {
-            return Ok(None);
-        }
+    /// Whether the input is a stream that is too long to buffer, so that it can be read only once.
+    pub(crate) const fn is_long_stream(&self) -> bool {
+        matches!(self.input, Input::Stream { rest: Some(_), .. })
+    }
+
+    /// Returns the SHA-256 of the input.
+    pub(crate) async fn sha256(&self) -> Result<Digest, Fault> {
         let source = self.clone();
         blocking(move || {
-            let mut hasher = Sha256::new();
+            let mut hasher = sha256::Hasher::default();
             source.for_each_piece(|piece| {
                 hasher.update(&piece);
                 true
             })?;
-            Ok(Some(hasher.finalize().into()))
+            Ok(hasher.finish())
         })
         .await
+    }
+
+    /// Hashes the input on a blocking thread.
+    pub(crate) async fn hash(&self, chunker: Chunker) -> Result<Root, Fault> {
+        let source = self.clone();
+        blocking(move || source.root_with(chunker)).await
     }
 
     /// Starts reading from the first byte.
@@ -194,7 +210,7 @@ impl Source {
         let failed = Arc::new(OnceLock::new());
         let (source, failure) = (self.clone(), Arc::clone(&failed));
         let root = tokio::task::spawn_blocking(move || {
-            let built = source.build(chunker, |block| sender.blocking_send(Ok(block)).is_ok());
+            let built = source.build(chunker, 1, |block| sender.blocking_send(Ok(block)).is_ok());
             built.unwrap_or_else(|fault| {
                 drop(sender.blocking_send(Err(failure.get_or_init(|| fault).clone())));
                 None
@@ -203,17 +219,20 @@ impl Source {
         SourceReader { blocks, failed, root }
     }
 
-    /// Passes every block of the input to `emit`. Returns `None` if `emit` returns false.
+    /// Passes every block of the input to `emit`. Returns `None` if `emit` returns false. Chunks
+    /// are hashed once there are `batch` of them.
     fn build(
         &self,
         chunker: Chunker,
+        batch: usize,
         mut emit: impl FnMut(Block) -> bool,
     ) -> Result<Option<Root>, Fault> {
         let (mut splitter, mut builder) = (Splitter::new(chunker), FileBuilder::new());
         let (mut chunks, mut nodes) = (Vec::new(), Vec::new());
         let mut emit_chunks = |chunks: &mut Vec<Bytes>| {
-            chunks.drain(..).all(|bytes| {
-                let cid = Cid::of(Codec::Raw, &bytes);
+            let digests = chunk_hash::digests(&Vec::from_iter(chunks.iter().map(Bytes::as_ref)));
+            chunks.drain(..).zip(digests).all(|(bytes, digest)| {
+                let cid = Cid::from_digest(Codec::Raw, digest);
                 let length = u32::try_from(bytes.len()).expect("a chunk is at most 1 MiB");
                 builder.leaf(cid, length, &mut nodes);
                 emit(Block { cid, bytes }) && nodes.drain(..).all(&mut emit)
@@ -221,7 +240,7 @@ impl Source {
         };
         let is_complete = self.for_each_piece(|piece| {
             splitter.push(piece, &mut chunks);
-            emit_chunks(&mut chunks)
+            chunks.len() < batch || emit_chunks(&mut chunks)
         })?;
         splitter.finish(&mut chunks);
         if !is_complete || !emit_chunks(&mut chunks) {
@@ -288,7 +307,7 @@ impl Source {
         Ok(())
     }
 
-    fn changed(&self) -> Fault {
+    pub(crate) fn changed(&self) -> Fault {
         let detail = format!("{} changed while it was read; upload it again", self.name());
         Fault::new(Kind::Conflict, detail)
     }
@@ -338,7 +357,7 @@ mod tests {
             for change in changes {
                 fs::write(&path, vec![1; size]).unwrap();
                 let mut released = 0;
-                let built = Source::file(&path).unwrap().build(Chunker::Fixed, |block| {
+                let built = Source::file(&path).unwrap().build(Chunker::Fixed, 1, |block| {
                     released += block.bytes.len();
                     change(&File::options().write(true).open(&path).unwrap());
                     true
@@ -354,7 +373,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let source = Source::file(file.path()).unwrap();
         fs::write(file.path(), "grown").unwrap();
-        let built = source.build(Chunker::Fixed, |_| panic!("a block was released"));
+        let built = source.build(Chunker::Fixed, 1, |_| panic!("a block was released"));
         assert_eq!(built.unwrap_err().kind, Kind::Conflict);
     }
 }

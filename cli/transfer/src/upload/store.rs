@@ -1,11 +1,10 @@
 //! Stores one source as an object or as pinned content.
 //!
-//! The content is always verified before the commit. A short input goes in one request with a
-//! `Content-Digest`. A large file or a long stream is staged first and committed by its CID.
+//! The content is always verified before the commit. A short input goes in one request that
+//! names its CID. A large file or a long stream is staged first and committed by its CID.
 
 use std::path::Path;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use cli_base::output::Progress;
 use cli_base::target::Name;
 use cli_base::value::Tag;
@@ -18,6 +17,7 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::Value;
 
+use super::checked::send_checked;
 pub use super::delta::Basis;
 use super::lease::{Lease, commit_timeout};
 use super::resumable;
@@ -96,22 +96,34 @@ impl Uploader<'_> {
     async fn send_whole(
         self,
         source: &Source,
-        mut request: ApiRequest,
+        request: ApiRequest,
     ) -> Result<Option<(Root, Value)>, Fault> {
-        if resumable::applies(self, source) {
-            return Ok(None);
-        }
         let Self { endpoints, storage, progress } = self;
-        if let Some(digest) = source.sha256().await? {
-            let digest = BASE64_STANDARD.encode(digest);
-            request = request.header("content-digest", format!("sha-256=:{digest}:"));
-        } else if storage.replicas.is_none() {
+        if resumable::applies(self, source)
+            || (source.is_long_stream() && storage.replicas.is_none())
+        {
             return Ok(None);
         }
-        let (request, chunker) = (&storage.apply(request), Some(storage.chunker));
-        let upload = StreamUpload { endpoints, source, request, chunker, progress };
-        let sent = upload.run().boxed_local().await?;
-        Ok(Some((sent.root.expect("a chunker was given"), sent.response)))
+        let send = async |request: ApiRequest| {
+            let (request, chunker) = (&request, Some(storage.chunker));
+            let upload = StreamUpload { endpoints, source, request, chunker, progress };
+            let sent = upload.run().boxed_local().await?;
+            Ok(Some((sent.root.expect("a chunker was given"), sent.response)))
+        };
+        let request = storage.apply(request);
+        if source.is_long_stream() {
+            return send(request).await;
+        }
+        let root = source.hash(storage.chunker).await?;
+        let sha256 = async || source.sha256().await;
+        let sent = send_checked(endpoints, request, root.cid, sha256, send).boxed_local().await;
+        // A write through a memory map can leave the file's times as they were.
+        if sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid)
+            && source.hash(storage.chunker).await? != root
+        {
+            return Err(source.changed());
+        }
+        sent
     }
 
     /// Checks the name, the permission and the preconditions with an update that changes nothing.

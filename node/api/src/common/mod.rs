@@ -5,6 +5,7 @@ pub(crate) mod allowance;
 pub(crate) mod auth;
 pub(crate) mod basic;
 pub(crate) mod body;
+pub(crate) mod body_hasher;
 pub(crate) mod client;
 pub(crate) mod conditions;
 pub(crate) mod cookie;

@@ -8,7 +8,9 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use node_peer::objects::{Root, UploadOptions, Uploaded, refer, upload_part_for, within_quota};
+use node_peer::objects::{
+    self, Root, UploadOptions, Uploaded, pin_body, refer, upload_part_for, within_quota,
+};
 use protocol_api as api;
 use protocol_base::dag::Chunker;
 use protocol_base::limits::REPLICAS_MAX;
@@ -80,6 +82,7 @@ pub(super) fn stored_document(Uploaded { root, blocks }: Uploaded) -> api::Store
 /// deleted.
 #[utoipa::path(post, path = "/api/v1/content", request_body = Vec<u8>,
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query), ("upload" = Option<String>, Query),
+        ("cid" = Option<String>, Query, description = "The root CID that the body must have. It cannot be combined with `upload`"),
         ("X-Shoal-Bucket" = Option<String>, Header, description = "The bucket that the upload is for. If it is coded, fragments are written directly")),
     responses((status = 201, body = api::Stored)))]
 pub(super) async fn store(
@@ -94,7 +97,12 @@ pub(super) async fn store(
     let mut params = Params::new(query);
     let options = options(&mut params)?;
     let upload = upload_of(&mut params)?;
+    let expected = params.parse("cid", "a CID")?;
     let stored = match upload {
+        Some(_) if expected.is_some() => {
+            let detail = "cid cannot be combined with upload; compare the CID in the response";
+            return Err(Failure::invalid(detail));
+        }
         Some(upload) => {
             let bucket = intended_bucket(&headers)?;
             upload_part_for(api.node.objects(), &caller.actor(), upload, bucket, pieces, options)
@@ -103,7 +111,8 @@ pub(super) async fn store(
         None => {
             let request = request_id(&api, &headers)?;
             let pieces = within_quota(api.node.objects(), &caller.actor(), None, pieces);
-            api.node.pin_content(caller.actor(), request, pieces, options).await?
+            let body = objects::Body { source: pieces, options, expected };
+            pin_body(api.node.objects(), caller.actor(), request, body).await?
         }
     };
     let response = stored_document(stored);

@@ -6,9 +6,12 @@ use axum::BoxError;
 use axum::body::Body;
 use axum::http::HeaderMap;
 use futures::{TryStreamExt, stream};
+use node_drivers::env::real::RealEnv;
 use protocol_api::{DigestAlgorithm, parse_digests};
-use sha2::digest::DynDigest;
+use protocol_base::sha256;
+use sha2::Digest as _;
 
+use crate::common::body_hasher::{Absorb, BodyHasher};
 use crate::common::headers::list;
 use crate::common::problem::Failure;
 
@@ -19,7 +22,7 @@ const DIGEST_HEADERS: [(&str, &str); 4] =
 struct BodyChecksum {
     header: &'static str,
     expected: Vec<u8>,
-    hasher: Box<dyn DynDigest + Send>,
+    hasher: Hasher,
 }
 
 /// The checksums that a body must match, one per algorithm.
@@ -43,8 +46,11 @@ impl Verifier {
             let digests = parse_digests(&items.join(","))
                 .map_err(|error| Failure::invalid(format!("invalid {header} header: {error}")))?;
             for (algorithm, expected) in digests {
-                let checksum =
-                    BodyChecksum { header, expected: expected.clone(), hasher: hasher(algorithm) };
+                let checksum = BodyChecksum {
+                    header,
+                    expected: expected.clone(),
+                    hasher: Hasher::new(algorithm),
+                };
                 if checksums
                     .insert(algorithm, checksum)
                     .is_some_and(|other| other.expected != expected)
@@ -60,24 +66,20 @@ impl Verifier {
     }
 
     /// Returns a body that ends in an error on a mismatch, so that the handler commits nothing.
-    pub(super) fn wrap(self, body: Body) -> Body {
-        let state = (self, body.into_data_stream());
-        Body::from_stream(stream::try_unfold(state, |(mut verifier, mut data)| async move {
+    pub(super) fn wrap(self, env: RealEnv, body: Body) -> Body {
+        let state = (BodyHasher::new(env, self), body.into_data_stream());
+        Body::from_stream(stream::try_unfold(state, |(hasher, mut data)| async move {
             let Some(bytes) = data.try_next().await? else {
-                return verifier.finish().map(|()| None).map_err(BoxError::from);
+                return hasher.finish().await.finish().map(|()| None).map_err(BoxError::from);
             };
-            for checksum in verifier.0.values_mut() {
-                checksum.hasher.update(&bytes);
-            }
-            Ok(Some((bytes, (verifier, data))))
+            Ok(Some((bytes.clone(), (hasher.update(bytes).await, data))))
         }))
     }
 
     /// Compares the checksums of the bytes seen so far.
     pub(super) fn finish(self) -> Result<(), String> {
-        for (algorithm, BodyChecksum { header, expected, mut hasher }) in self.0 {
-            let mut actual = vec![0; algorithm.bytes()];
-            if hasher.finalize_into_reset(&mut actual).is_err() || actual != expected {
+        for (algorithm, BodyChecksum { header, expected, hasher }) in self.0 {
+            if hasher.finish() != expected {
                 return Err(format!(
                     "the body does not match the {} checksum in {header}; send it again",
                     algorithm.name()
@@ -88,10 +90,38 @@ impl Verifier {
     }
 }
 
-fn hasher(algorithm: DigestAlgorithm) -> Box<dyn DynDigest + Send> {
-    match algorithm {
-        DigestAlgorithm::Md5 => Box::new(md5::Md5::default()),
-        DigestAlgorithm::Sha256 => Box::new(sha2::Sha256::default()),
-        DigestAlgorithm::Sha512 => Box::new(sha2::Sha512::default()),
+impl Absorb for Verifier {
+    fn absorb(&mut self, bytes: &[u8]) {
+        for checksum in self.0.values_mut() {
+            match &mut checksum.hasher {
+                Hasher::Md5(hasher) => hasher.update(bytes),
+                Hasher::Sha256(hasher) => hasher.update(bytes),
+                Hasher::Sha512(hasher) => hasher.update(bytes),
+            }
+        }
+    }
+}
+
+enum Hasher {
+    Md5(md5::Md5),
+    Sha256(sha256::Hasher),
+    Sha512(sha2::Sha512),
+}
+
+impl Hasher {
+    fn new(algorithm: DigestAlgorithm) -> Self {
+        match algorithm {
+            DigestAlgorithm::Md5 => Self::Md5(md5::Md5::new()),
+            DigestAlgorithm::Sha256 => Self::Sha256(sha256::Hasher::default()),
+            DigestAlgorithm::Sha512 => Self::Sha512(sha2::Sha512::new()),
+        }
+    }
+
+    fn finish(self) -> Vec<u8> {
+        match self {
+            Self::Md5(hasher) => hasher.finalize().to_vec(),
+            Self::Sha256(hasher) => hasher.finish().to_vec(),
+            Self::Sha512(hasher) => hasher.finalize().to_vec(),
+        }
     }
 }

@@ -42,7 +42,8 @@ pub(super) async fn enforce(State(api): State<Arc<Api>>, request: Request, next:
         (None, Err(failure)) => failure.into_response(),
         (None, Ok(None)) => return next.run(request).await,
         (None, Ok(Some(verifier))) => {
-            return next.run(request.map(|body| verifier.wrap(body))).await;
+            let env = api.node.env().clone();
+            return next.run(request.map(|body| verifier.wrap(env, body))).await;
         }
     };
     // Dropping the stream drains it, so that the client sees the response instead of a reset.

@@ -9,8 +9,8 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use node_peer::objects::{
-    Change, Description, EditAt, edit_object, new_request, put_object_with_metadata,
-    refer_with_base, within_quota,
+    self, Change, Description, EditAt, edit_object, new_request, put_body, refer_with_base,
+    within_quota,
 };
 use node_services::meta::Freshness;
 use protocol_api::{self as api, ObjectOp};
@@ -68,6 +68,7 @@ fn change_of(
 /// Uploads the request body as an object.
 #[utoipa::path(put, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
+        ("cid" = Option<String>, Query, description = "The root CID that the body must have"),
         ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query),
         ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
     responses((status = 200, body = api::ObjectSchema), (status = 201, body = api::ObjectSchema),
@@ -84,6 +85,7 @@ pub(super) async fn put(
     let pieces = body::pieces(api.node.env().clone(), body);
     let mut params = Params::new(query);
     let options = content::options(&mut params)?;
+    let expected = params.parse("cid", "a CID")?;
     let description = Description {
         content_type: content_type_of(&key, params::content_type(&headers)?)?,
         tags: named(Tags::new(params::pairs("tag", params.take_all("tag"))?))?,
@@ -94,15 +96,10 @@ pub(super) async fn put(
     disclosure::check_precondition(&api, &caller, &name, &change.precondition).await?;
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let metadata = user_metadata::of_upload(&api, &headers, &mut params).await?;
-    let written = put_object_with_metadata(
-        &caller.objects(&api),
-        change,
-        description.clone(),
-        metadata.clone(),
-        pieces,
-        options,
-    )
-    .await?;
+    let body = objects::Body { source: pieces, options, expected };
+    let written =
+        put_body(&caller.objects(&api), change, description.clone(), metadata.clone(), body)
+            .await?;
     let status = if written.replaced.is_some() { StatusCode::OK } else { StatusCode::CREATED };
     let object = documents::written(&name, &written, &description, caller.user());
     // Reading the status would make every upload wait until this peer has applied the write.

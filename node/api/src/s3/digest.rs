@@ -10,6 +10,7 @@ use s3s::dto;
 
 use super::error::{Result, error};
 use super::fields::header;
+use crate::common::body_hasher::Absorb;
 
 /// Sets the `checksum_*` field of an `s3s` output from an optional algorithm and text.
 macro_rules! set_checksum {
@@ -119,11 +120,6 @@ impl Hasher {
         Self { md5: Md5::new(), checksum }
     }
 
-    pub(super) fn update(&mut self, bytes: &[u8]) {
-        self.md5.update(bytes);
-        self.checksum.update(bytes);
-    }
-
     pub(super) fn finish(self) -> Digests {
         let checksums = self.checksum.finalize();
         Digests { md5: self.md5.finalize().into(), checksum: get_checksum!(checksums).map(parse) }
@@ -131,8 +127,15 @@ impl Hasher {
 
     pub(super) fn digest(algorithm: Option<Algorithm>, bytes: &[u8]) -> Digests {
         let mut hasher = Self::new(algorithm);
-        hasher.update(bytes);
+        hasher.absorb(bytes);
         hasher.finish()
+    }
+}
+
+impl Absorb for Hasher {
+    fn absorb(&mut self, bytes: &[u8]) {
+        self.md5.update(bytes);
+        self.checksum.update(bytes);
     }
 }
 

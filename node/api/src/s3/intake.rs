@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use node_drivers::env::real::RealEnv;
-use node_runtime::env::Env as _;
+use node_runtime::env::{Env as _, HASH_BATCH_BYTES};
 use protocol_api::s3::{BodyDecoder, Head, expand_references};
 use protocol_base::Fault;
 use protocol_base::limits::{POLICY_BYTES_MAX, S3_XML_BYTES_MAX};
@@ -136,6 +136,7 @@ fn decode(
 ) -> DecodedBody {
     let input = Bytes::new();
     let decoded = VecDeque::new();
+    let pieces = pieces.fuse().boxed();
     let reader = BodyReader { env: env.clone(), pieces, input, decoded, decoder, trailers };
     stream::try_unfold(reader, BodyReader::next).boxed()
 }
@@ -150,13 +151,28 @@ struct BodyReader {
 }
 
 impl BodyReader {
+    /// Returns more input. Small pieces of a signed body are joined, so that another thread hashes them.
+    async fn read(&mut self) -> std::result::Result<Option<Bytes>, Fault> {
+        let Some(first) = self.pieces.try_next().await? else { return Ok(None) };
+        if !self.decoder.is_signed() || first.len() >= HASH_BATCH_BYTES / 4 {
+            return Ok(Some(first));
+        }
+        let mut joined = Vec::from(first);
+        while joined.len() < HASH_BATCH_BYTES
+            && let Some(piece) = self.pieces.try_next().await?
+        {
+            joined.extend_from_slice(&piece);
+        }
+        Ok(Some(joined.into()))
+    }
+
     async fn next(mut self) -> std::result::Result<Option<(Bytes, Self)>, StdError> {
         loop {
             if let Some(content) = self.decoded.pop_front() {
                 return Ok(Some((content, self)));
             }
             if self.input.is_empty() {
-                let Some(piece) = self.pieces.try_next().await? else { break };
+                let Some(piece) = self.read().await? else { break };
                 self.input = piece;
             }
             let hashed_bytes = if self.decoder.is_signed() { self.input.len() } else { 0 };

@@ -6,7 +6,6 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use node_drivers::env::real::RealEnv;
 use node_peer::objects::s3::{self, Staged};
-use node_runtime::env::Env;
 use protocol_api::s3::customer_key::{Nonce, ObjectKey};
 use protocol_base::limits::S3_PUT_BYTES_MAX;
 use protocol_base::{Fault, Kind, OwnerId};
@@ -19,6 +18,7 @@ use super::content::{self, Readable};
 use super::digest::{Declared, Digests, Hasher};
 use super::error::{Error, Result, error};
 use super::handoff::TrailerSlot;
+use crate::common::body_hasher::BodyHasher;
 
 /// Pieces of a body that may wait for the hasher. The HTTP server reads up to 512 KiB at a time.
 const UNHASHED_PIECES_MAX: usize = 2;
@@ -111,20 +111,13 @@ impl Payload {
     }
 }
 
-/// Hashes pieces until their sender is dropped. Those that wait share one thread handoff.
-async fn hash(env: &RealEnv, mut hasher: Hasher, mut unhashed: mpsc::Receiver<Bytes>) -> Digests {
-    loop {
-        let mut pieces = Vec::new();
-        if unhashed.recv_many(&mut pieces, UNHASHED_PIECES_MAX).await == 0 {
-            return hasher.finish();
-        }
-        let bytes = pieces.iter().map(Bytes::len).sum();
-        let update = move || {
-            pieces.iter().for_each(|piece| hasher.update(piece));
-            hasher
-        };
-        hasher = env.hash(bytes, update).await;
+/// Hashes pieces until their sender is dropped.
+async fn hash(env: &RealEnv, hasher: Hasher, mut unhashed: mpsc::Receiver<Bytes>) -> Digests {
+    let mut hasher = BodyHasher::new(env.clone(), hasher);
+    while let Some(piece) = unhashed.recv().await {
+        hasher = hasher.update(piece).await;
     }
+    hasher.finish().await.finish()
 }
 
 /// Checks the length of a body, and passes each piece to the hasher too.

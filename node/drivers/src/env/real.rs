@@ -6,9 +6,11 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use node_runtime::env::{Env, Extractor, Opaque, WebhookClient};
+use node_runtime::env::{Env, Extractor, INLINE_HASH_BYTES_MAX, Opaque, WebhookClient};
+use protocol_base::sha256::{self, Digest};
 use protocol_base::{Instant, Prng, WallTime};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -16,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::erased;
+use super::hash_queue::HashQueue;
 use super::http_webhooks::HttpWebhooks;
 use crate::disk::RealDisk;
 use crate::net::RealNet;
@@ -36,6 +39,7 @@ struct EnvShared {
     origin: std::time::Instant,
     runtime: Handle,
     compute: Semaphore,
+    hash_queue: Option<Arc<HashQueue>>,
     seeds: Mutex<Prng>,
     failed: CancellationToken,
     webhooks: Arc<dyn WebhookClient>,
@@ -52,6 +56,7 @@ impl RealEnv {
             origin: std::time::Instant::now(),
             runtime,
             compute: Semaphore::new(COMPUTE_MAX),
+            hash_queue: HashQueue::new(),
             seeds: Mutex::new(Prng::new(u64::from_le_bytes(seed))),
             failed,
             webhooks: Arc::new(HttpWebhooks::default()),
@@ -142,6 +147,15 @@ impl Env for RealEnv {
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         erased::output(self.compute_erased(erased::call(work)).await)
+    }
+
+    async fn sha256(&self, bytes: Bytes) -> Digest {
+        match &self.shared.hash_queue {
+            Some(queue) if bytes.len() > INLINE_HASH_BYTES_MAX => {
+                queue.digest(&self.shared.runtime, bytes).await
+            }
+            Some(_) | None => self.hash(bytes.len(), move || sha256::digest(&bytes)).await,
+        }
     }
 
     fn net(&self) -> &RealNet {

@@ -4,3 +4,4 @@ mod context;
 pub mod flows;
 mod methods;
 mod metrics;
+pub mod objects;

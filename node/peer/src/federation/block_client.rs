@@ -151,8 +151,7 @@ impl<E: Env> RemoteDag<E> {
             let stopping = || Fault::new(Kind::Unavailable, "this peer is shutting down");
             let (peer, outcome) = match delivery.ok_or_else(stopping)? {
                 Delivery::Block(peer, bytes) => {
-                    let checked = bytes.clone();
-                    if env.hash(bytes.len(), move || cid.matches(&checked)).await {
+                    if env.matches(cid, bytes.clone()).await {
                         sources.note(from.get(&peer), SourceOutcome::Right(Duration::ZERO), 1);
                         return Ok(bytes);
                     }

@@ -42,7 +42,7 @@ pub(crate) use multipart::{begin_upload_with_ttl, while_renewed};
 pub use provenance::Base;
 pub use root::Root;
 pub use upload::{UploadOptions, Uploaded};
-pub use write::{Change, Description, pin_content, put_object, put_object_with_metadata};
+pub use write::{Body, Change, Description, pin_body, pin_content, put_body, put_object};
 
 pub(crate) use context::TransferState;
 pub(crate) use degraded::offline_storage_peer;

@@ -55,7 +55,7 @@ pub(super) async fn read_verified<E: Env>(
             let checked = if is_local {
                 Some(VerifiedBlock::from_store(stored, bytes))
             } else {
-                context.env.hash(bytes.len(), move || VerifiedBlock::check(stored, bytes)).await
+                VerifiedBlock::verify(&context.env, stored, bytes).await
             };
             if let Some(block) = checked {
                 context.cache.offer(&context.env, &block).await;
@@ -74,7 +74,7 @@ pub(crate) async fn read_uncached<E: Env>(
     peer: PeerId,
 ) -> Option<Bytes> {
     let bytes = get(context, cid, peer, false).await.ok()??;
-    let block = context.env.hash(bytes.len(), move || VerifiedBlock::check(cid, bytes)).await;
+    let block = VerifiedBlock::verify(&context.env, cid, bytes).await;
     if block.is_none() && peer == context.peers.view().own() {
         context.store.mark_corrupt(cid).await;
     }

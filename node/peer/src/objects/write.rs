@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::policy::{NewVersion, RequestContext, Rights};
 use protocol_metadata::metadata::s3::{Attributes, UserMetadata};
 use protocol_metadata::metadata::{
@@ -43,6 +43,35 @@ pub struct Description {
     pub public: bool,
 }
 
+/// The content of a write.
+#[derive(Debug)]
+pub struct Body<S> {
+    pub source: S,
+    pub options: UploadOptions,
+    /// The root CID that the client computed. Content with another one is not committed.
+    pub expected: Option<Cid>,
+}
+
+impl<S: Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static> Body<S> {
+    pub const fn new(source: S, options: UploadOptions) -> Self {
+        Self { source, options, expected: None }
+    }
+
+    async fn stage<E: Env>(
+        self,
+        context: &ObjectContext<E>,
+        form: LeafForm,
+    ) -> Result<Staged, Fault> {
+        let pieces = self.source.map_ok(Piece::Bytes);
+        let staged = Staged::store(context, pieces, self.options, form).await?;
+        let root = staged.root();
+        let Some(expected) = self.expected.filter(|it| *it != root) else { return Ok(staged) };
+        staged.roll_back(context).await;
+        let detail = format!("the body hashes to {root} instead of {expected}; send it again");
+        Err(Fault::new(Kind::Invalid, detail))
+    }
+}
+
 /// Stores content and commits it as an object.
 ///
 /// # Errors
@@ -55,18 +84,17 @@ pub async fn put_object<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Written, Fault> {
-    put_object_with_metadata(context, change, description, UserMetadata::default(), source, options)
+    put_body(context, change, description, UserMetadata::default(), Body::new(source, options))
         .await
 }
 
 /// Like [`put_object`], and commits user metadata with the object. Any metadata needs feature level 2.
-pub async fn put_object_with_metadata<E: Env>(
+pub async fn put_body<E: Env>(
     context: &ObjectContext<E>,
     change: Change,
     description: Description,
     metadata: UserMetadata,
-    mut source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
-    options: UploadOptions,
+    mut body: Body<impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static>,
 ) -> Result<Written, Fault> {
     let params = RequestParams::Put {
         name: &change.name,
@@ -82,8 +110,8 @@ pub async fn put_object_with_metadata<E: Env>(
     let change = Change { request, ..change };
     let recorded = precheck(context, &change, &description).await?;
     if let Some(written) = recorded {
-        match body_matches(context, &change.name, written, BodyPosition::Whole, &mut source).await?
-        {
+        let source = &mut body.source;
+        match body_matches(context, &change.name, written, BodyPosition::Whole, source).await? {
             Some(true) => return Ok(written),
             Some(false) => return Err(body_mismatch()),
             // The stored bytes are gone, so compare root CIDs after uploading.
@@ -91,7 +119,7 @@ pub async fn put_object_with_metadata<E: Env>(
         }
     }
     let form = LeafForm::of_bucket(context, &change.name.bucket).await?;
-    let staged = Staged::store(context, source.map_ok(Piece::Bytes), options, form).await?;
+    let staged = body.stage(context, form).await?;
     let op = put_op(change.name, change.precondition, description, &staged).with_metadata(metadata);
     let written = written(staged.commit(context, request, op, change.actor).await??)?;
     // A duplicate of this request may have committed first. If its result has expired in the
@@ -171,8 +199,17 @@ pub async fn pin_content<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Uploaded, Fault> {
-    let staged =
-        Staged::store(context, source.map_ok(Piece::Bytes), options, LeafForm::Replicas).await?;
+    pin_body(context, actor, request, Body::new(source, options)).await
+}
+
+/// Like [`pin_content`], and verifies the CID that the client expects.
+pub async fn pin_body<E: Env>(
+    context: &ObjectContext<E>,
+    actor: Actor,
+    request: RequestId,
+    body: Body<impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static>,
+) -> Result<Uploaded, Fault> {
+    let staged = body.stage(context, LeafForm::Replicas).await?;
     let root = staged.root();
     let request = request_of(request, &actor, &RequestParams::Pin { root })?;
     let op = Op::Pin { root, size: staged.size(), upload: staged.owner() };

@@ -85,8 +85,7 @@ impl<E: Env> Handler for PeerHandler<E> {
             Basic(Request::PutBlock { cid, owner, root, bytes }) => {
                 // Verify before storing, because later uploads of the same content rely on this
                 // replica.
-                let checked = bytes.clone();
-                if !self.env.hash(bytes.len(), move || cid.matches(&checked)).await {
+                if !self.env.matches(cid, bytes.clone()).await {
                     let limiter = self.limiter.lock();
                     let mut limiter = limiter.unwrap_or_else(PoisonError::into_inner);
                     if limiter.may_log(from, self.env.now()) {

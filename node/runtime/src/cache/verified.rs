@@ -5,6 +5,8 @@
 use bytes::Bytes;
 use protocol_base::Cid;
 
+use crate::env::Env;
+
 /// A block that has been verified against its CID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedBlock {
@@ -17,6 +19,12 @@ impl VerifiedBlock {
     #[must_use]
     pub fn check(cid: Cid, bytes: Bytes) -> Option<Self> {
         cid.matches(&bytes).then_some(Self { cid, bytes })
+    }
+
+    /// Like [`Self::check`], without blocking the async thread.
+    #[doc(hidden)]
+    pub async fn verify<E: Env>(env: &E, cid: Cid, bytes: Bytes) -> Option<Self> {
+        env.matches(cid, bytes.clone()).await.then_some(Self { cid, bytes })
     }
 
     /// Wraps bytes returned by `Store::get_verified`.

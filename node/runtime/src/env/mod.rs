@@ -21,7 +21,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_base::{Fault, Instant, Kind, Prng, WallTime};
+use bytes::Bytes;
+use protocol_base::sha256::{self, Digest};
+use protocol_base::{Cid, Fault, Instant, Kind, Prng, WallTime};
 
 pub use disk::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
@@ -41,7 +43,11 @@ pub use values::ValueCipher;
 pub use webhook::WebhookClient;
 
 /// The most bytes that are hashed on an async thread.
-const INLINE_HASH_BYTES_MAX: usize = 32 << 10;
+pub const INLINE_HASH_BYTES_MAX: usize = 32 << 10;
+
+/// The bytes of a stream to collect before hashing them. TLS delivers pieces of 16 KiB, which
+/// [`Env::hash`] would otherwise hash on an async thread.
+pub const HASH_BATCH_BYTES: usize = 256 << 10;
 
 /// The real or simulated machine that a peer runs on. Clones share it.
 pub trait Env: Clone + Send + Sync + 'static {
@@ -112,6 +118,23 @@ pub trait Env: Clone + Send + Sync + 'static {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send {
         async move { if bytes <= INLINE_HASH_BYTES_MAX { work() } else { self.compute(work).await } }
+    }
+
+    /// Returns the SHA-256 of a block. Concurrent calls may share the processor's vector lanes.
+    #[doc(hidden)]
+    fn sha256(&self, bytes: Bytes) -> impl Future<Output = Digest> + Send {
+        self.hash(bytes.len(), move || sha256::digest(&bytes))
+    }
+
+    /// Like [`Cid::matches`], through [`Self::sha256`].
+    #[doc(hidden)]
+    fn matches(&self, cid: Cid, bytes: Bytes) -> impl Future<Output = bool> + Send {
+        async move {
+            if cid.is_fragment() {
+                return self.hash(bytes.len(), move || cid.matches(&bytes)).await;
+            }
+            self.sha256(bytes).await == *cid.digest()
+        }
     }
 
     fn net(&self) -> &Self::Net;

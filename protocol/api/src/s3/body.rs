@@ -4,8 +4,8 @@ use core::fmt;
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
-use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
+use protocol_base::sha256::Hasher;
 use protocol_metadata::metadata::s3::hex;
 
 use super::chunked::Chunked;
@@ -27,7 +27,7 @@ pub struct BodyDecoder {
 
 enum Framing {
     Plain,
-    Hashed { hash: Box<Context>, expected: String },
+    Hashed { hash: Box<Hasher>, expected: String },
     Chunked(Box<Chunked>),
     Form(FileReader),
 }
@@ -48,7 +48,7 @@ impl BodyDecoder {
             "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER" => (true, true),
             hash if hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
                 let expected = hash.to_ascii_lowercase();
-                let hash = Box::new(Context::new(&SHA256));
+                let hash = Box::new(Hasher::default());
                 return Ok(plain(Framing::Hashed { hash, expected }));
             }
             _ => {
@@ -126,7 +126,7 @@ impl BodyDecoder {
         match self.framing {
             Framing::Plain => {}
             Framing::Hashed { hash, expected } => {
-                if hex(hash.finish().as_ref()) != expected {
+                if hex(&hash.finish()) != expected {
                     return Err(reject!(
                         XAmzContentSHA256Mismatch,
                         "the body does not match x-amz-content-sha256"

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
+use protocol_base::sha256::Hasher;
 
 use super::{ChunkSigner, Rejection, Result, Trailers};
 
@@ -30,7 +30,7 @@ pub(super) struct Chunked {
     unannounced: u64,
     signer: Option<ChunkSigner>,
     /// The running hash and the provided signature of the current chunk, if it is signed.
-    chunk: Option<(Context, String)>,
+    chunk: Option<(Hasher, String)>,
     /// The value of `x-amz-trailer`, or `None` if the mode has no trailer.
     announced: Option<String>,
 }
@@ -112,7 +112,7 @@ impl Chunked {
         let size = size.ok_or_else(|| malformed("a chunk size is not hexadecimal"))?;
         self.unannounced = (self.unannounced.checked_sub(size))
             .ok_or_else(|| malformed("the chunks exceed x-amz-decoded-content-length"))?;
-        self.chunk = provided.map(|provided| (Context::new(&SHA256), provided.to_owned()));
+        self.chunk = provided.map(|provided| (Hasher::default(), provided.to_owned()));
         if size == 0 {
             return self.end_chunk(ChunkState::Trailer);
         }
@@ -122,7 +122,7 @@ impl Chunked {
 
     fn end_chunk(&mut self, next: ChunkState) -> Result<()> {
         if let (Some(signer), Some((hash, provided))) = (&mut self.signer, self.chunk.take()) {
-            signer.verify_chunk(hash.finish().as_ref(), &provided)?;
+            signer.verify_chunk(&hash.finish(), &provided)?;
         }
         self.state = next;
         Ok(())

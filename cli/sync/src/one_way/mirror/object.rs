@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use cli_base::output::Progress;
 use cli_base::target::Name;
 use cli_base::value::Match;
@@ -12,6 +11,7 @@ use cli_client::metadata::{cid_of, customer_key_fault};
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
 use cli_client::response::json_body;
+use cli_transfer::upload::checked::send_checked;
 use cli_transfer::upload::journal::RESUME_WINDOW;
 use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::options::Storage;
@@ -240,10 +240,8 @@ impl<'a> Copier<'a> {
         let _slot = self.slots.acquire().await.expect("the semaphore is never closed");
         let bytes = self.mirror.source.endpoints.block(origin(new.source), *cid).await?;
         self.mirror.destination.endpoints.pace_upload(bytes.len()).await;
-        let digest = BASE64_STANDARD.encode(cid.digest());
         let mut request = ApiRequest::write(Method::PUT, new.name.path("objects"), &new.operation)
             .header("content-type", &labels.content_type)
-            .header("content-digest", format!("sha-256=:{digest}:"))
             .parameter_if("public", new.public.then_some(true))
             .conditions(&new.conditions)
             .timeout(BLOCK_TIMEOUT)
@@ -254,11 +252,15 @@ impl<'a> Copier<'a> {
             }
         }
         let endpoints = self.mirror.destination.endpoints;
-        endpoints
-            .with_failover(Routing::InOrder, async |peer| {
-                json_body(peer, &new.operation, endpoints.send_block(&request, peer).await?).await
-            })
-            .await
+        let send = async |request: ApiRequest| {
+            endpoints
+                .with_failover(Routing::InOrder, async |peer| {
+                    json_body(peer, &new.operation, endpoints.send_block(&request, peer).await?)
+                        .await
+                })
+                .await
+        };
+        Box::pin(send_checked(endpoints, request, *cid, async || Ok(*cid.digest()), send)).await
     }
 
     /// Sends the missing blocks in an upload, and commits it.

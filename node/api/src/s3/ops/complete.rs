@@ -22,6 +22,7 @@ use s3s::dto::{
 };
 
 use super::{expiry, multipart, write};
+use crate::common::body_hasher::Absorb as _;
 use crate::s3::call::{Call, Opened};
 use crate::s3::digest::{self, Declared, Hasher, get_checksum, set_checksum};
 use crate::s3::encryption::{self, Subject};
@@ -165,7 +166,7 @@ fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
 fn md5_of_parts(listed: &[ListedPart]) -> Option<[u8; 16]> {
     let mut hasher = Hasher::new(None);
     for part in listed {
-        hasher.update(&u128::from_str_radix(&part.etag, 16).ok()?.to_be_bytes());
+        hasher.absorb(&u128::from_str_radix(&part.etag, 16).ok()?.to_be_bytes());
     }
     Some(hasher.finish().md5)
 }
@@ -207,7 +208,7 @@ fn combine(algorithm: Algorithm, kind: ChecksumType, parts: &[Part]) -> Option<C
     for part in parts {
         let checksum = part.checksum.as_ref().filter(|each| each.algorithm == algorithm)?;
         match kind {
-            ChecksumType::Composite => composite.update(&checksum.digest),
+            ChecksumType::Composite => composite.absorb(&checksum.digest),
             ChecksumType::FullObject => whole = whole.concat(checksum, part.size)?,
         }
     }

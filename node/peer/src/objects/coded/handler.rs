@@ -21,8 +21,7 @@ pub(crate) async fn distribute_fragments<E: Env>(
         .try_acquire_many_owned(working_bytes(key.class().coding(), block.len()))
         .map_err(|_| unavailable("this peer has no memory to compute fragments"))?;
     let cid = key.block();
-    let checked = block.clone();
-    if !context.env.hash(block.len(), move || cid.matches(&checked)).await {
+    if !context.env.matches(cid, block.clone()).await {
         return Err(Fault::new(Kind::Invalid, format!("the bytes do not hash to {cid}")));
     }
     context.catch_up(owner).await?;

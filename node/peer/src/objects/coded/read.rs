@@ -147,11 +147,25 @@ pub(crate) async fn collect<E: Env>(
         if fragments.len() < coding.needed() {
             continue;
         }
-        let all = fragments.clone();
-        let verify = move || decodings(&all).find_map(|bytes| VerifiedBlock::check(cid, bytes));
-        block = env.compute(verify).await;
+        block = restore(env, cid, fragments.clone(), coding).await;
     }
     Collected { block, received: senders.into_iter().zip(fragments).collect(), transfers }
+}
+
+/// Returns the block if a subset of the fragments that includes the last one decodes to it.
+async fn restore<E: Env>(
+    env: &E,
+    cid: Cid,
+    fragments: Vec<Fragment>,
+    coding: Coding,
+) -> Option<VerifiedBlock> {
+    if fragments.len() > coding.needed() {
+        let search = move || decodings(&fragments).find_map(|it| VerifiedBlock::check(cid, it));
+        return env.compute(search).await;
+    }
+    // The usual case has one subset, and its hash can share vector lanes with other blocks.
+    let bytes = env.compute(move || decodings(&fragments).next()).await?;
+    VerifiedBlock::verify(env, cid, bytes).await
 }
 
 /// A [`Gather`] with the latency estimates that it updates.

@@ -30,7 +30,7 @@ use node_runtime::env::Env;
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::fault_injection::Bug;
 use protocol_base::topology::ReplicaCount;
-use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId};
+use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId, sha256};
 use protocol_blocks::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tracing::{Instrument, debug, info};
@@ -47,8 +47,8 @@ pub(super) use in_flight::InFlight;
 pub(super) use lag::ReplicaLag;
 use relay::RelayPlan;
 
-/// Chunks hashed concurrently per upload: enough to keep the cores busy.
-const HASHING_MAX: usize = 4;
+/// Chunks hashed concurrently per upload, which keeps the cores busy. Vector lanes can take more.
+const HASHING_MIN: usize = 4;
 
 /// The pause before a write is repeated to a slow peer that its block needs.
 const RESEND_PAUSE: Duration = Duration::from_millis(500);
@@ -169,8 +169,7 @@ pub(super) async fn upload_block<E: Env>(
 ) -> Result<(), Fault> {
     let permit = context.admit()?;
     context.catch_up(owner).await?;
-    let checked = bytes.clone();
-    if !context.env.hash(bytes.len(), move || cid.matches(&checked)).await {
+    if !context.env.matches(cid, bytes.clone()).await {
         return Err(Fault::new(Kind::Invalid, format!("the bytes do not hash to {cid}")));
     }
     let mut flow = UploadTask::new(context.clone(), permit, owner, options, form, OnFailure::Keep);
@@ -342,7 +341,8 @@ impl<E: Env> UploadTask<E> {
     /// Whether to read more input while `hashing` chunks are pending. Chunks that wait for memory
     /// are outside the budget, so an upload holds only one while the budget is used up.
     fn may_read_ahead(&self, hashing: usize) -> bool {
-        hashing == 0 || (hashing < HASHING_MAX && self.context.state.memory.available_permits() > 0)
+        let most = HASHING_MIN.max(sha256::lanes());
+        hashing == 0 || (hashing < most && self.context.state.memory.available_permits() > 0)
     }
 
     /// Hashes a chunk once memory is available for it.
@@ -354,8 +354,7 @@ impl<E: Env> UploadTask<E> {
             let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
             let permit =
                 memory.acquire_many_owned(reserved).await.expect("the semaphore is never closed");
-            let data = bytes.clone();
-            let cid = env.hash(bytes.len(), move || Cid::of(Codec::Raw, &data)).await;
+            let cid = Cid::from_digest(Codec::Raw, env.sha256(bytes.clone()).await);
             HashedLeaf { cid, bytes_len: size, bytes: Some((bytes, permit)), is_shared: false }
         })
     }

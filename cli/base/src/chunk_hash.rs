@@ -1,0 +1,86 @@
+//! Computes the SHA-256 of each chunk once, however often the client reads it.
+//!
+//! An upload reads a file to name it and again to send it, and a sync rereads files to detect
+//! changes. The client therefore remembers digests by a fingerprint of the content, which is several
+//! times faster to compute. The fingerprint is an authentication tag under a key that never leaves
+//! this process, so no one can construct two chunks that share one.
+
+use std::num::NonZero;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use lru::LruCache;
+use protocol_base::sha256::{self, Digest};
+use protocol_base::{Cid, Codec};
+
+/// Shorter chunks cost little to hash again, and would displace longer ones.
+const REMEMBERED_BYTES_MIN: usize = 32 << 10;
+/// This covers 64 GiB of files in about 6 MiB.
+const REMEMBERED_MAX: NonZero<usize> = NonZero::new(1 << 16).expect("it is not zero");
+
+type Fingerprint = [u8; 16];
+
+/// Returns the CID of a block.
+pub fn cid(codec: Codec, bytes: &[u8]) -> Cid {
+    Cid::from_digest(codec, digests(&[bytes])[0])
+}
+
+/// Returns the SHA-256 of each chunk.
+pub fn digests(chunks: &[&[u8]]) -> Vec<Digest> {
+    let fingerprints: Vec<_> = chunks.iter().map(|chunk| fingerprint(chunk)).collect();
+    let recall =
+        |fingerprint: &Option<Fingerprint>| remembered().get(fingerprint.as_ref()?).copied();
+    let recalled: Vec<_> = fingerprints.iter().map(recall).collect();
+    let new = chunks.iter().zip(&recalled).filter(|(_, digest)| digest.is_none());
+    let new: Vec<_> = new.map(|(chunk, _)| *chunk).collect();
+    let mut computed = sha256::digest_each(&new).into_iter();
+    let complete = |(fingerprint, digest): (Option<Fingerprint>, Option<Digest>)| {
+        let digest = digest.or_else(|| computed.next()).expect("each new chunk was hashed");
+        if let Some(fingerprint) = fingerprint {
+            remembered().put(fingerprint, digest);
+        }
+        digest
+    };
+    fingerprints.into_iter().zip(recalled).map(complete).collect()
+}
+
+fn remembered() -> MutexGuard<'static, LruCache<Fingerprint, Digest>> {
+    static DIGESTS: LazyLock<Mutex<LruCache<Fingerprint, Digest>>> =
+        LazyLock::new(|| Mutex::new(LruCache::sparse(REMEMBERED_MAX)));
+    DIGESTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns `None` if the chunk is not to be remembered.
+fn fingerprint(chunk: &[u8]) -> Option<Fingerprint> {
+    static KEY: LazyLock<Option<LessSafeKey>> = LazyLock::new(|| {
+        // Some ARM processors lack the carry-less multiplication that makes GCM fast.
+        let cipher = if cfg!(target_arch = "x86_64") { &AES_256_GCM } else { &CHACHA20_POLY1305 };
+        let mut key = [0; 32];
+        aws_lc_rs::rand::fill(&mut key).ok()?;
+        UnboundKey::new(cipher, &key).ok().map(LessSafeKey::new)
+    });
+    if chunk.len() < REMEMBERED_BYTES_MIN {
+        return None;
+    }
+    // Repeating the nonce is safe, because nothing is encrypted and no tag is revealed.
+    let nonce = Nonce::assume_unique_for_key([0; 12]);
+    let tag = KEY.as_ref()?.seal_in_place_separate_tag(nonce, Aad::from(chunk), &mut []).ok()?;
+    tag.as_ref().try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{REMEMBERED_BYTES_MIN, digests, sha256};
+
+    #[test]
+    fn remembered_and_new_chunks_get_their_own_digests() {
+        let zeros = vec![0; REMEMBERED_BYTES_MIN + 1];
+        let mut flipped = zeros.clone();
+        flipped[REMEMBERED_BYTES_MIN] = 1;
+        let chunks: [&[u8]; 6] = [&zeros, b"short", &flipped, &zeros[1..], &zeros, b""];
+        for count in [1, 3, 6, 6] {
+            let expected: Vec<_> = chunks[..count].iter().map(|it| sha256::digest(it)).collect();
+            assert_eq!(digests(&chunks[..count]), expected);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Has a peer verify a request body before it commits.
+
+use std::sync::atomic::Ordering;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use cli_client::endpoint::Endpoints;
+use cli_client::request::ApiRequest;
+use protocol_base::sha256::Digest;
+use protocol_base::{Cid, Fault, Kind};
+
+/// Calls `send` with `request` and the CID that its body must have, which the peer computes anyway.
+/// An older peer rejects that parameter, and gets the body's `sha256` instead.
+pub async fn send_checked<T>(
+    endpoints: &Endpoints,
+    request: ApiRequest,
+    cid: Cid,
+    sha256: impl AsyncFnOnce() -> Result<Digest, Fault>,
+    send: impl AsyncFn(ApiRequest) -> Result<T, Fault>,
+) -> Result<T, Fault> {
+    if !endpoints.needs_digest.load(Ordering::Relaxed) {
+        match send(request.clone().parameter("cid", cid)).await {
+            Err(fault) if is_unknown_parameter(&fault) => {
+                endpoints.needs_digest.store(true, Ordering::Relaxed);
+            }
+            sent => return sent,
+        }
+    }
+    let digest = BASE64_STANDARD.encode(sha256().await?);
+    send(request.header("content-digest", format!("sha-256=:{digest}:"))).await
+}
+
+/// The message of every release has these words.
+fn is_unknown_parameter(fault: &Fault) -> bool {
+    fault.kind == Kind::Invalid && fault.detail.contains("query parameter \"cid\"")
+}
