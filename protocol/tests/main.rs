@@ -15,6 +15,7 @@ mod options;
 mod policy;
 mod quota;
 mod released_json;
+mod released_scrub;
 mod s3;
 mod share;
 mod trash;

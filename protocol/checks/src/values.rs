@@ -3,8 +3,8 @@
 use protocol_api::alerts::Tracker;
 use protocol_base::cid::VersionedCid;
 use protocol_base::timeouts::TimeoutPreset;
-use protocol_base::{Instant, PeerId, address, byte_count};
-use protocol_blocks::repair::{Scrub, ScrubSettings};
+use protocol_base::{Instant, PeerId, WallTime, address, byte_count};
+use protocol_blocks::repair::{ScrubSchedule, ScrubSettings};
 use protocol_federation::catalog::ClusterRecord;
 use protocol_federation::search::{BEST_QUERY_BYTES_MAX, BestQuery, Query, SummaryQuery};
 use protocol_metadata::metadata::{Outcome, Refusal};
@@ -46,9 +46,16 @@ pub fn check_setting(input: &[u8]) -> bool {
 
 /// The scrub position, a row of the catalog registry, and the two halves of a command's result.
 pub fn check_stored(input: &[u8]) -> bool {
-    let resume = |bytes: &[u8]| Scrub::resume(Instant::ZERO, ScrubSettings::default(), bytes);
-    let position = resume(input).encode();
-    assert_eq!(resume(&position).encode(), position);
+    let resave = |bytes: &[u8]| {
+        let wall = WallTime::from_unix_millis(u64::MAX);
+        let mut scrub = ScrubSchedule::resume(Instant::ZERO, wall, ScrubSettings::default(), bytes);
+        let saved = scrub.checkpoint(Instant::ZERO).expect("every start is saved");
+        scrub.tick(Instant::ZERO, wall, u64::MAX);
+        assert!(scrub.progress(1, 1).done_millionths < 1_000_000);
+        saved
+    };
+    let position = resave(input);
+    assert_eq!(resave(&position), position);
     if let Ok(row) = ClusterRecord::decode(input)
         && let Ok(bytes) = row.encode()
     {

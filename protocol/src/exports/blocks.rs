@@ -8,10 +8,10 @@ pub mod repair {
         Confirmations, ContentRoots, DagBlock, DagWalk, DropEvidence, Findings, InventoryRequest,
         InventoryResponse, KeepReason, Meter, Missing, Page, Plan, PlanUpdate, Planted, Repair,
         RepairFormatError, RepairId, RepairStatus, ReplicaAssignment, ResponseAction, Restore,
-        RoundEnd, RoundTimeout, Rounds, Row, RowComparison, RowKey, RowStep, Scope, Scrub,
-        ScrubProgress, ScrubSettings, ScrubStatus, Side, Stamp, Step, Summary, SurveyBatch,
-        SurveyOrder, SurveyPosition, SurveyRemainder, Tally, View, answer, check, differing,
-        may_drop, square_of, status, status_without,
+        RoundEnd, RoundTimeout, Rounds, Row, RowComparison, RowKey, RowStep, Scope, ScrubProgress,
+        ScrubSettings, Side, Stamp, Step, Summary, SurveyBatch, SurveyOrder, SurveyPosition,
+        SurveyRemainder, Tally, View, answer, check, differing, may_drop, square_of, status,
+        status_without,
     };
     #[doc(hidden)]
     pub use protocol_blocks::repair::{
@@ -22,6 +22,8 @@ pub mod repair {
         SurveyRemainder as Remainder,
     };
     pub use protocol_metadata::metadata::GcBacklog;
+
+    pub use crate::released::scrub::{Scrub, ScrubStatus};
 }
 
 /// State machines that upload and download one object, with quorums, failover, hedging and ordering.

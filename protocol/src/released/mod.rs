@@ -5,4 +5,5 @@ pub(crate) mod accounts;
 pub(crate) mod buckets;
 pub(crate) mod objects;
 pub(crate) mod overlay;
+pub(crate) mod scrub;
 pub(crate) mod status;

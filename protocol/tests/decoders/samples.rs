@@ -490,5 +490,7 @@ pub(super) fn settings() -> Vec<Vec<u8>> {
 
 pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
     let settings = repair::ScrubSettings::default();
-    vec![repair::Scrub::new(protocol_base::Instant::ZERO, settings).encode().to_vec()]
+    let (now, wall) = (protocol_base::Instant::ZERO, WallTime::default());
+    let current = repair::ScrubSchedule::resume(now, wall, settings, &[]).checkpoint(now);
+    vec![protocol::repair::Scrub::new(now, settings).encode().to_vec(), current.unwrap().to_vec()]
 }

@@ -1,10 +1,7 @@
-//! Block index keys and values, and the scrub position: accepted input re-encodes to the same
-//! bytes.
+//! Block index keys and values: accepted input re-encodes to the same bytes.
 #![no_main]
 
-use protocol_base::Instant;
 use protocol_base::index::Gap;
-use protocol_blocks::repair::{Scrub, ScrubSettings};
 use protocol_checks::formats;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -14,8 +11,4 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     if let Some(gap) = Gap::decode(key, value) {
         assert_eq!([gap.key(), gap.encode()], [key, value]);
     }
-    // An invalid position restarts the pass.
-    let scrub = Scrub::resume(Instant::ZERO, ScrubSettings::default(), input).encode();
-    let again = Scrub::resume(Instant::ZERO, ScrubSettings::default(), &scrub).encode();
-    assert_eq!(scrub, again);
 });

@@ -27,7 +27,7 @@ const BYTES: u64 = 66_000;
 /// Every peer holds every block, so any peer can run any job.
 const PEERS: usize = 5;
 
-/// Repair bytes per second per peer. The total stays below the 16 MiB/s at which a scrub reads.
+/// Repair bytes per second per peer. The total stays below the rate at which a scrub reads.
 const RATE: [u64; 2] = [1 << 18, 2 << 20];
 
 /// Slowdown of one peer in [`Run::OneSlow`].

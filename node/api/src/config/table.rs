@@ -88,7 +88,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "scrub-within",
         value_name: "TIME",
-        help: "Target time for verifying all stored blocks once. At least 1s. Scrubbing reads at most 16 MiB/s and slows down under client load. Default: 30d.",
+        help: "Target time for verifying all stored blocks once. At least 1s. Scrubbing reads in bursts of at most 256 MiB/s and slows down under client load. Default: 30d.",
     },
     SettingInfo {
         name: "repair-rate",

@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Map, Space};
+use node_runtime::env::{Batch, Disk, DiskError, DiskFile, Durability, Env, Map, Space};
 use protocol_api::{DiskState, DiskStatus};
 use protocol_base::Cid;
 use protocol_base::index::{self, WEIGHT_KEY};
@@ -94,6 +94,22 @@ impl<E: Env> Store<E> {
             return Ok(());
         }
         self.call_writer(|reply| Command::NoteAbsent { reply }).await
+    }
+
+    /// Reads from the device of each separate volume, which wakes it. The driver fails one that cannot be read at
+    /// all, and [`Self::check_disks`] then takes it out of use.
+    #[doc(hidden)]
+    pub async fn probe_disks(&self) {
+        let volumes = &self.shared.volumes;
+        let separate = volumes.working().into_iter().filter(|it| volumes.list[*it].is_separate);
+        let numbers: Vec<u32> = separate.filter_map(|it| volumes.first_segment_on(it)).collect();
+        join_all(numbers.into_iter().map(|number| self.probe_segment(number))).await;
+    }
+
+    async fn probe_segment(&self, number: u32) {
+        if let Ok(file) = self.shared.segment_file(number).await {
+            file.read_uncached_at(0, 1).await.ok();
+        }
     }
 
     /// Measures the volumes. Takes at most a second.

@@ -59,6 +59,7 @@ mod references;
 mod release;
 mod replay;
 mod scrub;
+mod scrub_order;
 #[cfg(test)]
 mod scrub_test;
 mod segment;
@@ -87,5 +88,6 @@ pub use inventory::{InventoryPage, InventoryQuery};
 pub use metrics::StoreMetrics;
 pub use planted::StorePlanted as Planted;
 pub use scrub::{IndexedBlock, UncheckedFragment};
+pub use scrub_order::{ScrubBlock, ScrubPage, ScrubRun};
 pub use settings::{StoreSettings, Usage};
 pub use summary::{RefreshedSummary, SummaryCache};

@@ -263,13 +263,24 @@ impl<E: Env> Shared<E> {
         } else {
             file.read_uncached_at(offset, len).await?
         };
-        let Ok(header) = StoredHeader::decode(&record) else { return Ok(None) };
+        Ok(self.parse_record(cid, entry, &record).map(|(header, payload)| (Some(header), payload)))
+    }
+
+    /// Returns the header and payload of a record, if they are intact and belong to this row of the index.
+    pub(super) fn parse_record(
+        &self,
+        cid: &Cid,
+        entry: BlockEntry,
+        record: &Bytes,
+    ) -> Option<(StoredHeader, Bytes)> {
+        let BlockLocation::Segment { number, offset, .. } = entry.location() else { return None };
+        let header = StoredHeader::decode(record).ok()?;
         let payload = record.slice(header.header_bytes()..);
         let is_intact = header.record.cid == *cid
             && header.header_bytes() == self.header_bytes()
             && BlockEntry::of_record(number, offset, &header) == entry
             && header.fits(&payload);
-        Ok(is_intact.then_some((Some(header), payload)))
+        is_intact.then_some((header, payload))
     }
 
     /// Returns a segment's file, open for reading.

@@ -1,4 +1,4 @@
-//! Store operations for the scrubber: listing blocks in CID order, saving its position, and recording
+//! Store operations for the scrubber: loading blocks, saving its position, and recording
 //! which fragments it has checked against their block.
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use super::command::Command;
 use super::error::StoreError;
 use super::handle::Store;
 use super::read::{LoadedBlock, PageCache};
+use super::scrub_order::{ScrubBlock, ScrubRun};
 
 /// A block listed in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,17 +32,31 @@ pub struct UncheckedFragment {
 }
 
 impl<E: Env> Store<E> {
-    /// Like [`Self::get_uncached`], and also reports a fragment that still needs its check.
+    /// Like [`Self::get_uncached`] for a block of `run`, and also reports a fragment that still needs its check.
     #[doc(hidden)]
     pub async fn get_for_scrub(
         &self,
-        key: Cid,
+        run: &ScrubRun,
+        block: &ScrubBlock,
     ) -> Result<Option<(Bytes, Option<UncheckedFragment>)>, StoreError> {
-        let loaded = self.load(key, PageCache::Bypass).await?;
+        let key = block.cid;
+        let loaded = match self.take_from_run(run, block).await {
+            // The general path also follows a block that has moved, and marks one that is unreadable.
+            None => self.load(key, PageCache::Bypass).await?,
+            loaded => loaded,
+        };
         let Some(LoadedBlock { location, checksum, bytes }) = loaded else { return Ok(None) };
         let fragment = UncheckedFragment { key, location, mark: checksum.map(|sum| !sum) };
         let needs_check = key.is_fragment() && !self.has_mark(fragment).await?;
         Ok(Some((bytes, needs_check.then_some(fragment))))
+    }
+
+    async fn take_from_run(&self, run: &ScrubRun, block: &ScrubBlock) -> Option<LoadedBlock> {
+        let record = run.record(block)?;
+        let (header, payload) = self.shared.parse_record(&block.cid, block.entry, &record)?;
+        let (bytes, checksum) = self.shared.unpack(header, payload).await?;
+        self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
+        Some(LoadedBlock { location: block.entry.location(), checksum: Some(checksum), bytes })
     }
 
     async fn has_mark(&self, fragment: UncheckedFragment) -> Result<bool, StoreError> {

@@ -199,6 +199,16 @@ impl Volumes {
         self.read().homes.get(&number).copied()
     }
 
+    /// Returns the highest segment number, or 0 if there is no segment.
+    pub(super) fn last_segment(&self) -> u32 {
+        self.read().homes.last_key_value().map_or(0, |(number, _)| *number)
+    }
+
+    /// Returns the oldest segment on a volume.
+    pub(super) fn first_segment_on(&self, volume: usize) -> Option<u32> {
+        self.read().homes.iter().find(|(_, home)| **home == volume).map(|(number, _)| *number)
+    }
+
     pub(super) fn set_home(&self, number: u32, volume: usize) {
         let state = &mut *self.write();
         state.homes.insert(number, volume);

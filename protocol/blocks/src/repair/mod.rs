@@ -15,7 +15,7 @@
 //!   them.
 //! - Each repair becomes a [`Restore`] job in the work queue, throttled by a [`Budget`].
 //!
-//! [`may_drop`] decides when a surplus partition can be deleted, and [`Scrub`] paces the
+//! [`may_drop`] decides when a surplus partition can be deleted, and [`ScrubSchedule`] schedules the
 //! verification of stored blocks. The metadata decides which block owners are dead. See
 //! `docs/internals/design-decisions.md` for the rationale.
 
@@ -54,7 +54,7 @@ pub use restore::Restore;
 pub use rounds::{RoundEnd, RoundTimeout, Rounds, SCAN_TIME_MAX};
 pub use row::{Row, RowKey};
 pub use rows::{Missing, RowComparison, RowStep, Side};
-pub use scrub::{Scrub, ScrubSettings, ScrubStatus};
+pub use scrub::{ScrubPosition, ScrubSchedule, ScrubSettings, ScrubStage, ScrubTotals};
 pub use status::{Meter, RepairStatus, ScrubProgress, status, status_without};
 pub use summary::{Bucket, Stamp, Summary};
 pub use surplus::{Confirmations, DropEvidence, KeepReason, may_drop};

@@ -32,24 +32,23 @@ pub(super) struct FragmentCheck {
     /// The most bytes that crossed the network, in either direction.
     pub(super) network_bytes: u64,
     pub(super) elapsed: Duration,
-    /// The holders' latency estimates, with which the next check avoids a slow holder.
-    pub(super) pace: LatencyTracker,
 }
 
-/// Checks this peer's fragment, and replaces it and any received fragment that is wrong. Cancel-safe.
+/// Checks this peer's fragment, and replaces it and any received fragment that is wrong. `pace` has the holders'
+/// latency estimates, with which it avoids a slow one. Cancel-safe.
 pub(super) async fn check<E: Env>(
     context: ObjectContext<E>,
     key: Cid,
     fragment: Fragment,
     stored: UncheckedFragment,
-    mut pace: LatencyTracker,
+    pace: &mut LatencyTracker,
 ) -> FragmentCheck {
     let started = context.env.now();
     let own = context.peers.view().own();
     let coding = fragment.coding();
     let fragment_bytes = fragment.clone().into_bytes().len() as u64;
     let Collected { block, mut received, mut transfers } =
-        coded::collect(&context, key.block(), coding, Reader::Scrub, Some(&mut pace)).await;
+        coded::collect(&context, key.block(), coding, Reader::Scrub, Some(pace)).await;
     let verdict = if let Some(block) = block {
         // The verdict must concern the bytes that the scrub read, whether or not decoding used them.
         received.retain(|(peer, _)| *peer != own);
@@ -72,5 +71,5 @@ pub(super) async fn check<E: Env>(
         FragmentVerdict::Unknown
     };
     let network_bytes = transfers * fragment_bytes;
-    FragmentCheck { verdict, network_bytes, elapsed: context.env.now().since(started), pace }
+    FragmentCheck { verdict, network_bytes, elapsed: context.env.now().since(started) }
 }

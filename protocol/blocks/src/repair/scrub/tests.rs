@@ -1,162 +1,213 @@
-//! Tests that a scrub reads every block on time and resumes after a restart.
+//! Tests the scrub's schedule on a virtual clock, with shutdowns and wrong wall clocks.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
-use proptest::prelude::*;
-use protocol_base::{Cid, Instant, Prng};
+use bytes::Bytes;
+use protocol_base::{Cid, Codec, Instant, WallTime};
 
-use super::{Scrub, ScrubSettings};
-use crate::repair::testing::{row, secs};
+use super::{ScrubPosition, ScrubSchedule, ScrubSettings, ScrubStage, millis};
 
-const SETTINGS: ScrubSettings =
-    ScrubSettings { pass: Duration::from_secs(100_000), bytes_per_second_max: 10_000_000 };
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-const BYTES: u64 = 1_000_000;
+/// What a disk reads in a minute at 150 MB/s. The tests treat it as one block.
+const BLOCK_BYTES: u64 = 9_000_000_000;
 
-fn blocks(count: usize) -> BTreeSet<Cid> {
-    let mut prng = Prng::new(5);
-    (0..count).map(|_| row(&mut prng, 1).cid).collect()
+/// The blocks in 4 TB and in 20 TB.
+const SMALL: u32 = 450;
+const LARGE: u32 = 2_250;
+
+/// Returns the correct date, at `time` after the start of a test.
+fn date(time: Duration) -> WallTime {
+    WallTime::from_unix_millis(millis(57 * YEAR + time))
 }
 
-/// Runs one pass with random restarts. Returns its duration and the blocks read.
-fn pass(blocks: &BTreeSet<Cid>, prng: &mut Prng) -> (Duration, Vec<Cid>) {
-    let held = BYTES * blocks.len() as u64;
-    let mut now = secs(7);
-    let mut read = Vec::new();
-    let mut scrub = Scrub::new(now, SETTINGS);
-    loop {
-        now = now.max(scrub.next_deadline());
-        let next = blocks.iter().find(|cid| scrub.after().is_none_or(|after| after < **cid));
-        let Some(next) = next else {
-            scrub.ended(now);
-            assert_eq!(scrub.after(), None);
-            return (now.since(secs(7)), read);
-        };
-        read.push(*next);
-        scrub.read(now, *next, BYTES, true, held);
-        if prng.chance(1, 50) {
-            let due = scrub.next_deadline();
-            scrub = Scrub::resume(due, SETTINGS, &scrub.encode());
-            now = due;
+/// A peer whose time passes in minutes.
+struct Peer {
+    saved: Bytes,
+    /// The times at which each block was read.
+    reads: Vec<Vec<Duration>>,
+    bursts: u32,
+    /// The minutes in which it read or saved.
+    busy_minutes: u32,
+}
+
+impl Peer {
+    fn new(blocks: u32) -> Self {
+        let reads = vec![Vec::new(); blocks as usize];
+        Self { saved: Bytes::new(), reads, bursts: 0, busy_minutes: 0 }
+    }
+
+    /// Runs for `uptime` from the time `start`. `clock` maps the time and the uptime to the wall clock.
+    fn run(&mut self, start: Duration, uptime: Duration, clock: Clock) {
+        let held_bytes = self.reads.len() as u64 * BLOCK_BYTES;
+        let boot = clock(start, Duration::ZERO);
+        let mut schedule =
+            ScrubSchedule::resume(Instant::ZERO, boot, ScrubSettings::default(), &self.saved);
+        for up in (0..).map(|minutes| MINUTE * minutes).take_while(|up| *up < uptime) {
+            let now = Instant::ZERO.after(up);
+            self.bursts += u32::from(schedule.tick(now, clock(start + up, up), held_bytes));
+            let is_reading = schedule.due_bytes() > 0;
+            if is_reading {
+                let (block, _) = schedule.position().record;
+                self.reads[block as usize].push(start + up);
+                let next = ScrubPosition { record: (block + 1, 0), ..ScrubPosition::default() };
+                schedule.read(now, next, BLOCK_BYTES, false);
+                if block as usize + 1 == self.reads.len() {
+                    schedule.end_pass(now);
+                }
+            }
+            let checkpoint = schedule.checkpoint(now);
+            self.busy_minutes += u32::from(is_reading || checkpoint.is_some());
+            self.saved = checkpoint.unwrap_or(self.saved.clone());
+        }
+    }
+
+    /// Runs for four hours on each of 95 days.
+    fn run_evenings(&mut self, clock: Clock) {
+        (0..95).for_each(|day| self.run(DAY * day, 4 * HOUR, clock));
+    }
+
+    /// Checks that no block waited much longer than a period, and that each was read three to `passes_max` times.
+    #[track_caller]
+    fn assert_on_time(&self, passes_max: usize) {
+        for reads in &self.reads {
+            assert!((3..=passes_max).contains(&reads.len()), "{reads:?}");
+            let earlier = [Duration::ZERO].into_iter().chain(reads.iter().copied());
+            let longest = reads.iter().zip(earlier).map(|(read, earlier)| *read - earlier).max();
+            assert!(longest <= Some(30 * DAY + 4 * HOUR), "{reads:?}");
         }
     }
 }
 
+type Clock = fn(Duration, Duration) -> WallTime;
+
 #[test]
-fn pass_reads_every_block_once_and_on_time() {
-    let blocks = blocks(2_000);
-    let (took, read) = pass(&blocks, &mut Prng::new(1));
-    assert!(read.iter().eq(&blocks));
-    let most = SETTINGS.pass + SETTINGS.pass / 50;
-    assert!(took > SETTINGS.pass / 2 && took < most, "{took:?}");
+fn a_running_peer_reads_in_one_burst_a_day_and_saves_nothing_in_between() {
+    let mut peer = Peer::new(SMALL);
+    peer.run(Duration::ZERO, 90 * DAY + HOUR, |time, _| date(time));
+    peer.assert_on_time(3);
+    assert_eq!((peer.bursts, peer.busy_minutes), (90, 3 * SMALL + 1));
 }
 
 #[test]
-fn small_store_pauses_briefly_between_passes() {
-    let mut scrub = Scrub::new(secs(0), SETTINGS);
-    scrub.read(secs(10), Cid::of(protocol_base::Codec::Raw, b"x"), BYTES, false, BYTES);
-    assert_eq!(scrub.status(BYTES).found, 1);
-    scrub.ended(secs(20));
-    assert_eq!(scrub.next_deadline(), Instant::ZERO.after(SETTINGS.pass / 100));
-    assert_eq!((scrub.after(), scrub.status(BYTES).found), (None, 0));
+fn a_peer_that_runs_four_hours_a_day_keeps_the_period() {
+    let mut peer = Peer::new(LARGE);
+    peer.run_evenings(|time, _| date(time));
+    peer.assert_on_time(4);
 }
 
 #[test]
-fn every_block_is_reread_within_about_one_pass() {
-    let blocks = blocks(500);
-    let held = BYTES * blocks.len() as u64;
-    let mut read: std::collections::BTreeMap<Cid, Instant> = std::collections::BTreeMap::new();
-    let mut now = secs(0);
-    let mut longest = Duration::ZERO;
-    let mut passes = 0;
-    let mut scrub = Scrub::new(now, SETTINGS);
-    // The second pass is requested manually and ends early.
-    while passes < 5 {
-        now = now.max(scrub.next_deadline());
-        let next = blocks.iter().find(|cid| scrub.after().is_none_or(|after| after < **cid));
-        let Some(next) = next else {
-            scrub.ended(now);
-            passes += 1;
-            if passes == 1 {
-                scrub.hurry(now);
-            }
-            continue;
-        };
-        let before = read.insert(*next, now);
-        longest = longest.max(before.map_or(Duration::ZERO, |before| now.since(before)));
-        scrub.read(now, *next, BYTES, true, held);
+fn a_clock_without_a_battery_neither_delays_nor_repeats_passes() {
+    let mut peer = Peer::new(LARGE);
+    peer.run_evenings(|time, up| match up < 2 * MINUTE {
+        true => WallTime::from_unix_millis(millis(up)),
+        false => date(time),
+    });
+    // The first correction is the only one that counts as elapsed time.
+    peer.assert_on_time(5);
+}
+
+#[test]
+fn a_clock_that_is_never_set_does_not_stop_the_scrub() {
+    let mut peer = Peer::new(SMALL);
+    // The time that a boot takes varies by a few seconds.
+    peer.run_evenings(|time, up| {
+        WallTime::from_unix_millis(millis(up) + time.as_secs() / DAY.as_secs() % 3 * 1_000)
+    });
+    assert!(peer.reads.iter().all(|reads| (3..=4).contains(&reads.len())), "{:?}", peer.reads);
+}
+
+#[test]
+fn a_jump_forward_costs_one_pass_and_a_jump_back_nothing() {
+    let mut peer = Peer::new(SMALL);
+    peer.run(Duration::ZERO, 95 * DAY, |time, _| match time.as_secs() / DAY.as_secs() {
+        10 => date(time + 20 * YEAR),
+        _ => date(time),
+    });
+    peer.assert_on_time(4);
+
+    // The calendar counts again after the correction.
+    let before = peer.reads[SMALL as usize - 1].len();
+    peer.run(130 * DAY, DAY, |time, _| date(time));
+    assert_eq!(peer.reads[SMALL as usize - 1].len(), before + 1);
+}
+
+fn resume(saved: &[u8]) -> ScrubSchedule {
+    ScrubSchedule::resume(Instant::ZERO, date(Duration::ZERO), ScrubSettings::default(), saved)
+}
+
+fn tick(schedule: &mut ScrubSchedule, time: Duration, held_bytes: u64) -> bool {
+    schedule.tick(Instant::ZERO.after(time), date(time), held_bytes)
+}
+
+#[test]
+fn the_status_shows_the_next_pass_the_average_rate_or_the_rate_of_a_requested_pass() {
+    let held = 30 * DAY.as_secs();
+    let shown = |schedule: &ScrubSchedule| {
+        let progress = schedule.progress(held, 1_000);
+        let left = Duration::from_millis(progress.left_ms);
+        (progress.done_millionths, progress.rate_bytes_per_s, left)
+    };
+    let mut schedule = resume(&[]);
+    assert!(!tick(&mut schedule, HOUR, held));
+    assert_eq!(shown(&schedule), (0, 0, 23 * HOUR));
+
+    assert!(tick(&mut schedule, 3 * DAY, held));
+    assert_eq!(schedule.due_bytes(), held / 10);
+    schedule.read(Instant::ZERO, ScrubPosition::default(), held / 10, true);
+    assert_eq!(shown(&schedule), (100_000, 1, 27 * DAY));
+    assert!(!tick(&mut schedule, 3 * DAY + HOUR, 2 * held), "an upload starts no burst");
+    assert_eq!(schedule.due_bytes(), 0);
+
+    schedule.hurry(Instant::ZERO);
+    assert_eq!(shown(&schedule), (0, 1_000, 30 * DAY / 1_000));
+    assert_eq!(schedule.end_pass(Instant::ZERO).corrupt, 0);
+    assert_eq!(shown(&schedule), (0, 0, DAY));
+}
+
+#[test]
+fn every_position_survives_a_restart() {
+    let cid = Cid::of(Codec::DagPb, b"x");
+    let index = |after| ScrubStage::Index { after };
+    for stage in [ScrubStage::Segments, index(None), index(Some(cid))] {
+        let position = ScrubPosition { record: (7, 9), stage };
+        let mut schedule = resume(&[]);
+        schedule.read(Instant::ZERO, position, 5, true);
+        let saved = schedule.checkpoint(Instant::ZERO).unwrap();
+        assert_eq!(resume(&saved).position(), position);
+        assert_eq!(resume(&saved).checkpoint(Instant::ZERO), Some(saved.clone()));
+        assert_eq!(resume(&saved[..saved.len() - 1]).position(), ScrubPosition::default());
     }
-    assert!(longest <= SETTINGS.pass + SETTINGS.pass / 20, "{longest:?}");
 }
 
 #[test]
-fn requested_pass_starts_at_once_at_the_maximum_rate() {
-    let mut scrub = Scrub::new(secs(0), SETTINGS);
-    scrub.read(secs(10), Cid::of(protocol_base::Codec::Raw, b"x"), BYTES, true, BYTES);
-    scrub.ended(secs(20));
-    scrub.hurry(secs(30));
-    assert_eq!((scrub.next_deadline(), scrub.after()), (secs(30), None));
-    assert_eq!(scrub.status(BYTES).bytes_per_second, SETTINGS.bytes_per_second_max);
-    // The next pass runs at the normal rate.
-    scrub.ended(secs(40));
-    assert_eq!(scrub.next_deadline(), secs(30).after(SETTINGS.pass / 100));
-    assert!(scrub.status(BYTES).bytes_per_second < SETTINGS.bytes_per_second_max);
+fn the_stored_format_is_stable() {
+    let numbers = [3_600_000, 1, 5, 1, date(HOUR).as_unix_millis()].map(u64::to_be_bytes).concat();
+    let expected =
+        [&[2, 2][..], &[0; 33], &numbers, &[0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 9]].concat();
+    let mut schedule = resume(&[]);
+    tick(&mut schedule, HOUR, 100);
+    let position = ScrubPosition { record: (7, 9), stage: ScrubStage::Index { after: None } };
+    schedule.read(Instant::ZERO, position, 5, true);
+    assert_eq!(schedule.checkpoint(Instant::ZERO).unwrap(), expected);
 }
 
 #[test]
-fn status_reports_progress_rate_and_time_left() {
-    let mut scrub = Scrub::new(secs(0), SETTINGS);
-    let held = 4_000_000_000;
-    let status = scrub.status(held);
-    assert_eq!((status.done_millionths, status.bytes_per_second), (0, 40_000));
-    assert!(status.left.abs_diff(SETTINGS.pass) < Duration::from_secs(2), "{status:?}");
-    // A quarter of the digest space is done instantly, leaving the full duration for the rest.
-    let mut digest = [0; 32];
-    digest[0] = 0x40;
-    let quarter = Cid::from_digest(protocol_base::Codec::Raw, digest);
-    scrub.read(secs(0), quarter, 1, true, held);
-    let status = scrub.status(held);
-    assert_eq!((status.done_millionths, status.bytes_per_second), (250_000, 30_000));
-    assert_eq!((status.blocks, status.bytes), (1, 1));
-}
-
-#[test]
-fn rate_has_upper_and_lower_limits() {
-    let mut scrub = Scrub::new(secs(0), SETTINGS);
-    let cid = Cid::of(protocol_base::Codec::Raw, b"x");
-    scrub.read(Instant::ZERO.after(2 * SETTINGS.pass), cid, 1, true, u64::MAX);
-    assert_eq!(scrub.status(u64::MAX).bytes_per_second, SETTINGS.bytes_per_second_max);
-    let idle = Scrub::new(secs(0), SETTINGS);
-    assert!(idle.status(1).bytes_per_second > 500);
-}
-
-proptest! {
-    #[test]
-    fn cursor_round_trips_and_invalid_bytes_restart_the_pass(bytes: Vec<u8>, at in 0..67usize, bit in 0..8u8) {
-        let mut scrub = Scrub::new(secs(0), SETTINGS);
-        scrub.read(secs(9), Cid::of(protocol_base::Codec::DagPb, &bytes), 5, false, 10);
-        let encoded = scrub.encode();
-        let back = Scrub::resume(secs(1), SETTINGS, &encoded);
-        prop_assert_eq!(back.encode(), encoded.clone());
-        prop_assert_eq!(back.after(), scrub.after());
-        prop_assert_eq!(Scrub::resume(secs(1), SETTINGS, &bytes).after(), None);
-        let mut flipped = encoded.to_vec();
-        flipped[at] ^= 1 << bit;
-        // At worst, a flipped bit gives another valid position.
-        let status = Scrub::resume(secs(1), SETTINGS, &flipped).status(10);
-        prop_assert!(status.done_millionths <= 1_000_000);
-    }
+fn a_pass_of_an_earlier_release_keeps_its_deadline() {
+    let numbers = [millis(15 * DAY), 1, 500, 0].map(u64::to_be_bytes).concat();
+    let mut schedule = resume(&[&[1, 1][..], &[0x80; 32], &[0x55], &numbers].concat());
+    assert!(tick(&mut schedule, Duration::ZERO, 1_000));
+    assert_eq!((schedule.position(), schedule.due_bytes()), (ScrubPosition::default(), 500));
 }
 
 #[test]
 fn transfers_respect_the_maximum_rate_and_a_slow_link() {
-    let due_after = |bytes: u64, seconds: u64| {
-        let mut scrub = Scrub::new(secs(7), SETTINGS);
-        scrub.transferred(secs(7), bytes, Duration::from_secs(seconds));
-        scrub.next_deadline()
+    let pause = |bytes, seconds| {
+        resume(&[]).pause_after_transfer(bytes, Duration::from_secs(seconds)).as_secs()
     };
-    assert_eq!(due_after(2 * SETTINGS.bytes_per_second_max, 1), secs(9));
-    assert_eq!(due_after(BYTES, 5), secs(12));
-    assert_eq!(due_after(BYTES, 3_600), secs(17));
+    assert_eq!(pause(2 * ScrubSettings::default().bytes_per_second_max, 1), 2);
+    assert_eq!((pause(1_000, 5), pause(1_000, 3_600)), (5, 10));
 }

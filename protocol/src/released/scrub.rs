@@ -1,4 +1,4 @@
-//! Paces the scrub, which rereads every stored block to detect corruption.
+//! The released pacing of a scrub. The daemon now reads in disk order and in bursts.
 //!
 //! Blocks are read in digest order, which is stable across compaction. Digests are uniformly
 //! distributed, so the cursor also measures progress. The rate is whatever finishes the pass on
@@ -11,8 +11,9 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use protocol_base::limits::{BLOCK_BYTES_MAX, SCRUB_PASS};
+use protocol_base::limits::BLOCK_BYTES_MAX;
 use protocol_base::{Cid, Instant};
+use protocol_blocks::repair::ScrubSettings;
 
 /// Format version of the stored cursor.
 const VERSION: u8 = 1;
@@ -22,24 +23,6 @@ const ENCODED_BYTES: usize = 1 + 1 + 33 + 4 * 8;
 
 /// Maximum passes per configured pass duration, which limits the scrub of a nearly empty store.
 const PASSES_MAX: u32 = 100;
-
-/// The longest pause that a slow transfer causes, so that a suspended peer soon resumes its scrub.
-const LINK_PAUSE_MAX: Duration = Duration::from_secs(10);
-
-/// Scrub rate settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ScrubSettings {
-    /// Target duration of one pass over all blocks.
-    pub pass: Duration,
-    /// The maximum rate, even if the pass is late.
-    pub bytes_per_second_max: u64,
-}
-
-impl Default for ScrubSettings {
-    fn default() -> Self {
-        Self { pass: SCRUB_PASS, bytes_per_second_max: 16 << 20 }
-    }
-}
 
 /// The progress of the current pass, for `shoal repair status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,16 +136,6 @@ impl Scrub {
         self.due = now.after(time_of(bytes, self.bytes_per_second(held_bytes)));
     }
 
-    /// Delays the next block after one whose check used the network. Call it after [`Self::read`].
-    ///
-    /// The maximum rate also limits the `bytes` that were transferred. The pause is at least as long
-    /// as the transfer took, which leaves half of a slower link to other traffic.
-    #[doc(hidden)]
-    pub fn transferred(&mut self, now: Instant, bytes: u64, elapsed: Duration) {
-        let at_max_rate = time_of(bytes, self.settings.bytes_per_second_max);
-        self.due = self.due.max(now.after(at_max_rate.max(elapsed.min(LINK_PAUSE_MAX))));
-    }
-
     /// Ends the pass after its last block and schedules the next.
     ///
     /// The next pass starts without waiting out the remaining time, because it already reaches each
@@ -241,6 +214,3 @@ fn decode(bytes: &[u8]) -> Option<(Option<Cid>, [u64; 4])> {
     }
     Some((after, numbers))
 }
-
-#[cfg(test)]
-mod tests;
