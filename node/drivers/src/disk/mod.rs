@@ -16,6 +16,7 @@ mod index;
 mod metrics;
 mod offline;
 mod options;
+mod presence;
 mod rebuild;
 mod recovery;
 mod salvage;

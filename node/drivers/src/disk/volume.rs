@@ -5,6 +5,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use super::direct::DirectFile;
 use super::file::{is_unreadable, read_part, read_uncached, space_at};
 use super::options::VolumeOptions;
+use super::presence::{BLOCK_DEVICES, DevicePresence};
 use super::thread_pool::{Health, ThreadPool, is_full};
 
 /// A separate volume fails if a call takes this many times [`STALL_POLL`]. That is longer than
@@ -43,6 +45,7 @@ pub(super) struct VolumeDir {
     /// The file that identifies a separate volume, and its contents.
     marker: Option<(PathBuf, String)>,
     sharers: u64,
+    presence: DevicePresence,
 }
 
 impl VolumeDir {
@@ -50,7 +53,7 @@ impl VolumeDir {
     pub(super) fn only(dir: PathBuf, health: Health) -> Self {
         let mut volume = Volume::default();
         volume.path = dir.parent().unwrap_or(&dir).display().to_string();
-        Self { volume, health, dir, marker: None, sharers: 1 }
+        Self { volume, health, dir, marker: None, sharers: 1, presence: DevicePresence::default() }
     }
 
     /// Returns a separate volume. It never creates the directory.
@@ -61,7 +64,8 @@ impl VolumeDir {
         if let Some(reason) = &volume.missing {
             health.fail(reason.clone());
         }
-        Self { volume, health, dir: segments_dir, marker: Some((marker, id)), sharers }
+        let presence = DevicePresence::default();
+        Self { volume, health, dir: segments_dir, marker: Some((marker, id)), sharers, presence }
     }
 
     /// Runs `call` on one of this volume's pools.
@@ -98,13 +102,18 @@ impl VolumeDir {
         Err(self.health.fail(format!("the device has not responded for {seconds} s")))
     }
 
-    /// Fails the volume unless its marker is still in place.
+    /// Fails the volume unless its device is attached and its marker is still in place.
     fn check_marker(
         &self,
         read: impl FnOnce(&File) -> io::Result<bytes::Bytes>,
     ) -> Result<(), DiskError> {
         let Some((path, id)) = &self.marker else { return Ok(()) };
-        let found = File::open(path).inspect(skip_access_times).and_then(|file| read(&file));
+        let found = File::open(path).inspect(skip_access_times).and_then(|file| {
+            if self.presence.is_unplugged(Path::new(BLOCK_DEVICES), file.metadata()?.dev()) {
+                return Err(io::Error::other("its device was unplugged"));
+            }
+            read(&file)
+        });
         if found.map_err(|error| self.health.open_error(path, &error))?.trim_ascii()
             != id.as_bytes()
         {
