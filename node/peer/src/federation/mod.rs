@@ -33,6 +33,7 @@ mod provide;
 mod pull;
 mod registry;
 mod remote_summary;
+mod saved_records;
 mod server;
 mod sources;
 

@@ -5,6 +5,7 @@
 //! the error, nothing more is written and the peer stops.
 
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -107,6 +108,7 @@ pub(super) struct Flusher {
     failure: Failure,
     stall_timer: StallTimer,
     pace: Pace,
+    syncs: Arc<AtomicU64>,
 }
 
 impl Flusher {
@@ -116,6 +118,7 @@ impl Flusher {
         let stall_timer = StallTimer::default();
         let hint = Arc::default();
         let pace = Pace::default();
+        let syncs = Arc::default();
         let task = run(
             env.clone(),
             queue,
@@ -123,9 +126,15 @@ impl Flusher {
             failure.clone(),
             stall_timer.clone(),
             pace.clone(),
+            Arc::clone(&syncs),
         );
         env.spawn("meta.log", task);
-        Self { jobs, hint, failure, stall_timer, pace }
+        Self { jobs, hint, failure, stall_timer, pace, syncs }
+    }
+
+    /// Returns how many syncs have finished. Each is counted before any peer learns of it.
+    pub(super) fn syncs(&self) -> u64 {
+        self.syncs.load(Ordering::Relaxed)
     }
 
     pub(super) fn pace(&self) -> &Pace {
@@ -159,6 +168,7 @@ async fn run<E: Env>(
     failure: Failure,
     stall_timer: StallTimer,
     pace: Pace,
+    syncs: Arc<AtomicU64>,
 ) {
     while let Some(first) = queue.recv().await {
         let mut bytes = first.bytes();
@@ -178,6 +188,7 @@ async fn run<E: Env>(
         let started = env.now();
         let outcome = stall_timer.time(&env, write_retrying_if_full(&env, batch, durability)).await;
         if synced {
+            syncs.fetch_add(1, Ordering::Relaxed);
             pace.record_sync(env.now().since(started));
         }
         if let Err(error) = &outcome
