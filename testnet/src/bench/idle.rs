@@ -1,4 +1,5 @@
-//! CPU time and disk reads of a small and a large idle cluster, measured over the same window.
+//! CPU time and disk reads of a small and a large idle cluster, measured over the same window. A third cluster
+//! shows how long disks can sleep.
 
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
 use super::dataset;
+use super::idle_sleep::{self, Sleep};
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::chaos::wait::pause;
@@ -116,6 +118,7 @@ pub(super) struct Idle {
     large_objects: u32,
     small: Cost,
     large: Cost,
+    sleep: Sleep,
 }
 
 impl Idle {
@@ -135,7 +138,7 @@ impl Idle {
             ]);
         }
         table.remark("reads by system calls include page cache hits");
-        vec![table]
+        vec![table, self.sleep.table()]
     }
 }
 
@@ -144,7 +147,7 @@ pub(super) async fn run(scratch: &Scratch, args: IdleArgs) -> anyhow::Result<Idl
     let small = Testnet::up(&scratch.path().join("idle-small"), &options).await?;
     let measured = async {
         let large = Testnet::up(&scratch.path().join("idle-large"), &options).await?;
-        let measured = measure(&small, &large, args).await;
+        let measured = measure(scratch, &small, &large, args).await;
         large.down()?;
         measured
     };
@@ -153,22 +156,34 @@ pub(super) async fn run(scratch: &Scratch, args: IdleArgs) -> anyhow::Result<Idl
     measured
 }
 
-async fn measure(small: &Testnet, large: &Testnet, args: IdleArgs) -> anyhow::Result<Idle> {
+async fn measure(
+    scratch: &Scratch,
+    small: &Testnet,
+    large: &Testnet,
+    args: IdleArgs,
+) -> anyhow::Result<Idle> {
     let http = Http::new()?;
     // The large cluster goes first, so that its compactions have longer to finish.
     load(&http, large, args.idle_large).await?;
     load(&http, small, args.idle_small).await?;
-    pause(Duration::from_secs(args.idle_settle.into())).await;
+    let [settle, window] =
+        [args.idle_settle, args.idle_window].map(|it| Duration::from_secs(it.into()));
     let sample = async || tokio::try_join!(Cost::of(&http, small), Cost::of(&http, large));
-    let before = sample().await?;
-    pause(Duration::from_secs(args.idle_window.into())).await;
-    let after = sample().await?;
+    let costs = async {
+        pause(settle).await;
+        let before = sample().await?;
+        pause(window).await;
+        anyhow::Ok((before, sample().await?))
+    };
+    let (costs, sleep) = tokio::join!(costs, Box::pin(idle_sleep::run(scratch, settle, window)));
+    let (before, after) = costs?;
     Ok(Idle {
         window_s: args.idle_window,
         small_objects: args.idle_small,
         large_objects: args.idle_large,
         small: after.0.since(before.0),
         large: after.1.since(before.1),
+        sleep: sleep?,
     })
 }
 

@@ -19,6 +19,7 @@ mod export;
 mod folders;
 mod growth;
 mod idle;
+mod idle_sleep;
 mod interrupt;
 mod links;
 mod meta;

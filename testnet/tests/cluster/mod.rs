@@ -25,6 +25,7 @@ mod relay;
 mod remote_contents;
 mod returning_peer;
 mod safety;
+mod sleeping_disks;
 mod slow_disk;
 mod small_writes;
 mod storage;

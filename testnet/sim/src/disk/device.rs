@@ -16,6 +16,7 @@ use super::encryption::DeviceKey;
 use super::file::FileContent;
 use super::maps::Maps;
 use super::outage::Outage;
+use super::spindle::Spindle;
 use super::volumes::SimVolume;
 use crate::lock::lock;
 use crate::rng::SharedRng;
@@ -113,6 +114,7 @@ pub(super) struct State {
     pub(super) outage_reads: u64,
     /// Whether even a single volume is on another disk than the databases.
     pub(super) has_blocks_disk: bool,
+    pub(super) spindle: Spindle,
 }
 
 impl State {
@@ -130,6 +132,7 @@ impl State {
             outage: None,
             outage_reads: 0,
             has_blocks_disk: false,
+            spindle: Spindle::default(),
         }
     }
 

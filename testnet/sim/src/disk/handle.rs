@@ -109,7 +109,13 @@ impl SimDisk {
         self.check()
     }
 
+    async fn delay_file_read(&self) -> Result<(), DiskError> {
+        self.device.access(self.process.clock()).await;
+        self.delay_read().await
+    }
+
     async fn delay_write(&self) -> Result<(), DiskError> {
+        self.device.access(self.process.clock()).await;
         self.process.clock().sleep(self.device.latency(|profile| profile.write)).await;
         self.check()
     }
@@ -361,14 +367,14 @@ impl DiskFile for SimFile {
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
-        self.disk.delay_read().await?;
+        self.disk.delay_file_read().await?;
         self.disk.check_volume()?;
         let stored = lock(&self.content).read(offset, len);
         self.disk.device.deliver(stored)
     }
 
     async fn read_uncached_at(&self, offset: u64, len: usize) -> Result<Bytes, DiskError> {
-        self.disk.delay_read().await?;
+        self.disk.delay_file_read().await?;
         self.disk.check_volume()?;
         let stored = lock(&self.content).read_uncached(offset, len);
         self.disk.device.deliver(stored)

@@ -5,6 +5,7 @@ mod encryption;
 mod handle;
 mod inspect;
 pub(crate) mod outage;
+mod spindle;
 #[cfg(test)]
 mod tests;
 mod volumes;
