@@ -113,7 +113,11 @@ impl Cluster {
 
     /// Returns the CPU time that all servers have used so far, in seconds.
     pub(in crate::bench) fn cpu_s(&self) -> f64 {
-        self.servers.iter().filter_map(|server| process::cpu_s(server.pid)).sum()
+        self.pids().filter_map(process::cpu_s).sum()
+    }
+
+    pub(in crate::bench) fn pids(&self) -> impl Iterator<Item = u32> {
+        self.servers.iter().map(|server| server.pid)
     }
 }
 

@@ -13,6 +13,7 @@ use super::plan::{
 };
 use super::results::{Direction, LatencyRow, TransferRow};
 use super::tcp::TcpRates;
+use super::throttle::Throttle;
 use crate::bench::compare::{Cluster, SeaweedHost, retry, start_seaweedfs};
 use crate::bench::dataset::{self, REPLICAS};
 use crate::bench::erasure::{CLASS, ensure_converted, set_class};
@@ -118,6 +119,13 @@ impl<'a> Deployment<'a> {
                 .await?;
         }
         self.settle().await
+    }
+
+    /// Slows the servers on the gateway's host, if the options ask for that.
+    pub(super) fn throttle_gateway(&self) -> Option<Throttle> {
+        let percent = self.args.links_gateway_cpu;
+        let servers = self.cluster.pids().filter(|pid| self.network.hosts[GATEWAY].hosts(*pid));
+        (percent < 100).then(|| Throttle::start(servers, percent))
     }
 
     /// Times S3 writes of `size` bytes, each on idle links.

@@ -10,6 +10,7 @@ mod plan;
 mod results;
 mod sharing;
 mod tcp;
+mod throttle;
 
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use deployment::{Deployment, LATENCY_SIZES};
 pub(super) use plan::LinksArgs;
 use plan::{DISTANT, Layout, Part, SITES_PEERS, SLOWDOWN, Setup, Storage};
 pub(super) use results::Links;
+use results::TransferRow;
 
 /// Several times what the clients keep in flight, so that buffers cannot hide a slow link.
 pub(super) const SIZE_DEFAULT: u64 = 192 << 20;
@@ -60,6 +62,8 @@ pub(super) async fn run(
         link_mbit_per_s: args.links_mbit,
         slow_link_rtt_ms: args.links_rtt_ms,
         wait_for_zones: args.links_wait_for_zones,
+        gateway_cpu_percent: args.links_gateway_cpu,
+        runs: args.links_runs,
         tcp_mb_per_s,
         transfers: Vec::new(),
         latencies: Vec::new(),
@@ -105,6 +109,7 @@ async fn measure(
     links: &mut Links,
 ) -> anyhow::Result<()> {
     deployment.prepare().await?;
+    let _throttle = deployment.throttle_gateway();
     if args.wants(Part::Latency) {
         for bytes in LATENCY_SIZES {
             let row = deployment.latency(bytes).await?;
@@ -114,10 +119,14 @@ async fn measure(
     }
     for client in args.clients(setup) {
         for &file_mib in &args.links_file_mib {
-            let row = deployment.transfer(client, file_mib, size, links.tcp_mb_per_s).await;
-            let row = row.with_context(|| format!("{}, {file_mib} MiB", client.name()))?;
-            progress(&row.to_string());
-            links.transfers.push(row);
+            let mut runs = Vec::new();
+            for _ in 0..args.links_runs {
+                let row = deployment.transfer(client, file_mib, size, links.tcp_mb_per_s).await;
+                let row = row.with_context(|| format!("{}, {file_mib} MiB", client.name()))?;
+                progress(&row.to_string());
+                runs.push(row);
+            }
+            links.transfers.extend(runs.into_iter().reduce(TransferRow::slower));
         }
     }
     Ok(())

@@ -103,6 +103,12 @@ pub(in crate::bench) struct LinksArgs {
         default_value = "latency,upload,download"
     )]
     links_parts: Vec<Part>,
+    /// Runs of each transfer. The tables show the slowest.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    pub(super) links_runs: u8,
+    /// The share of the time for which the gateway's processes may run, to model a slower processor.
+    #[arg(long, value_name = "PERCENT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(10..=100))]
+    pub(super) links_gateway_cpu: u32,
     /// The rate of each link in each direction, in Mbit/s. The slow link has a tenth of it.
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u64).range(20..=10_000))]
     pub(super) links_mbit: u64,

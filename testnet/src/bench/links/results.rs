@@ -47,6 +47,9 @@ pub(in crate::bench) struct Links {
     pub(super) link_mbit_per_s: u64,
     pub(super) slow_link_rtt_ms: u64,
     pub(super) wait_for_zones: bool,
+    pub(super) gateway_cpu_percent: u32,
+    /// Each transfer is the slowest of this many runs.
+    pub(super) runs: u8,
     pub(super) tcp_mb_per_s: TcpRates,
     pub(super) transfers: Vec<TransferRow>,
     pub(super) latencies: Vec<LatencyRow>,
@@ -54,7 +57,20 @@ pub(in crate::bench) struct Links {
     pub(super) failures: Vec<String>,
 }
 
+impl TransferRow {
+    /// Keeps the slower upload and the slower download of two runs.
+    pub(super) fn slower(self, other: Self) -> Self {
+        let upload = self.upload.slower(other.upload);
+        let download = self.download.into_iter().chain(other.download).reduce(Direction::slower);
+        Self { upload, download, ..self }
+    }
+}
+
 impl Direction {
+    fn slower(self, other: Self) -> Self {
+        if other.mb_per_s < self.mb_per_s { other } else { self }
+    }
+
     fn sent(&self) -> String {
         self.sent_per_byte.iter().map(|sent| format!("{sent:.2}")).collect::<Vec<_>>().join(" ")
     }
@@ -164,6 +180,12 @@ impl Links {
 impl fmt::Display for Links {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.baseline())?;
+        if self.gateway_cpu_percent < 100 {
+            writeln!(f, "The gateway runs for {}% of the time.", self.gateway_cpu_percent)?;
+        }
+        if self.runs > 1 {
+            writeln!(f, "Each transfer is the slowest of {} runs.", self.runs)?;
+        }
         self.write_transfers(f, Layout::Equal)?;
         self.write_transfers(f, Layout::Sites)?;
         self.write_latencies(f)?;

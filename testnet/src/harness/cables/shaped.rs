@@ -137,6 +137,14 @@ impl ShapedNetwork {
     }
 }
 
+impl Cable {
+    /// Returns whether a process runs in this host's namespace.
+    pub(crate) fn hosts(self, pid: u32) -> bool {
+        let namespace = |pid: u32| std::fs::read_link(format!("/proc/{pid}/ns/net")).ok();
+        namespace(pid) == namespace(self.holder)
+    }
+}
+
 impl Drop for ShapedNetwork {
     fn drop(&mut self) {
         // The kernel destroys namespaces in the background, and the next network needs this name at once.
