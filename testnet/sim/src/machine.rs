@@ -7,7 +7,7 @@
 use std::fmt;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use protocol_base::{Instant, PeerId, Prng, WallTime};
 use tokio::task::AbortHandle;
 
 use super::clock::Clock;
-use super::disk::{Device, SimDisk};
+use super::disk::{Device, DiskProfile, SimDisk};
 use super::extractor::FakeExtractor;
 use super::lock::lock;
 use super::net::SimNet;
@@ -68,6 +68,8 @@ pub(crate) struct SimProcess {
     skew_millis: Arc<AtomicI64>,
     rng: SharedRng,
     extractor: Option<FakeExtractor>,
+    /// Nanoseconds that each computation takes.
+    compute_nanos: AtomicU64,
     running: AtomicBool,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -127,6 +129,16 @@ impl Machine {
         lock(&self.extractor).clone()
     }
 
+    /// Models a slow processor until the process ends. Each computation takes `time`, and so does
+    /// each write to the disk, for its copies and checksums.
+    #[doc(hidden)]
+    pub fn slow_down(&self, time: Duration) {
+        if let Some(process) = lock(&self.process).as_ref() {
+            process.compute_nanos.store(nanos(time), Ordering::Relaxed);
+        }
+        self.device.set_profile(DiskProfile { write: (time, time), ..DiskProfile::default() });
+    }
+
     /// Moves its wall clock, as an operator or a time server does.
     pub fn jump_clock(&self, millis: i64) {
         self.world.record(format_args!("jump {} {millis}", self.address), &[]);
@@ -160,6 +172,7 @@ impl Machine {
             skew_millis: Arc::clone(&self.skew_millis),
             rng: SharedRng::new(self.rng.fork()),
             extractor: self.extractor(),
+            compute_nanos: AtomicU64::default(),
             running: AtomicBool::new(true),
             tasks: Mutex::default(),
         });
@@ -314,7 +327,10 @@ impl Env for SimEnv {
 
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         // Let other tasks run first, and sometimes simulate a busy CPU.
-        if self.process.rng.chance_ppm(100_000) {
+        let slow_nanos = self.process.compute_nanos.load(Ordering::Relaxed);
+        if slow_nanos > 0 {
+            self.process.clock().sleep(Duration::from_nanos(slow_nanos)).await;
+        } else if self.process.rng.chance_ppm(100_000) {
             let busy = self.process.rng.between(Duration::ZERO, Duration::from_millis(3));
             self.process.clock().sleep(busy).await;
         } else {

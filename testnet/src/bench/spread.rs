@@ -1,9 +1,8 @@
-//! Measures a gateway's uplink traffic per upload, with and without forwarding between replicas.
+//! Measures a gateway's uplink traffic per upload.
 //!
-//! The same amount is uploaded twice through one of five peers: as one large file, which replicas
-//! forward to each other, and as small files. Traffic
-//! comes from the gateway's metrics. Speed is not checked, because on one machine the CPUs limit
-//! it.
+//! The same amount is uploaded twice through one of five peers: as one large file, and as small
+//! files. Traffic comes from the gateway's metrics. Speed is not checked, because on one machine the
+//! CPUs limit it.
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
 use std::time::{Duration, Instant};
@@ -21,11 +20,11 @@ use crate::http::Http;
 pub(super) const SIZE_DEFAULT: u64 = 1 << 30;
 
 const REPLICAS: u8 = 3;
-/// Small enough that the gateway sends every replica itself, unless its link is the limit.
+/// The size of an S3 client's parts.
 const SHORT_BYTES: u64 = 8 << 20;
 /// Concurrent uploads of small files.
 const CONCURRENCY: usize = 2;
-/// Limit on the bytes that the gateway sends per byte of a large file.
+/// Limit on the bytes that the gateway sends per uploaded byte.
 const SENT_MAX: f64 = 1.3;
 /// Time limit for the replicas that finish after the acknowledgement.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +55,7 @@ pub(super) async fn run(scratch: &Scratch, size: u64) -> anyhow::Result<Spread> 
     let options = UpOptions::peers(5).replicas(REPLICAS);
     let measured = scratch.with_network(&options, async |net| measure(net, size).await).await;
     let (long, short) = measured?;
-    Ok(Spread { size_bytes: size, long, short, holds: long.ratio <= SENT_MAX })
+    Ok(Spread { size_bytes: size, long, short, holds: long.ratio.max(short.ratio) <= SENT_MAX })
 }
 
 async fn measure(net: &Testnet, size: u64) -> anyhow::Result<(Sent, Sent)> {
@@ -128,7 +127,7 @@ impl Spread {
 
     pub(super) fn tables(&self) -> Vec<Table> {
         let title = format!(
-            "spread: {} MiB through one of five peers, {REPLICAS} replicas (at most {SENT_MAX} sent for a large file: {})",
+            "spread: {} MiB through one of five peers, {REPLICAS} replicas (at most {SENT_MAX} sent: {})",
             self.size_bytes >> 20,
             if self.holds { "met" } else { "MISSED" }
         );

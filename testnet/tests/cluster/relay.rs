@@ -25,7 +25,6 @@ const OBJECT_BLOCKS: u64 = 6;
 
 /// The rate of every peer's uplink, in bytes per second.
 const UPLINK_RATE: u64 = 25_000_000;
-/// Below [`ForwardPolicy::after_bytes`], so that only the state of the links causes forwarding.
 const FILE_BYTES: usize = 2 << 20;
 const FILES: u64 = 24;
 /// Each file has two leaves and a root.
@@ -34,7 +33,7 @@ const TOTAL_BYTES: u64 = FILES * FILE_BYTES as u64;
 
 /// Uploads an object to five replicas under the relay rule `rule`. Returns the copies relayed, the
 /// jobs that other peers took from the gateway, and the jobs left in its queue.
-fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
+fn relay_counts(rule: ForwardPolicy, bytes_len: usize, blocks: u64) -> (u64, u64, u64) {
     let mut counts = (0, 0, 0);
     let full_replication = |plan: &mut Plan| {
         plan.replicas = ReplicaCount::new(5).expect("5 is a valid replica count");
@@ -48,11 +47,11 @@ fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
         let nodes: Vec<_> = cluster.hosts().iter().filter_map(|host| host.node()).collect();
         let held = |node: &Node<SimEnv>| node.usage().blocks;
         let before: Vec<u64> = nodes.iter().map(held).collect();
-        store(&nodes[0], OBJECT_BYTES).await;
+        store(&nodes[0], bytes_len).await;
         // Wait for the replicas beyond the write quorum.
         clock.sleep(Duration::from_secs(5)).await;
         for (node, before) in nodes.iter().zip(before) {
-            assert_eq!(held(node) - before, OBJECT_BLOCKS, "every peer must store every block");
+            assert_eq!(held(node) - before, blocks, "every peer must store every block");
         }
         let metrics = &nodes[0].objects().metrics;
         let queue = nodes[0].queue().await.expect("the peer is running");
@@ -65,12 +64,13 @@ fn relay_counts(rule: ForwardPolicy) -> (u64, u64, u64) {
 #[test]
 fn gateway_sends_one_of_four_remote_replicas() {
     let rule = ForwardPolicy { after_bytes: 0, block_bytes_min: 0, ..ForwardPolicy::default() };
-    assert_eq!(relay_counts(rule), (3 * OBJECT_BLOCKS, 3 * OBJECT_BLOCKS, 0));
+    let counts = relay_counts(rule, OBJECT_BYTES, OBJECT_BLOCKS);
+    assert_eq!(counts, (3 * OBJECT_BLOCKS, 3 * OBJECT_BLOCKS, 0));
 }
 
 #[test]
 fn small_uploads_are_not_relayed() {
-    assert_eq!(relay_counts(ForwardPolicy::default()), (0, 0, 0));
+    assert_eq!(relay_counts(ForwardPolicy::default(), 200 << 10, 1), (0, 0, 0));
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn gateway_sends_a_replica_whose_relay_times_out() {
         bring_patience: Duration::ZERO,
         ..ForwardPolicy::default()
     };
-    let (relayed, _, left) = relay_counts(rule);
+    let (relayed, _, left) = relay_counts(rule, OBJECT_BYTES, OBJECT_BLOCKS);
     assert_eq!((relayed, left), (0, 0));
 }
 
@@ -153,6 +153,42 @@ fn short_uploads_leave_a_limited_gateway_once() {
             let sent = percent_sent(cluster, &[0], &others);
             assert!(sent <= 110, "the gateway of {peers} peers sent {sent}%");
             assert!(throughput >= 75, "{peers} peers reached {throughput}%");
+        });
+    }
+}
+
+/// Uploads the files one at a time through the first peer.
+async fn upload_files_in_turn(cluster: &Cluster) {
+    let gateway = cluster.hosts()[0].node().expect("the peer is running");
+    for _ in 0..FILES {
+        Box::pin(store(&gateway, FILE_BYTES)).await;
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn a_gateway_with_a_slow_processor_sends_each_block_once() {
+    on_sites(&["home"; 3], false, async |cluster| {
+        // About as long as a leaf takes on the link.
+        cluster.hosts()[0].machine.slow_down(Duration::from_millis(40));
+        upload_files_in_turn(cluster).await;
+        wait_for_replicas(cluster, 3 * TOTAL_BLOCKS).await;
+        let sent = percent_sent(cluster, &[0], &[1, 2]);
+        assert!(sent <= 102, "the gateway sent {sent}%");
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn a_slow_peer_does_not_stay_first_in_the_chain() {
+    for sites in [["home", "far", "home"], ["home", "home", "far"]] {
+        on_sites(&sites, false, async |cluster| {
+            let started = cluster.world.clock().nanos();
+            upload_files_in_turn(cluster).await;
+            let link_bytes =
+                (cluster.world.clock().nanos() - started) * UPLINK_RATE / 1_000_000_000;
+            let throughput = TOTAL_BYTES * 100 / link_bytes;
+            assert!(throughput >= 40, "{sites:?} reached {throughput}%");
         });
     }
 }

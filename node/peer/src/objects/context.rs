@@ -195,16 +195,11 @@ impl<E: Env> ObjectContext<E> {
         self.state.lag.has_slow_peer() || self.uplink().has_slow_peer(self.env.now())
     }
 
-    /// Returns whether this peer's link limits its uploads.
-    pub(super) fn is_link_limited(&self) -> bool {
-        self.uplink().is_limited(self.env.now())
-    }
-
     /// Returns the class for a small request of an upload, and a slot to hold until its response. On a
     /// full link, each step of a commit would otherwise wait behind the leaves of other uploads.
     pub(super) fn overtake(&self, class: Class) -> (Class, Option<SemaphorePermit<'_>>) {
         if class == Class::Bulk
-            && self.is_link_limited()
+            && self.uplink().is_busy()
             && let Ok(slot) = self.state.overtaking.try_acquire()
         {
             return (Class::Control, Some(slot));

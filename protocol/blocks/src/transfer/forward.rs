@@ -1,7 +1,8 @@
 //! Replica forwarding: the gateway sends a block to one peer, which copies it to the others.
 //!
 //! A forwarded replica costs two more messages and a few milliseconds, but none of the gateway's
-//! uplink. That pays off in long uploads, and whenever the uplink is the limit.
+//! uplink. Only sizes decide which blocks are forwarded, because a slow processor or disk
+//! distorts any timing.
 
 use core::time::Duration;
 
@@ -13,8 +14,8 @@ use crate::work::{BlockCopy, JobKind, JobSpec, Priority, Subject};
 /// Decides which blocks of an upload are forwarded between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardPolicy {
-    /// An upload forwards all blocks after this many bytes. It forwards earlier ones only to spare a
-    /// link, because small uploads are sensitive to latency.
+    /// An upload forwards its blocks once it has reached this size, or if the gateway has other
+    /// transfers. A lone smaller upload is sensitive to latency.
     pub after_bytes: u64,
     /// Smaller blocks are always sent directly.
     pub block_bytes_min: u32,
@@ -27,7 +28,7 @@ pub struct ForwardPolicy {
 impl Default for ForwardPolicy {
     fn default() -> Self {
         Self {
-            after_bytes: 8 << 20,
+            after_bytes: 256 << 10,
             block_bytes_min: 64 << 10,
             first_patience: Duration::from_millis(500),
             bring_patience: Duration::from_secs(1),
@@ -46,7 +47,7 @@ impl ForwardPolicy {
         }
     }
 
-    /// Returns whether to forward a block that follows `offered_bytes` of its upload.
+    /// Returns whether to forward a block of an upload that has reached `offered_bytes`.
     #[must_use]
     pub const fn applies(&self, offered_bytes: u64, bytes_len: u32) -> bool {
         offered_bytes >= self.after_bytes && bytes_len >= self.block_bytes_min

@@ -13,9 +13,6 @@ use protocol_base::{Cid, Instant, PeerId};
 
 use super::{Candidate, ForwardPolicy, Uplink, ZoneIndex};
 
-/// An upload below this size is sent directly unless the gateway has other transfers.
-const SMALL_UPLOAD_BYTES: u64 = 256 << 10;
-
 /// Loads are compared in steps of this size. Peers that keep up then stay in one order, so that
 /// each receives from one sender instead of two that compete for its link.
 const LOAD_STEP_BYTES: u64 = 4 * CHUNK_BYTES as u64;
@@ -180,7 +177,7 @@ impl Routes {
                 let forwarder = match source {
                     Some(source) if source.state == HopState::Stored => Some(source.target.peer),
                     Some(source) if is_stalled(&source, uplink) => {
-                        uplink.avoid(now, source.target.peer);
+                        uplink.stalled(source.target.peer);
                         None
                     }
                     Some(source) if source.is_open() => continue,
@@ -225,16 +222,10 @@ impl BlockRoute {
         gateway: &Gateway,
         uplink: &mut Uplink,
     ) {
-        let mut may_forward = false;
-        let mut spares_uplink = false;
-        if let Some(bytes_len) = self.bytes_len.filter(|len| *len >= policy.block_bytes_min) {
-            let is_long = policy.applies(self.offset, bytes_len);
-            let is_small = self.offset + u64::from(bytes_len) < SMALL_UPLOAD_BYTES;
-            // Concurrent uploads would queue many blocks twice before the first measurement.
-            let is_unmeasured = uplink.extend_burst(now, bytes_len) && gateway.is_shared;
-            may_forward = is_long || gateway.is_shared || !is_small;
-            spares_uplink = is_long || is_unmeasured || uplink.is_limited(now);
-        }
+        let may_forward = self.bytes_len.is_some_and(|bytes_len| {
+            policy.applies(self.offset + u64::from(bytes_len), bytes_len)
+                || (gateway.is_shared && bytes_len >= policy.block_bytes_min)
+        });
         let mut targets = core::mem::take(&mut self.unplanned);
         targets.sort_by_cached_key(|target| {
             (
@@ -248,6 +239,12 @@ impl BlockRoute {
                 target.peer,
             )
         });
+        let takes_trial = |target: &Candidate| {
+            target.peer != gateway.peer && target.usable && uplink.take_trial(now, target.peer)
+        };
+        if may_forward && let Some(position) = targets.iter().position(takes_trial) {
+            targets[..=position].rotate_right(1);
+        }
         for target in targets {
             let mut hop = Hop { target, source: None, may_defer: false, state: HopState::Waiting };
             let is_retry = self.hops.iter().any(|other| other.target.peer == target.peer);
@@ -259,7 +256,7 @@ impl BlockRoute {
             if target.peer != gateway.peer && target.usable && !is_retry && !is_probe {
                 hop.may_defer = self.is_large();
                 if may_forward {
-                    hop.source = self.source_for(now, target, spares_uplink, gateway, uplink);
+                    hop.source = self.source_for(now, target, gateway, uplink);
                 }
             }
             self.hops.push(hop);
@@ -271,7 +268,6 @@ impl BlockRoute {
         &self,
         now: Instant,
         target: Candidate,
-        spares_uplink: bool,
         gateway: &Gateway,
         uplink: &Uplink,
     ) -> Option<usize> {
@@ -284,13 +280,8 @@ impl BlockRoute {
                     && fits(hop)
             })
         };
-        let neighbour = last(&|hop| hop.shares_remote_zone(target, gateway));
-        if !spares_uplink {
-            // A zone that has proved to be near is a rack, and crossing to it twice costs nothing.
-            return neighbour.filter(|position| !uplink.is_near(self.hops[*position].target.peer));
-        }
         let keeps_up = |hop: &Hop| !uplink.lags(now, hop.target.peer);
-        neighbour
+        last(&|hop| hop.shares_remote_zone(target, gateway))
             .or_else(|| last(&|hop| hop.target.zone == gateway.zone && keeps_up(hop)))
             .or_else(|| last(&|hop| target.zone != gateway.zone && keeps_up(hop)))
     }

@@ -1,8 +1,5 @@
 //! What a gateway learns about its links from the blocks that all its uploads send.
 //!
-//! The uplink is *limited* if remote writes take much longer than local ones. A busy processor
-//! delays both, but a full link delays only the former.
-//!
 //! A peer's *cost* is the time for which it had a write open, per chunk that it stored. Unlike
 //! latency, the cost does not grow with the queue, so a full link singles out no peer. A peer *lags*
 //! if its cost is several times that of another. It is *slow* if it lags and has a backlog.
@@ -15,24 +12,14 @@ use protocol_base::{Instant, PeerId};
 
 const CHUNK: u64 = CHUNK_BYTES as u64;
 
-/// A remote write that takes less, besides its round trip, would gain nothing from forwarding.
-const DELAY_MIN: Duration = Duration::from_millis(40);
+/// A peer that stores a block from the gateway within this time is not behind a slow link.
+const NEAR_WRITE_MAX: Duration = Duration::from_millis(40);
 
 /// The factor by which one time must exceed another to count as much longer.
 const SLOWDOWN: u32 = 4;
 
-/// The rate of gigabit Ethernet. Replicas that are stored faster are more likely limited by the
-/// processor, so [`SLOWDOWN`] applies twice.
-const FAST_BYTES_PER_MILLI: u128 = 125_000;
-
-/// Consecutive delayed writes that show a limited uplink.
-const DELAYED_WRITES_MIN: u32 = 3;
-
-/// Writes after a pause that suffice to tell whether the uplink is limited.
-const MEASURED_WRITES_MIN: u32 = 8;
-
-/// How long a conclusion outlives its evidence. Acting on one removes the evidence: forwarding
-/// shortens the gateway's queue, and skipping a slow peer clears its backlog.
+/// How long a conclusion outlives its evidence. Acting on one removes the evidence: skipping a slow
+/// peer clears its backlog, and an avoided forwarder gets no jobs.
 const HOLD: Duration = Duration::from_secs(10);
 
 /// How long after a direct write other peers are compared with its target.
@@ -47,7 +34,7 @@ const LAG_EVIDENCE_MIN: Duration = Duration::from_millis(300);
 /// Open writes to one peer that count as a backlog.
 const BACKLOG_BYTES_MIN: u64 = 2 * CHUNK;
 
-/// The pause between the writes that test whether a slow peer has recovered.
+/// The pause between the writes that test a peer which is slow or has no baseline.
 const PROBE_PAUSE: Duration = Duration::from_secs(3);
 
 /// The largest factor on the forwarding timeouts. They must end before the block request does.
@@ -86,17 +73,24 @@ struct PeerLink {
     /// The cost of the writes that the gateway sent itself.
     direct: WriteCost,
     direct_at: Instant,
-    /// Whether the last direct write took less than [`DELAY_MIN`].
+    /// Whether the last direct write took less than [`NEAR_WRITE_MAX`].
     is_near: bool,
-    round_trip: Option<Duration>,
     stored_at: Instant,
     /// When the peer last forwarded a block to another.
     forwarded_at: Instant,
     backlog_until: Instant,
     avoided_until: Instant,
+    /// Whether a write has stalled, and the peer has stored nothing since.
+    is_stalled: bool,
+    next_trial: Instant,
 }
 
 impl PeerLink {
+    /// Returns whether direct writes have recently shown the peer's cost.
+    fn has_baseline(&self, now: Instant) -> bool {
+        self.direct.bytes >= CHUNK && now.since(self.direct_at) < BASELINE_AGE_MAX
+    }
+
     /// Returns the cost including the oldest open write, if that has already taken longer than usual.
     fn cost(&self, now: Instant) -> WriteCost {
         let mut cost = self.all;
@@ -114,41 +108,17 @@ pub struct OpenWrite {
     forwarder: Option<PeerId>,
     bytes: u64,
     started: Instant,
-    stored_bytes_before: u64,
 }
 
 /// The observations that all uploads of a gateway share.
 #[derive(Debug, Default)]
 pub struct Uplink {
     peers: BTreeMap<PeerId, PeerLink>,
-    /// Moving average of the time to write a block to the local store.
-    local_write: Option<Duration>,
-    stored_bytes: u64,
-    delayed_writes: u32,
-    limited_until: Instant,
-    /// The burst is the run of blocks since the last pause of [`HOLD`].
-    burst_until: Instant,
-    burst_bytes: u64,
-    burst_writes: u32,
 }
 
 impl Uplink {
     /// Smaller writes measure latency instead of bandwidth, and are ignored.
     pub const MEASURED_BYTES_MIN: usize = 64 << 10;
-
-    /// Records the time that the local store took to write a block.
-    pub fn wrote_locally(&mut self, bytes_len: usize, elapsed: Duration) {
-        if bytes_len >= Self::MEASURED_BYTES_MIN {
-            let average = self.local_write.map_or(elapsed, |known| known - known / 8 + elapsed / 8);
-            self.local_write = Some(average);
-        }
-    }
-
-    /// Records the response time of a small request.
-    pub fn round_trip(&mut self, peer: PeerId, elapsed: Duration) {
-        let link = self.link_mut(peer);
-        link.round_trip = Some(link.round_trip.map_or(elapsed, |known| known.min(elapsed)));
-    }
 
     /// Records the start of a write to `target`. Returns `None` if it is too small to measure.
     pub fn begin(
@@ -170,15 +140,13 @@ impl Uplink {
         if link.open_bytes >= BACKLOG_BYTES_MIN {
             link.backlog_until = now.after(HOLD);
         }
-        let stored_bytes_before = self.stored_bytes;
-        Some(OpenWrite { target, forwarder, bytes, started: now, stored_bytes_before })
+        Some(OpenWrite { target, forwarder, bytes, started: now })
     }
 
     /// Records that a write was stored, or else that it failed or was cancelled.
     pub fn end(&mut self, now: Instant, write: OpenWrite, is_stored: bool) {
         let elapsed = now.since(write.started);
-        let lagged = self.lags(now, write.target);
-        let has_recovered = lagged
+        let has_recovered = self.lags(now, write.target)
             && write.bytes >= CHUNK / 4
             && self.cost_limit(now, write.target).is_some_and(|limit| {
                 elapsed.as_micros() * u128::from(CHUNK)
@@ -197,40 +165,23 @@ impl Uplink {
         }
         link.all.add(busy, write.bytes);
         link.stored_at = now;
+        link.is_stalled = false;
         if let Some(forwarder) = write.forwarder {
             self.link_mut(forwarder).forwarded_at = now;
-            self.stored_bytes += write.bytes;
             return;
         }
         link.direct.add(busy, write.bytes);
         link.direct_at = now;
-        link.is_near = elapsed < DELAY_MIN;
+        link.is_near = elapsed < NEAR_WRITE_MAX;
         if has_recovered {
             link.all = WriteCost { busy: elapsed, bytes: write.bytes };
         }
-        let delay = elapsed.saturating_sub(link.round_trip.unwrap_or_default());
-        self.stored_bytes += write.bytes;
-        // The delay of a lagging peer says nothing about the gateway's own link.
-        if !lagged {
-            let stored = u128::from(self.stored_bytes - write.stored_bytes_before);
-            self.record_delay(now, delay, stored > elapsed.as_millis() * FAST_BYTES_PER_MILLI);
-        }
     }
 
-    fn record_delay(&mut self, now: Instant, delay: Duration, is_fast: bool) {
-        self.burst_writes = self.burst_writes.saturating_add(1);
-        let factor = if is_fast { SLOWDOWN * SLOWDOWN } else { SLOWDOWN };
-        let limit = self.local_write.unwrap_or_default().saturating_mul(factor).max(DELAY_MIN);
-        self.delayed_writes = if delay < limit { 0 } else { self.delayed_writes.saturating_add(1) };
-        if self.delayed_writes >= DELAYED_WRITES_MIN {
-            self.limited_until = now.after(HOLD);
-        }
-    }
-
-    /// Returns whether the gateway's link limits its uploads.
+    /// Returns whether blocks are on their way to any peer.
     #[must_use]
-    pub fn is_limited(&self, now: Instant) -> bool {
-        now < self.limited_until
+    pub fn is_busy(&self) -> bool {
+        self.peers.values().any(|link| link.open_bytes > 0)
     }
 
     /// Returns whether `peer` stores blocks much more slowly than another, and cannot keep up.
@@ -250,7 +201,7 @@ impl Uplink {
         self.link_mut(peer).backlog_until = now.after(HOLD);
     }
 
-    /// Stops using `peer` as a forwarder for a while, because it stalled.
+    /// Stops using `peer` as a forwarder for a while, because it did not forward a block.
     pub fn avoid(&mut self, now: Instant, peer: PeerId) {
         self.link_mut(peer).avoided_until = now.after(HOLD);
     }
@@ -289,16 +240,23 @@ impl Uplink {
         link.stored_at.min(forwarded_at).max(started).after(wait)
     }
 
-    /// Adds a block to the burst. Returns whether the burst is large, and no write has shown yet
-    /// whether the link can carry it.
-    pub(super) fn extend_burst(&mut self, now: Instant, bytes_len: u32) -> bool {
-        if now >= self.burst_until {
-            self.burst_bytes = 0;
-            self.burst_writes = 0;
+    /// Stops using `peer` as a forwarder until it stores a block again.
+    pub(super) fn stalled(&mut self, peer: PeerId) {
+        self.link_mut(peer).is_stalled = true;
+    }
+
+    /// Returns whether `peer` should start the next chain, to get a baseline. If one peer started
+    /// them all, it could be slow without another to compare it with.
+    pub(super) fn take_trial(&mut self, now: Instant, peer: PeerId) -> bool {
+        let link = self.link(peer);
+        let is_due = !link.has_baseline(now)
+            && now >= link.next_trial
+            && !self.is_avoided(now, peer)
+            && !self.lags(now, peer);
+        if is_due {
+            self.link_mut(peer).next_trial = now.after(PROBE_PAUSE);
         }
-        self.burst_until = now.after(HOLD);
-        self.burst_bytes += u64::from(bytes_len);
-        self.burst_bytes > CHUNK && self.burst_writes < MEASURED_WRITES_MIN
+        is_due
     }
 
     /// Returns whether the next block should probe a slow peer. It does so once per pause.
@@ -318,7 +276,8 @@ impl Uplink {
     }
 
     pub(super) fn is_avoided(&self, now: Instant, peer: PeerId) -> bool {
-        now < self.link(peer).avoided_until
+        let link = self.link(peer);
+        link.is_stalled || now < link.avoided_until
     }
 
     pub(super) fn is_near(&self, peer: PeerId) -> bool {
@@ -328,11 +287,8 @@ impl Uplink {
     /// Returns the cost above which `peer` lags. Only direct writes can lower it, because a peer
     /// that is fast to reach from its neighbour may still be far from the gateway.
     fn cost_limit(&self, now: Instant, peer: PeerId) -> Option<Duration> {
-        let others = self.peers.iter().filter(|(other, link)| {
-            **other != peer
-                && link.direct.bytes >= CHUNK
-                && now.since(link.direct_at) < BASELINE_AGE_MAX
-        });
+        let others =
+            self.peers.iter().filter(|(other, link)| **other != peer && link.has_baseline(now));
         let costs = others.map(|(_, link)| link.direct.per_chunk().max(link.cost(now).per_chunk()));
         costs.min().map(|cost| cost.saturating_mul(SLOWDOWN))
     }

@@ -22,10 +22,10 @@ fn send(uplink: &mut Uplink, peer: PeerId, start: u64, count: u64, gap: u64) {
     }
 }
 
-fn limited() -> Uplink {
+/// Returns an uplink on which `peers` have a baseline.
+fn measured(peers: &[PeerId]) -> Uplink {
     let mut uplink = Uplink::default();
-    uplink.wrote_locally(CHUNK, Duration::from_millis(5));
-    send(&mut uplink, B, 0, 8, 45);
+    peers.iter().for_each(|peer| send(&mut uplink, *peer, 0, 8, 45));
     uplink
 }
 
@@ -58,28 +58,28 @@ impl RoutedBlock {
 }
 
 #[test]
-fn a_limited_uplink_stays_limited_while_its_queue_is_short() {
-    let mut uplink = limited();
-    send(&mut uplink, B, 1_000, 4, 5);
-    assert!(uplink.is_limited(ms(5_000)));
-    assert!(!uplink.is_limited(ms(11_000)));
+fn a_large_block_leaves_the_gateway_once_however_long_writes_take() {
+    for gap in [1, 45, 200] {
+        let mut uplink = Uplink::default();
+        [B, C].into_iter().for_each(|peer| send(&mut uplink, peer, 0, 4, gap));
+        let mut routed = RoutedBlock::new(uplink, CHUNK_BYTES, &[(B, 0), (C, 0)]);
+        assert_eq!(routed.depart(1_000), [(B, None)]);
+        routed.end(B, true);
+        assert_eq!(routed.depart(1_001), [(C, Some(B))]);
+    }
 }
 
 #[test]
-fn a_busy_processor_or_a_long_round_trip_is_not_a_limited_uplink() {
-    let mut busy = Uplink::default();
-    busy.wrote_locally(CHUNK, Duration::from_millis(50));
-    send(&mut busy, B, 0, 16, 10);
-    assert!(!busy.is_limited(ms(200)));
-    let mut distant = Uplink::default();
-    distant.round_trip(B, Duration::from_millis(100));
-    (0..8).for_each(|number| send(&mut distant, B, number * 200, 1, 110));
-    assert!(!distant.is_limited(ms(2_000)));
+fn a_peer_without_a_baseline_starts_one_chain() {
+    let mut trial = RoutedBlock::new(measured(&[B]), CHUNK_BYTES, &[(B, 0), (C, 0)]);
+    assert_eq!(trial.depart(1_000), [(C, None)]);
+    let mut next = RoutedBlock::new(trial.uplink, CHUNK_BYTES, &[(B, 0), (C, 0)]);
+    assert_eq!(next.depart(1_000), [(B, None)]);
 }
 
 #[test]
 fn a_peer_is_slow_only_with_a_high_cost_and_a_backlog() {
-    let mut uplink = limited();
+    let mut uplink = measured(&[B]);
     send(&mut uplink, D, 0, 32, 45);
     assert!(!uplink.is_slow(ms(1_500), D), "a long queue is not a high cost");
     send(&mut uplink, C, 1_500, 1, 450);
@@ -94,7 +94,7 @@ fn a_peer_is_slow_only_with_a_high_cost_and_a_backlog() {
 
 #[test]
 fn a_chain_starts_in_the_own_zone_and_enters_another_once() {
-    let mut routed = RoutedBlock::new(limited(), CHUNK_BYTES, &[(B, 1), (C, 1), (D, 0)]);
+    let mut routed = RoutedBlock::new(measured(&[B, C, D]), CHUNK_BYTES, &[(B, 1), (C, 1), (D, 0)]);
     assert_eq!(routed.depart(1_000), [(D, None)]);
     routed.end(D, true);
     assert_eq!(routed.depart(1_050), [(B, Some(D))]);
@@ -104,23 +104,13 @@ fn a_chain_starts_in_the_own_zone_and_enters_another_once() {
 
 #[test]
 fn a_lone_small_write_is_sent_directly() {
-    let mut routed = RoutedBlock::new(limited(), 100_000, &[(B, 1), (C, 1)]);
+    let mut routed = RoutedBlock::new(measured(&[B, C]), 100_000, &[(B, 1), (C, 1)]);
     assert_eq!(routed.depart(1_000), [(B, None), (C, None)]);
 }
 
 #[test]
-fn a_block_enters_a_zone_twice_only_if_the_zone_is_near() {
-    let mut unknown = RoutedBlock::new(Uplink::default(), CHUNK_BYTES, &[(B, 1), (C, 1)]);
-    assert_eq!(unknown.depart(1_000), [(B, None)]);
-    let mut uplink = Uplink::default();
-    send(&mut uplink, B, 0, 1, 5);
-    let mut near = RoutedBlock::new(uplink, CHUNK_BYTES, &[(B, 1), (C, 1)]);
-    assert_eq!(near.depart(1_000), [(B, None), (C, None)]);
-}
-
-#[test]
 fn a_failed_first_replica_falls_back_to_a_direct_send() {
-    let mut routed = RoutedBlock::new(limited(), CHUNK_BYTES, &[(B, 0), (C, 0)]);
+    let mut routed = RoutedBlock::new(measured(&[B, C]), CHUNK_BYTES, &[(B, 0), (C, 0)]);
     assert_eq!(routed.depart(1_000), [(B, None)]);
     routed.end(B, false);
     assert_eq!(routed.depart(1_001), [(C, None)]);
@@ -128,18 +118,20 @@ fn a_failed_first_replica_falls_back_to_a_direct_send() {
 
 #[test]
 fn a_stall_causes_a_fallback_but_a_moving_queue_does_not() {
-    let mut routed = RoutedBlock::new(limited(), CHUNK_BYTES, &[(B, 0), (C, 0)]);
+    let mut routed = RoutedBlock::new(measured(&[B, C]), CHUNK_BYTES, &[(B, 0), (C, 0)]);
     assert_eq!(routed.depart(1_000), [(B, None)]);
     send(&mut routed.uplink, B, 1_000, 60, 50);
     assert!(routed.depart(4_400).is_empty());
     assert_eq!(routed.depart(4_500), [(C, None)]);
     let mut next = RoutedBlock::new(routed.uplink, CHUNK_BYTES, &[(B, 0), (C, 0)]);
     assert_eq!(next.depart(4_500), [(C, None)], "other uploads avoid the stalled peer");
+    send(&mut next.uplink, B, 4_500, 1, 50);
+    assert!(!next.uplink.is_avoided(ms(4_550), B), "the peer has recovered");
 }
 
 #[test]
 fn a_slow_peer_goes_last_even_in_the_own_zone() {
-    let mut uplink = limited();
+    let mut uplink = measured(&[B]);
     send(&mut uplink, C, 0, 2, 450);
     let mut routed = RoutedBlock::new(uplink, CHUNK_BYTES, &[(C, 0), (B, 1), (A, 0)]);
     assert_eq!(routed.depart(1_000), [(A, None), (B, None)]);

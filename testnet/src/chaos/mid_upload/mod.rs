@@ -30,8 +30,7 @@ const MIB: u64 = 1 << 20;
 /// Slow enough to limit uploads even on a busy machine.
 const LINK_BYTES_PER_S: u64 = 12 * MIB;
 
-/// Uploads in which a client may show its path. The gateway chooses the path by timing its writes,
-/// which a stalled disk can distort.
+/// Uploads in which a client may show its path. A stalled disk makes the gateway fall back.
 const ATTEMPTS_MAX: usize = 4;
 
 /// At least 24 leaves arrive after the kill, and the dead peer is assigned three in five or more.

@@ -39,7 +39,6 @@ impl ClientKind {
     pub(super) const ALL: [Self; 5] =
         [Self::CliBlocks, Self::CliFiles, Self::S3Single, Self::S3Multipart, Self::WebDav];
 
-    /// No request exceeds 8 MiB, beyond which a gateway forwards whatever the state of its link.
     /// The CLI sends a file of 32 MiB block by block.
     fn file_sizes(self) -> Vec<u64> {
         match self {

@@ -122,7 +122,7 @@ impl<E: Env> FragmentWrite<E> {
         let own = context.peers.view().own();
         // More than `k` fragments are larger than the leaf itself.
         let may_delegate =
-            missing.len() > needed && !holders.contains(&own) && context.is_link_limited();
+            missing.len() > needed && !holders.contains(&own) && context.uplink().is_busy();
         if may_delegate && self.delegate(block.clone(), &missing).await? {
             context.state.coding.delegated_blocks.inc();
         } else if !missing.is_empty() {

@@ -81,11 +81,7 @@ impl<E: Env> ReplicaWrite<E> {
         }
         let fragment = coded::derive(&self.context.env, self.cid, block, peer).await?;
         let outcome = if peer == self.context.peers.view().own() {
-            let bytes_len = fragment.len();
-            let started = self.context.env.now();
-            let outcome = self.context.store.put_fragment(self.cid, fragment, self.owner).await?;
-            self.context.uplink().wrote_locally(bytes_len, self.context.env.now().since(started));
-            outcome
+            self.context.store.put_fragment(self.cid, fragment, self.owner).await?
         } else {
             self.send(peer, fragment).await?
         };
@@ -98,10 +94,7 @@ impl<E: Env> ReplicaWrite<E> {
         let Self { context, cid, owner, class, .. } = self;
         let bytes_len = bytes.len();
         if peer == context.peers.view().own() {
-            let started = context.env.now();
-            let outcome = context.store.put_verified(*cid, bytes, *owner, false).await?;
-            context.uplink().wrote_locally(bytes_len, context.env.now().since(started));
-            return Ok(outcome);
+            return Ok(context.store.put_verified(*cid, bytes, *owner, false).await?);
         }
         let measured =
             (*class == Class::Bulk).then(|| MeasuredWrite::begin(context, peer, None, bytes_len));
@@ -152,9 +145,7 @@ impl<E: Env> ReplicaWrite<E> {
             || self.bytes.as_ref().is_some_and(|bytes| bytes.len() >= CONTROL_CLAIM_BYTES_MIN);
         let class = if overtakes && *class == Class::Bulk { Class::Control } else { *class };
         let (class, _slot) = context.overtake(class);
-        let started = context.env.now();
         let reply = self.call(peer, class, claim).await?;
-        context.uplink().round_trip(peer, context.env.now().since(started));
         let Reply::Held { held, bytes } = reply else { return Err(unexpected_reply(peer)) };
         Ok(match held[..] {
             [true] => ClaimOutcome::Held { bytes: bytes.first().copied() },

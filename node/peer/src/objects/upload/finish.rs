@@ -122,16 +122,10 @@ impl<E: Env> UploadTask<E> {
     /// Returns when the wait for the remaining replicas ends, once there is a write quorum.
     fn wait_end(&self) -> Option<Instant> {
         let durable_at = self.durable_at?;
-        if self.is_pipelined() {
+        if self.spread.has_forwarded {
             return Some(durable_at.after(LATE_COPY_GRACE));
         }
         Some(durable_at.after(ReplicaLag::wait(durable_at.since(self.started))))
-    }
-
-    /// Returns whether the last replicas follow the quorum over full links. Waiting for them would
-    /// leave the client's link idle, so the upload waits only to bound their backlog.
-    fn is_pipelined(&self) -> bool {
-        self.spread.has_forwarded && self.context.is_link_limited()
     }
 
     /// Once there is a quorum, reports and removes the `pending` peers that have finished.
@@ -141,7 +135,7 @@ impl<E: Env> UploadTask<E> {
         let lag = self.context.env.now().since(durable_at);
         // A forwarded replica is late by design, and a slow peer's may not have been written at all.
         let is_telling =
-            |peer: &&PeerId| !self.is_pipelined() && !self.context.is_slow_peer(**peer);
+            |peer: &&PeerId| !self.spread.has_forwarded && !self.context.is_slow_peer(**peer);
         for peer in pending.difference(&writing).filter(is_telling) {
             self.context.state.lag.finished(*peer, lag, durable_at.since(self.started));
         }
@@ -152,9 +146,12 @@ impl<E: Env> UploadTask<E> {
         let Some(wait_end) = self.wait_end() else { return false };
         let is_overdue = self.context.env.now() >= wait_end;
         let mut awaited = pending.iter().filter(|peer| !self.context.is_slow_peer(**peer));
-        if self.is_pipelined() {
+        // Waiting for forwarded replicas would leave the client's link idle, so the upload waits
+        // only to bound their backlog, and to keep `make_room` from giving them up.
+        if self.spread.has_forwarded {
+            let has_room = !self.context.state.is_nearly_full();
             let keeps_up = |peer: &PeerId| {
-                self.context.uplink().open_bytes(*peer) <= FORWARD_BACKLOG_BYTES_MAX
+                has_room && self.context.uplink().open_bytes(*peer) <= FORWARD_BACKLOG_BYTES_MAX
             };
             return is_overdue || awaited.all(keeps_up);
         }
