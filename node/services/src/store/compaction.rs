@@ -1,4 +1,4 @@
-//! Segment compaction: copies a segment's live blocks to the active segment, then deletes its file.
+//! Segment compaction: copies a segment's live blocks to the active segment in their order, then deletes its file.
 //!
 //! A segment qualifies when over half of it is garbage. The threshold is lower when the store is
 //! idle, and lower still when a put needs the space. Each step copies a bounded number of bytes, so
@@ -13,21 +13,15 @@ use bytes::Bytes;
 use node_runtime::env::{Batch, Database, Disk, DiskError, Durability, Env, Map};
 use protocol_base::Cid;
 use protocol_base::index::{self, BlockEntry, Segment, block_in, segment_key};
-use protocol_base::limits::{STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
+use protocol_base::limits::{STORE_GROUP_BYTES_MAX, STORE_RECLAIM_STEP_BYTES, STORE_STEP_RECORDS};
 
 use super::error::StoreError;
+use super::garbage::{GarbageIndex, Urgency};
 use super::read::ReadResult;
 use super::segment;
 use super::suspects::Located;
 use super::task::Writer;
 use super::update::IndexUpdate;
-
-/// Even a full store compacts a segment only if at least one byte in this many is garbage. Copying
-/// more than fifteen bytes to gain one would wear out the disk.
-const GARBAGE_DIVISOR: u64 = 16;
-
-/// Like [`GARBAGE_DIVISOR`] for an idle store, which copies at most seven bytes per byte reclaimed.
-const IDLE_GARBAGE_DIVISOR: u64 = 8;
 
 /// An idle store also compacts while it has more than one byte of garbage per this many live bytes.
 /// It starts with the segments that have the largest share of garbage.
@@ -41,17 +35,6 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// Delay before an idle store retries a compaction that lacked space.
 const IDLE_RETRY_AFTER: Duration = Duration::from_secs(60);
-
-/// How urgently space is needed, which sets the garbage threshold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Urgency {
-    /// The store is serving commands.
-    Low,
-    /// The store is idle.
-    Idle,
-    /// A put is waiting for space.
-    Urgent,
-}
 
 /// A possibly live record in the segment being compacted.
 struct RecordToMove {
@@ -168,7 +151,7 @@ impl<E: Env> Writer<E> {
             self.remove_segment(victim).await?;
         } else {
             self.punch_holes(victim, &needed).await?;
-            self.exhausted.insert(victim, self.table.segment(victim));
+            self.table.set_exhausted(victim, true);
         }
         Ok(true)
     }
@@ -181,64 +164,47 @@ impl<E: Env> Writer<E> {
         let needed = self.needed_ranges(number).await?;
         let is_done = self.punch_holes(number, &needed).await?;
         if is_done {
-            self.exhausted.insert(number, self.table.segment(number));
+            self.table.set_exhausted(number, true);
         }
         Ok(is_done)
     }
 
     /// Lets compaction examine a segment from its start, because a part that was unreadable no longer is.
     pub(super) fn reconsider(&mut self, number: u32) {
-        self.exhausted.remove(&number);
+        self.table.set_exhausted(number, false);
         self.victim.take_if(|(victim, _)| *victim == number);
     }
 
-    fn is_exhausted(&self, number: u32) -> bool {
-        self.exhausted.get(&number).is_some_and(|row| *row == self.table.segment(number))
-    }
-
-    /// Returns the next segment to compact.
+    /// Returns the next segment to compact. This runs after every command, so it must not visit all segments.
     fn pick(&self, urgency: Urgency) -> Option<u32> {
         let (live, garbage) = self.table.live_and_garbage();
-        let draining = self.table.draining.iter().copied().find(|it| !self.is_exhausted(*it));
+        let draining = self.table.draining.iter().copied().find(|it| !self.table.is_exhausted(*it));
         let draining = draining.filter(|_| urgency != Urgency::Urgent);
         self.pick_sparse(urgency).or(draining).or_else(|| {
             if urgency != Urgency::Idle || garbage <= live / IDLE_STORE_DIVISOR {
                 return None;
             }
-            let live_share = |(_, segment): &(&u32, &Segment)| {
-                (u128::from(segment.live) << 32) / u128::from(segment.indexed)
-            };
-            let dirty = self.reclaimable_segments().filter(|(_, it)| it.indexed > it.live);
-            dirty.min_by_key(live_share).map(|(number, _)| *number)
-        })
-    }
-
-    fn reclaimable_segments(&self) -> impl Iterator<Item = (&u32, &Segment)> {
-        self.table.segments().iter().filter(|(number, _)| {
-            !self.table.absent().contains(**number)
-                && !self.shared.volumes.is_read_only(**number)
-                && !self.is_exhausted(**number)
+            let dirtiest = self.table.reclaimable().filter_map(GarbageIndex::dirtiest);
+            dirtiest.min().map(|(_, number)| number)
         })
     }
 
     /// Returns the segment with the fewest live bytes among those above the garbage threshold.
     fn pick_sparse(&self, urgency: Urgency) -> Option<u32> {
-        let active = self.active.as_ref().map(|active| active.number);
-        let worth_it = |(number, segment): &(&u32, &Segment)| {
-            let garbage = segment.indexed.saturating_sub(segment.live);
-            // Compacting the active segment closes it, so a busy store first lets it grow.
-            let grown = Some(**number) != active
-                || urgency != Urgency::Low
-                || segment.indexed >= self.settings.segment_bytes / 8;
-            let enough = match urgency {
-                Urgency::Low => garbage > segment.indexed / 2,
-                Urgency::Idle => garbage >= segment.indexed / IDLE_GARBAGE_DIVISOR,
-                Urgency::Urgent => garbage >= segment.indexed / GARBAGE_DIVISOR,
-            };
-            garbage > 0 && grown && enough
-        };
-        let candidates = self.reclaimable_segments().filter(worth_it);
-        candidates.min_by_key(|(_, segment)| segment.live).map(|(number, _)| *number)
+        // Compacting the active segment closes it, so a busy store first lets it grow.
+        let spared = self.active.as_ref().map(|active| active.number).filter(|number| {
+            urgency == Urgency::Low
+                && self.table.segment(*number).indexed < self.settings.segment_bytes / 8
+        });
+        let sparsest = self.table.reclaimable().filter_map(|it| it.sparsest(urgency, spared));
+        sparsest.min().map(|(_, number)| number)
+    }
+
+    /// Returns the bytes that the next step may move. Each step costs a hard disk several seeks, so steps grow to the
+    /// size of a write group for as long as no command arrives.
+    fn step_bytes(&self) -> u64 {
+        let grown = STORE_RECLAIM_STEP_BYTES.saturating_mul(self.steps_since_command.max(1));
+        grown.min(STORE_GROUP_BYTES_MAX).into()
     }
 
     async fn candidates(&self, victim: u32, from: u64) -> Result<Vec<RecordToMove>, StoreError> {
@@ -287,7 +253,7 @@ impl<E: Env> Writer<E> {
                 continue;
             };
             let taken = self.table.footprint(entry.stored_bytes());
-            let beyond_step = moved_bytes + taken > u64::from(STORE_RECLAIM_STEP_BYTES);
+            let beyond_step = moved_bytes + taken > self.step_bytes();
             if moved_bytes > 0 && beyond_step {
                 break;
             }
@@ -328,6 +294,7 @@ impl<E: Env> Writer<E> {
             return Err(error);
         }
         corrupt.into_iter().for_each(|cid| self.shared.found_corrupt(cid));
+        self.steps_since_command = self.steps_since_command.saturating_add(1);
         self.count_written(moved_bytes);
         self.shared.metrics.moved_bytes.inc_by(moved_bytes);
         Ok(next)
@@ -342,9 +309,7 @@ impl<E: Env> Writer<E> {
         // This sync also covers the moves, so the new locations are durable before the old file is
         // deleted.
         self.write(batch, Durability::Synced).await?;
-        self.table.remove(number);
-        self.exhausted.remove(&number);
-        let hole_bytes = self.table.holes.remove(&number).unwrap_or(0);
+        let hole_bytes = self.table.remove(number);
         // The last reference to a file frees its space, which is slow. Leave that to the disk thread.
         self.shared.open_files().pop(&number);
         let forgotten = self.delete_segment_file(number).await;

@@ -55,7 +55,7 @@ impl<E: Env> Writer<E> {
             }
             Err(error) => return Err(self.file_error(volume, error)),
         };
-        let earlier = self.table.holes.insert(number, freed).unwrap_or(0);
+        let earlier = self.table.set_holes(number, freed);
         self.shared.metrics.reclaimed_bytes.inc_by(freed.saturating_sub(earlier));
         self.room = None;
         self.publish_usage();

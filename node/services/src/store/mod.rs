@@ -35,6 +35,7 @@ mod encryption_test;
 mod error;
 mod fragments;
 mod gaps;
+mod garbage;
 mod group;
 mod handle;
 mod holes;

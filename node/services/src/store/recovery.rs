@@ -61,7 +61,7 @@ impl<E: Env> Writer<E> {
             active: None,
             next_number: 1,
             victim: None,
-            exhausted: BTreeMap::new(),
+            steps_since_command: 0,
             blocked: false,
             is_idle: false,
             is_draining: false,

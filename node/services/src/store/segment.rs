@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use protocol_base::index::{Segment, Totals};
 
+use super::garbage::GarbageIndex;
 use super::volumes::{AbsentSegments, Volumes};
 
 pub(super) fn name_of(number: u32) -> String {
@@ -34,9 +35,15 @@ pub(super) struct SegmentTable {
     absent: AbsentSegments,
     pub(super) absent_blocks: u64,
     /// The bytes that holes have freed in each segment since the store started.
-    pub(super) holes: BTreeMap<u32, u64>,
+    holes: BTreeMap<u32, u64>,
+    /// The sum of `holes`, without the absent segments.
+    hole_bytes: u64,
+    /// The segments from which compaction can gain nothing more for as long as they have this row.
+    exhausted: BTreeMap<u32, Segment>,
     /// One sum per volume, followed by one for the segments that are on no working volume.
     sums: Vec<SegmentSum>,
+    /// The segments with garbage that are neither absent nor exhausted, divided like `sums`.
+    garbage: Vec<GarbageIndex>,
 }
 
 /// Totals over some segments.
@@ -63,6 +70,7 @@ impl SegmentTable {
     pub(super) fn new(volumes: Arc<Volumes>, header_bytes: usize) -> Self {
         Self {
             sums: vec![SegmentSum::default(); volumes.list.len() + 1],
+            garbage: vec![GarbageIndex::default(); volumes.list.len() + 1],
             volumes,
             header_bytes: header_bytes as u64,
             segments: BTreeMap::new(),
@@ -72,6 +80,8 @@ impl SegmentTable {
             absent: AbsentSegments::default(),
             absent_blocks: 0,
             holes: BTreeMap::new(),
+            hole_bytes: 0,
+            exhausted: BTreeMap::new(),
         }
     }
 
@@ -91,9 +101,12 @@ impl SegmentTable {
 
     /// Adds or replaces a row. The segment's volume must not change while it has one.
     pub(super) fn set(&mut self, number: u32, segment: Segment) {
-        self.remove(number);
+        self.remove_row(number);
         self.segments.insert(number, segment);
         let slot = self.slot(number);
+        if !self.absent.contains(number) && !self.is_exhausted(number) {
+            self.garbage[slot].insert(number, segment);
+        }
         if self.volumes.list.get(slot).is_some_and(|volume| volume.is_draining) {
             self.draining.insert(number);
         }
@@ -103,14 +116,55 @@ impl SegmentTable {
         sum.live += segment.live;
     }
 
-    pub(super) fn remove(&mut self, number: u32) {
+    /// Forgets a segment, and returns the bytes that holes had freed in it.
+    pub(super) fn remove(&mut self, number: u32) -> u64 {
+        self.remove_row(number);
+        self.exhausted.remove(&number);
+        let hole_bytes = self.set_holes(number, 0);
+        self.holes.remove(&number);
+        hole_bytes
+    }
+
+    fn remove_row(&mut self, number: u32) {
         let Some(segment) = self.segments.remove(&number) else { return };
+        self.garbage.iter_mut().for_each(|index| index.remove(number, segment));
         self.draining.remove(&number);
         let slot = self.slot(number);
         let sum = &mut self.sums[slot];
         sum.segments -= 1;
         sum.indexed -= segment.indexed;
         sum.live -= segment.live;
+    }
+
+    /// Records the bytes that holes have freed in a segment, and returns the previous figure.
+    pub(super) fn set_holes(&mut self, number: u32, bytes: u64) -> u64 {
+        let earlier = self.holes.insert(number, bytes).unwrap_or(0);
+        if !self.absent.contains(number) {
+            self.hole_bytes = self.hole_bytes - earlier + bytes;
+        }
+        earlier
+    }
+
+    /// Sets whether compaction passes over a segment until its row changes.
+    pub(super) fn set_exhausted(&mut self, number: u32, is_exhausted: bool) {
+        self.exhausted.remove(&number);
+        if let Some(segment) = self.segments.get(&number).copied() {
+            self.exhausted.extend(is_exhausted.then_some((number, segment)));
+            self.set(number, segment);
+        }
+    }
+
+    pub(super) fn is_exhausted(&self, number: u32) -> bool {
+        self.exhausted.get(&number).is_some_and(|row| *row == self.segment(number))
+    }
+
+    /// Returns the garbage of each volume that is not read-only.
+    pub(super) fn reclaimable(&self) -> impl Iterator<Item = &GarbageIndex> {
+        let slots = self.garbage.iter().enumerate();
+        slots.filter_map(|(slot, index)| {
+            let is_volume = slot < self.volumes.list.len();
+            (!is_volume || self.volumes.read_only(slot).is_none()).then_some(index)
+        })
     }
 
     fn slot(&self, number: u32) -> usize {
@@ -127,7 +181,10 @@ impl SegmentTable {
         self.absent = absent;
         self.absent_blocks = blocks;
         self.sums.fill(SegmentSum::default());
+        self.garbage.fill(GarbageIndex::default());
         self.draining.clear();
+        let present = self.holes.iter().filter(|(number, _)| !self.absent.contains(**number));
+        self.hole_bytes = present.map(|(_, bytes)| bytes).sum();
         for (number, segment) in std::mem::take(&mut self.segments) {
             self.set(number, segment);
         }
@@ -140,12 +197,7 @@ impl SegmentTable {
     /// Returns the store's disk usage in bytes.
     pub(super) fn used_bytes(&self) -> u64 {
         let indexed: u64 = self.present().iter().map(|sum| sum.indexed).sum();
-        indexed.saturating_sub(self.hole_bytes()) + self.totals.small_bytes
-    }
-
-    fn hole_bytes(&self) -> u64 {
-        let present = self.holes.iter().filter(|(number, _)| !self.absent.contains(**number));
-        present.map(|(_, bytes)| bytes).sum()
+        indexed.saturating_sub(self.hole_bytes) + self.totals.small_bytes
     }
 
     /// Returns the size of the segments on one volume.
@@ -158,7 +210,7 @@ impl SegmentTable {
         let healthy = (0..self.volumes.list.len()).filter(|it| self.volumes.is_healthy(*it));
         let sums = healthy.map(|volume| self.sums[volume]);
         let live: u64 = sums.clone().map(|sum| sum.live).sum();
-        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live + self.hole_bytes()))
+        (live, sums.map(|sum| sum.indexed).sum::<u64>().saturating_sub(live + self.hole_bytes))
     }
 
     pub(super) fn figures(&self) -> Figures {

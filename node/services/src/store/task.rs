@@ -4,7 +4,6 @@
 //! steps between them. It owns the segment table and the active segment. After a fatal error it
 //! does not touch the disk again.
 
-use std::collections::BTreeMap;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
@@ -43,8 +42,8 @@ pub(super) struct Writer<E: Env> {
     pub(super) next_number: u32,
     /// The segment being compacted, and the offset at which its next step starts.
     pub(super) victim: Option<(u32, u64)>,
-    /// The segments from which compaction can gain nothing more for as long as they have this row.
-    pub(super) exhausted: BTreeMap<u32, Segment>,
+    /// The compaction steps that have moved blocks since the last command.
+    pub(super) steps_since_command: u32,
     /// When the store started, or a gap last read differently.
     pub(super) gaps_changed_at: Instant,
     /// Compaction could not proceed. It is retried after the next command.
@@ -68,7 +67,7 @@ impl<E: Env> Writer<E> {
         let mut next = None;
         while let Some(command) = self.next_command(&mut next, &mut queue).await {
             self.shared.progress.begin();
-            (self.blocked, self.is_idle) = (false, false);
+            (self.blocked, self.is_idle, self.steps_since_command) = (false, false, 0);
             match command {
                 Command::Put(put) => {
                     next = self.perform_group(GroupWrite::Put(put), &mut queue).await;
