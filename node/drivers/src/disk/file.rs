@@ -186,6 +186,10 @@ pub(super) fn write_parts(
     let (head, rest) = split(parts, middle.start - offset);
     let (body, tail) = split(&rest, middle.end - middle.start);
     write_buffered(file, offset, &head)?;
+    if !head.is_empty() {
+        // Left to the sync, the head would cost a hard disk two seeks, and might be allocated after the middle.
+        start_writeback(file, offset, middle.start - offset);
+    }
     if direct.write(middle.start, &body)? {
         write_buffered(file, middle.end, &tail)
     } else {
