@@ -23,8 +23,8 @@ use super::scratch::Scratch;
 use super::{
     backup, cache, car, catalogs, compare, compress, contents, encrypt, erasure, export, folders,
     growth, idle, links, meta, mirror, moves, multipart, paired, parsers, permissions, policy,
-    raft_commands, repair, repair_rate, search, slow, spread, stuck_disk, survival, sync_watch,
-    throughput, wan, webdav, witness, zip,
+    raft_commands, repair, repair_rate, search, seeks, slow, spread, stuck_disk, survival,
+    sync_watch, throughput, wan, webdav, witness, zip,
 };
 use crate::harness::{cables, use_daemon};
 
@@ -50,7 +50,7 @@ pub struct BenchArgs {
     /// Total object names (default: 1,000,000 for search, 100,000 for catalogs).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1_000..))]
     names: Option<u64>,
-    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror and moves; 2 GiB for car, export, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 192 MiB per row of links; 320 MiB for wan; 5 GiB for multipart and zip).
+    /// Total data size (default: 1 GiB for throughput, spread, erasure, mirror, moves and seeks; 2 GiB for car, export, survival, repair and repair-rate; 256 MiB for slow, compress and encrypt; 192 MiB per row of links; 320 MiB for wan; 5 GiB for multipart and zip).
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
     size: Option<u64>,
     /// Number of runs for throughput, meta, erasure, compress, encrypt and compare; the report shows medians.
@@ -100,7 +100,7 @@ impl BenchArgs {
 /// Returns whether a selected benchmark needs virtual links or mounts, and so private namespaces.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
-    [Bench::Links, Bench::Slow, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
+    [Bench::Links, Bench::Slow, Bench::Seeks, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
         .into_iter()
         .any(|bench| args.wants(bench))
 }
@@ -190,6 +190,11 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let size = args.size.unwrap_or(repair::SIZE_DEFAULT);
         let measured = repair_rate::run(&scratch, args.small_blocks, size).await?;
         output.add("repair_rate", &measured, &measured.tables())?;
+    }
+    if args.name.or(args.only) == Some(Bench::Seeks) {
+        let measured = seeks::run(&scratch, args.size.unwrap_or(seeks::SIZE_DEFAULT)).await?;
+        let tables: Vec<_> = measured.iter().map(seeks::Seeks::table).collect();
+        output.add("seeks", &measured, &tables)?;
     }
     if wants(Bench::Erasure) {
         let size = args.size.unwrap_or(erasure::SIZE_DEFAULT);

@@ -42,6 +42,7 @@ mod s3;
 mod sampler;
 pub(crate) mod scratch;
 mod search;
+mod seeks;
 mod slow;
 mod spread;
 mod stuck_disk;

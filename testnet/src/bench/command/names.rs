@@ -17,6 +17,8 @@ pub(super) enum Bench {
     Repair,
     /// Repair throughput and CPU cost without clients, for small and large blocks.
     RepairRate,
+    /// Scrub, repair, reads and compaction on a model of a hard disk. Needs root, and runs only when named.
+    Seeks,
     /// Writes, reads, conversion and rebuilding of a 2+1 bucket, compared with replicas.
     Erasure,
     /// Data moved by joins and drains, compared with the minimum.

@@ -1,4 +1,4 @@
-//! A FUSE server that stands between a loop device and its image, and fails requests on command.
+//! A FUSE server that stands between a loop device and its image, fails requests on command, and models their time.
 //!
 //! It serves one file and never changes a stored byte, so whatever a peer loses behind it, the peer destroyed.
 //! The kernel's `fuse(4)` page describes the messages.
@@ -13,6 +13,8 @@ use std::sync::{Arc, Mutex};
 use anyhow::ensure;
 use node_fakes::lock::lock;
 use rustix::io::Errno;
+
+use super::hard_disk::{HardDisk, Request};
 
 const FORGET: u32 = 2;
 const GETATTR: u32 = 3;
@@ -43,7 +45,10 @@ pub(super) enum CableFault {
 
 /// Controls one server, which ends when its file is unmounted.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Cable(Arc<Mutex<Option<CableFault>>>);
+pub(super) struct Cable {
+    fault: Arc<Mutex<Option<CableFault>>>,
+    model: Arc<Mutex<HardDisk>>,
+}
 
 impl Cable {
     /// Serves `image` as the new file `path`.
@@ -64,7 +69,18 @@ impl Cable {
     }
 
     pub(super) fn set(&self, fault: Option<CableFault>) {
-        *lock(&self.0) = fault;
+        *lock(&self.fault) = fault;
+    }
+
+    /// Returns what a hard disk would have done since the last [`Self::take_work`].
+    #[cfg(feature = "benchmarks")]
+    pub(super) fn work(&self) -> super::hard_disk::DiskWork {
+        lock(&self.model).work
+    }
+
+    #[cfg(feature = "benchmarks")]
+    pub(super) fn take_work(&self) -> super::hard_disk::DiskWork {
+        std::mem::take(&mut lock(&self.model).work)
     }
 
     fn serve(&self, mut channel: File, image: &File) {
@@ -91,7 +107,14 @@ impl Cable {
         let words = |words: &[u32]| words.iter().flat_map(|word| word.to_ne_bytes()).collect();
         let offset = || u64::from_ne_bytes(field(arguments, 8));
         let size = || u32::from_ne_bytes(field(arguments, 16));
-        let fault = *lock(&self.0);
+        let fault = *lock(&self.fault);
+        let request = match opcode {
+            READ => Some(Request::Read { offset: offset(), bytes: size() }),
+            WRITE => Some(Request::Write { offset: offset(), bytes: size() }),
+            FSYNC => Some(Request::Flush),
+            _ => None,
+        };
+        request.into_iter().for_each(|request| lock(&self.model).serve(request));
         match (opcode, fault) {
             (READ, Some(CableFault::ReadsFail))
             | (READ | WRITE | FSYNC, Some(CableFault::Unplugged)) => Err(Errno::IO),
