@@ -1,11 +1,12 @@
 //! Hashes the blocks of all transfers from one queue, so that those that wait share vector lanes.
+//!
+//! A thread never waits for its lanes to fill. The queue grows by itself when the processor is the limit.
 #![expect(clippy::disallowed_methods, reason = "this module provides real threads")]
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::num::NonZero;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use prometheus_client::collector::Collector;
@@ -21,11 +22,8 @@ type Request = (Bytes, oneshot::Sender<Digest>);
 #[derive(Debug)]
 pub(super) struct HashQueue {
     state: Mutex<QueueState>,
-    arrival: Condvar,
     /// More threads would leave their lanes empty.
     threads_max: usize,
-    linger: Duration,
-    linger_from: usize,
 }
 
 #[derive(Debug, Default)]
@@ -37,18 +35,9 @@ struct QueueState {
 impl HashQueue {
     /// Returns `None` if this processor gains nothing from lanes.
     pub(super) fn new() -> Option<Arc<Self>> {
-        let knob = |name: &str, default| {
-            std::env::var(name).ok().and_then(|it| it.parse().ok()).unwrap_or(default)
-        };
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let queue = Self {
-            state: Mutex::default(),
-            arrival: Condvar::new(),
-            threads_max: (cores / 2).max(1),
-            linger: Duration::from_millis(knob("X_LINGER", 0usize) as u64),
-            linger_from: knob("X_FROM", 2),
-        };
-        (sha256::lanes() > 1 && knob("X_LANES", 1) == 1).then(|| Arc::new(queue))
+        let queue = Self { state: Mutex::default(), threads_max: (cores / 2).max(1) };
+        (sha256::lanes() > 1).then(|| Arc::new(queue))
     }
 
     pub(super) async fn digest(self: &Arc<Self>, runtime: &Handle, bytes: Bytes) -> Digest {
@@ -62,7 +51,6 @@ impl HashQueue {
                 runtime.spawn_blocking(move || queue.drain());
             }
         }
-        self.arrival.notify_one();
         match digest.await {
             Ok(digest) => digest,
             // The runtime is shutting down, so the result is not needed.
@@ -83,18 +71,6 @@ impl HashQueue {
     /// Takes the next blocks, or retires the calling thread if there are none.
     fn next_batch(&self) -> Option<Vec<Request>> {
         let mut state = self.lock();
-        while !self.linger.is_zero()
-            && (self.linger_from..sha256::lanes()).contains(&state.waiting.len())
-        {
-            let waited;
-            (state, waited) = self
-                .arrival
-                .wait_timeout(state, self.linger)
-                .unwrap_or_else(PoisonError::into_inner);
-            if waited.timed_out() {
-                break;
-            }
-        }
         state.waiting.retain(|(_, sender)| !sender.is_closed());
         if state.waiting.is_empty() {
             state.threads -= 1;
@@ -104,9 +80,6 @@ impl HashQueue {
         let lengths = state.waiting.iter().take(most).map(|(bytes, _)| bytes.len());
         // More blocks may arrive while a single one is hashed.
         let count = if sha256::fills_lanes(lengths) { most } else { 1 };
-        if std::env::var_os("X_TRACE").is_some() {
-            tracing::info!("batch {count}");
-        }
         Some(state.waiting.drain(..count).collect())
     }
 
