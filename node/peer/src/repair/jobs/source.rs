@@ -115,26 +115,24 @@ async fn fetch_from<E: Env>(
     source: PeerId,
     timeout: Duration,
 ) -> Result<Bytes, Fault> {
-    if source == context.peers.view().own() {
-        // A peer that forwards a block has just hashed it.
-        match context.store.get_verified(cid).await.map_err(Fault::from) {
-            Ok(Some(bytes)) => return Ok(bytes),
-            Ok(None) => {
-                let detail = format!("block {cid} is not stored on this peer");
-                return Err(Fault::new(Kind::NotFound, detail));
-            }
-            Err(fault) if fault.kind != Kind::Corrupt => return Err(fault),
-            Err(_) => {}
-        }
+    let is_own = source == context.peers.view().own();
+    let bytes = if is_own {
+        let missing =
+            || Fault::new(Kind::NotFound, format!("block {cid} is not stored on this peer"));
+        context.store.get(cid).await?.ok_or_else(missing)?
     } else {
         let get = Request::GetBlock { cid };
         let call = context.rpc.call(source, Class::Background, get, timeout);
         let Reply::Block(bytes) = call.await? else { return Err(unexpected_reply(source)) };
-        if context.env.matches(cid, bytes.clone()).await {
-            return Ok(bytes);
-        }
+        bytes
+    };
+    if context.env.matches(cid, bytes.clone()).await {
+        return Ok(bytes);
     }
     context.objects.metrics.corrupt_blocks.inc();
+    if is_own {
+        context.store.mark_corrupt(cid).await;
+    }
     Err(Fault::new(
         Kind::Corrupt,
         format!("the replica of block {cid} on peer {source} is corrupt"),
