@@ -7,5 +7,6 @@ pub mod formats;
 pub mod images;
 mod parent;
 
+pub use child::files::has_landlock;
 pub use child::run_if_child;
 pub use parent::{Sandbox, SandboxOptions};

@@ -29,6 +29,7 @@ pub(super) async fn sandbox(
         ocr: config.ocr.clone(),
         time_limit: config.extract_timeout,
         private_paths,
+        memory_bytes: super::machine_memory::budget(config).sandbox_bytes,
     };
     Box::pin(Sandbox::new(options)).await.context("cannot turn on text recognition (set by --ocr)")
 }

@@ -20,6 +20,7 @@ mod leftovers;
 mod live_members;
 mod local_name;
 pub(crate) mod log_targets;
+mod machine_memory;
 pub(crate) mod move_blocks;
 mod ports;
 pub(crate) mod recover;

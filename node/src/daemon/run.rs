@@ -193,7 +193,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     start_options.rejoin = config.rejoin || adoption::is_pending(data_dir.path());
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
-    start_options.memory = config.memory;
+    start_options.memory = super::machine_memory::budget(&config);
     let started = node_peer::start(
         env,
         NodeSettings {

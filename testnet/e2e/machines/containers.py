@@ -73,6 +73,9 @@ class Lan:
 
 
 class Container:
+    # A change applies from the next boot.
+    has_landlock = True
+
     def __init__(self, lan, name, network, has_avahi):
         self.suite = lan.suite
         self.name = name
@@ -110,7 +113,8 @@ class Container:
         command += ["--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--settings=no"]
         command += ["--console=passive", f"--bind-ro={self.suite.directory.parent}/media:/media"]
         # A real machine has Landlock, which older versions of nspawn filter out.
-        command.append("--system-call-filter=landlock_create_ruleset landlock_add_rule landlock_restrict_self")
+        calls = "landlock_create_ruleset landlock_add_rule landlock_restrict_self"
+        command.append(f"--system-call-filter={'' if self.has_landlock else '~'}{calls}")
         self.nspawn = self.suite.start(f"{self.name}-nspawn", *command)
 
         def has_booted():

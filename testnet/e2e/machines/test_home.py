@@ -59,6 +59,24 @@ def test_three_machines(suite):
     check_journals(hosts, [welcome.secret, token, PASSWORD], tickets)
 
 
+def test_without_landlock(suite):
+    host = Lan(suite).add_host("pi")
+    host.has_landlock = False
+    host.reboot()
+    install(host)
+    type_on(host, *SETUP, "--cluster", CLUSTER)
+    host.path("/root/lease.pdf").write_text(LEASE)
+    host.run("shoal", "upload", "/root/lease.pdf", "--to", "papers/")
+    host.run("shoal", "bucket", "set", "papers", "--index-contents", "true")
+    wait_until("a word in the PDF", lambda: "lease.pdf" in host.run("shoal", "search", "harbour").stdout, 0.5)
+
+    # This leaves the unit as an earlier setup wrote it.
+    host.path("/etc/systemd/system/shoald.service.d/10-setup.conf").unlink()
+    host.run("systemctl", "daemon-reload")
+    host.run("systemctl", "restart", "shoald")
+    wait_until("the cause", lambda: "Landlock is unavailable" in host.run("shoal", "doctor", status=None).stdout, 0.5)
+
+
 def check_failover(hosts, welcome, browser):
     bookmark = browser.step("createBucket", "letters")
     browser.step("upload", "letter.txt", LETTER)

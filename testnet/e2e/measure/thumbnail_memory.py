@@ -1,6 +1,7 @@
 """Reports the time and peak memory of thumbnails of the most demanding files, with a new daemon for each.
 
-Generating the files needs the packages libvips-tools and ffmpeg. It fails if a file gets no thumbnail or exceeds a limit.
+It fails if a file gets no thumbnail or exceeds a limit. It then requests them all at once from a busy daemon in a cgroup
+of 1 GiB, which needs root. Generating the files needs the packages libvips-tools, libheif-examples and ffmpeg.
 """
 
 import argparse
@@ -15,6 +16,8 @@ from harness.cluster import Cluster
 from harness.processes import memory_mib, run
 from harness.suite import Suite, absolute_path
 
+from measure import small_machine
+
 # The daemon's budgets for source files and for decoding, and the limit of one child process.
 DAEMON_GROWTH_MIB_MAX = 32 + 128
 CHILD_MIB_MAX = 1024
@@ -23,12 +26,11 @@ CHILD_MIB_MAX = 1024
 IMAGES = [
     ("12mp.jpg", 4032, 3024, "Q=89"),
     ("200mp.jpg", 16320, 12240, "Q=85"),
-    ("50mp-progressive.jpg", 8192, 6144, "interlace,Q=95"),
-    ("100mp-progressive.jpg", 11648, 8736, "interlace,Q=95"),
+    ("61mp-progressive.jpg", 9504, 6336, "interlace,Q=95"),
+    ("108mp-progressive.jpg", 12000, 9000, "interlace,Q=95"),
     ("50mp-interlaced.png", 8192, 6144, "interlace,compression=1"),
     ("12mp-lossless.webp", 4032, 3024, "lossless,effort=0"),
     ("80mp.tif", 10328, 7760, "compression=none"),
-    ("48mp.heic", 8064, 6048, "effort=0"),
 ]
 
 
@@ -38,6 +40,9 @@ def generate() -> Iterator[Path]:
     for name, width, height, options in IMAGES:
         shell(f"vips thumbnail source.png {name}[{options}] {width} --height {height} --size force")
         yield Path(name)
+    shell("vips thumbnail source.png 48mp.jpg 8064 --height 6048 --size force")
+    shell("heif-enc -p preset=ultrafast -t 320 -o 48mp.heic 48mp.jpg")
+    yield Path("48mp.heic")
     shell("ffmpeg -v error -loop 1 -i source.png -s 7680x4320 -frames:v 5 -pix_fmt yuv420p -preset ultrafast 8k.mp4")
     yield Path("8k.mp4")
 
@@ -74,12 +79,17 @@ def measure(cluster: Cluster, name: str, query: str) -> None:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("files", type=absolute_path, nargs="*", help="files to measure instead of generated ones")
+    parser.add_argument("--machine-mib", type=int, default=1024, help="the cgroup's limit (default: 1024)")
+    parser.add_argument("--only-small", action="store_true", help="run only the part in the cgroup")
 
 
 def main(suite: Suite) -> None:
-    for number, file in enumerate(suite.options.files or generate()):
+    files = suite.options.files or list(generate())
+    for number, file in enumerate([] if suite.options.only_small else files):
         with suite.case(f"file{number}") as scope:
             cluster = Cluster(scope, "--replicas=1")
             cluster.put("photos/file", file.read_bytes())
             for query in ("", "?large"):
                 measure(cluster, file.name, query)
+    with suite.case("small-machine") as scope:
+        small_machine.measure(scope, files, suite.options.machine_mib)

@@ -1,6 +1,8 @@
-//! EXIF data, WebP chunks and HEIF boxes: any input gives a valid orientation, and sizes within their fields.
+//! EXIF data, WebP chunks, HEIF boxes and the first scans of a JPEG: any input gives a valid orientation, and sizes
+//! within their fields.
 #![no_main]
 
+use node_extract::images::BlockAverages;
 use node_parsers::media::{self, exif, heif};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -10,6 +12,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     assert!(chunks.lossy_size.0.max(chunks.lossy_size.1) < 1 << 14);
     exif::is_adobe_rgb(input);
     media::sniff(input).ok();
+    if let Some(image) = BlockAverages::read(input) {
+        image.row((image.size.1 - 1) / 8, &mut Vec::new());
+    }
     media::remove_png_exif(&mut input.to_vec());
 
     let header = media::BoxHeader::parse(input, media::HEADER_BYTES_MAX);

@@ -12,8 +12,14 @@ use landlock::{
 /// The first version suffices, because the seccomp filter denies what later versions can restrict.
 const VERSION: ABI = ABI::V1;
 
-const SYSTEM_PATHS: [&str; 5] =
-    ["/lib", "/lib64", "/etc/ld.so.cache", "/etc/fonts", "/var/cache/fontconfig"];
+const SYSTEM_PATHS: [&str; 6] = [
+    "/lib",
+    "/lib64",
+    "/etc/alternatives",
+    "/etc/ld.so.cache",
+    "/etc/fonts",
+    "/var/cache/fontconfig",
+];
 
 /// Libraries and data, relative to an installation prefix such as `/usr`.
 const PREFIX_PATHS: [&str; 8] = [
@@ -34,7 +40,8 @@ const PACKAGE_STORES: [&str; 3] = ["/nix/store", "/gnu/store", "/home/linuxbrew/
 const SHEBANG_BYTES_MAX: u64 = 256;
 
 /// Returns whether this process may use Landlock.
-pub(crate) fn is_supported() -> bool {
+#[must_use]
+pub fn has_landlock() -> bool {
     ruleset().is_ok()
 }
 

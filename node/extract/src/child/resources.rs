@@ -29,6 +29,11 @@ pub(super) fn limit(parent: u32, cpu_seconds: u64) -> anyhow::Result<()> {
     Ok(lower(Resource::As, address_space, address_space)?)
 }
 
+/// Limits the processes and threads of this user, where no seccomp filter denies new ones.
+pub(super) fn limit_tasks(tasks: u64) -> rustix::io::Result<()> {
+    lower(Resource::Nproc, tasks, tasks)
+}
+
 /// Sets a limit, but never above the hard limit that the operator has set.
 fn lower(resource: Resource, soft: u64, hard: u64) -> rustix::io::Result<()> {
     let hard = hard.min(getrlimit(resource).maximum.unwrap_or(u64::MAX));

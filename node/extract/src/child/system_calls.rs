@@ -107,18 +107,19 @@ const PROGRAM_CALLS: &[c_long] = &[
     libc::SYS_uname,
 ];
 
-/// Installs the filter.
+/// Installs the part of the filter that all profiles share, and returns whether the kernel accepts it.
+pub(super) fn prepare() -> bool {
+    install(hide_clone3()).is_ok()
+}
+
+/// Installs the filter, after [`prepare`].
 pub(super) fn restrict(profile: Profile) -> anyhow::Result<()> {
-    let install = |filter: Result<BpfProgram, BackendError>| {
-        let filter = filter.context("cannot build the seccomp filter")?;
-        seccompiler::apply_filter_all_threads(&filter).context(
-            "cannot install a seccomp filter; allow the service to use the seccomp system call",
-        )
-    };
-    if profile == Profile::Media {
-        install(hide_clone3())?;
-    }
     install(compile(profile))
+}
+
+fn install(filter: Result<BpfProgram, BackendError>) -> anyhow::Result<()> {
+    let filter = filter.context("cannot build the seccomp filter")?;
+    seccompiler::apply_filter_all_threads(&filter).context("cannot install a seccomp filter")
 }
 
 /// A filter cannot inspect the flags of `clone3`, and glibc falls back to `clone` only on `ENOSYS`.

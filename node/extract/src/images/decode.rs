@@ -15,10 +15,7 @@ use zune_jpeg::zune_core::options::{DecoderOptions, JpegScale};
 
 use super::colour::InkConverter;
 use super::picture::{Picture, Scaler};
-use super::{ColourSpace, MediaFormat, sniff, tiff_file};
-
-/// Memory for decoding in the daemon, in total and for one image. It fits a progressive JPEG of 12 megapixels.
-pub const WORKING_BYTES_MAX: u32 = 128 << 20;
+use super::{BlockAverages, ColourSpace, MediaFormat, sniff, tiff_file};
 
 /// The most pixels in a source image. This bounds the time that an image takes, and admits the 200-megapixel
 /// photos of phones.
@@ -56,36 +53,48 @@ pub(super) struct Image<'a> {
     pub(super) decode: Decode<'a>,
 }
 
-/// Returns the memory that [`render`] needs, or `None` if the file must be decoded in the sandbox.
+impl Image<'_> {
+    fn working_bytes(&self, edge: usize) -> usize {
+        let table_bytes = self.colours.as_ref().map_or(0, ColourSpace::table_bytes);
+        let bytes = OVERHEAD_BYTES + OUTPUT_BYTES_PER_PIXEL * edge * edge + table_bytes;
+        self.buffer_bytes.saturating_add(bytes)
+    }
+}
+
+/// Returns the memory that [`render`] needs, or `None` if only the sandbox can bound it.
 pub fn working_bytes(file: &[u8], edge: usize) -> Result<Option<u32>, String> {
     if sniff(file)?.needs_sandbox() {
         return Ok(None);
     }
-    let image = open(file, edge)?;
-    let table_bytes = image.colours.as_ref().map_or(0, ColourSpace::table_bytes);
-    let bytes = OVERHEAD_BYTES + OUTPUT_BYTES_PER_PIXEL * edge * edge + table_bytes;
-    let bytes = u32::try_from(image.buffer_bytes.saturating_add(bytes)).ok();
-    Ok(bytes.filter(|bytes| *bytes <= WORKING_BYTES_MAX))
+    Ok(u32::try_from(open(file, edge)?.working_bytes(edge)).ok())
 }
 
 /// Returns an upright WebP image in sRGB whose sides are at most `edge`. Call [`working_bytes`] first.
 pub fn render(file: &[u8], edge: usize, cancelled: &CancellationToken) -> Result<Vec<u8>, String> {
-    render_assuming(None, file, edge, cancelled)
+    decode_upright(open(file, edge)?, edge, cancelled)?.encode()
 }
 
-/// Like [`render`], but takes a file that declares no colour space to be in `assumed`.
-pub(crate) fn render_assuming(
+/// Like [`render`], but takes a file that declares no colour space to be in `assumed`. It reads
+/// only the first scans of a progressive JPEG if they are large enough, or if `memory_bytes` allows no more.
+pub(crate) fn render_within(
     assumed: Option<ColourSpace>,
     file: &[u8],
     edge: usize,
-    cancelled: &CancellationToken,
+    memory_bytes: usize,
 ) -> Result<Vec<u8>, String> {
-    decode_upright(assumed, file, edge, cancelled)?.encode()
+    let mut image = open(file, edge)?;
+    // The rest is for the process itself.
+    let fits = image.working_bytes(edge) <= memory_bytes / 8 * 7;
+    if let Some(reduced) = open_first_scans(file, if fits { edge } else { 0 }) {
+        image = Image { orientation: image.orientation, colours: image.colours, ..reduced };
+    }
+    image.colours = image.colours.or(assumed);
+    decode_upright(image, edge, &CancellationToken::new())?.encode()
 }
 
 /// Like [`render`], but returns a binary PGM image for text recognition.
 pub(crate) fn grey(file: &[u8], edge: usize) -> Result<Vec<u8>, String> {
-    Ok(decode_upright(None, file, edge, &CancellationToken::new())?.encode_grey())
+    Ok(decode_upright(open(file, edge)?, edge, &CancellationToken::new())?.encode_grey())
 }
 
 /// Returns how far the pixels of a PNG image are from both black and white, on average, out of 255.
@@ -107,13 +116,11 @@ pub(crate) fn exposure(png: &[u8]) -> Option<usize> {
 }
 
 fn decode_upright(
-    assumed: Option<ColourSpace>,
-    file: &[u8],
+    image: Image<'_>,
     edge: usize,
     cancelled: &CancellationToken,
 ) -> Result<Picture, String> {
-    let image = open(file, edge)?;
-    let colours = image.colours.or(assumed);
+    let colours = image.colours;
     let mut scaler = Scaler::new(image.width, image.height, edge);
     (image.decode)(DecodeTarget { scaler: &mut scaler, colours: colours.as_ref(), cancelled })?;
     if cancelled.is_cancelled() {
@@ -163,10 +170,44 @@ fn push_all(scaler: &mut Scaler, samples: &[u8], width: usize, channels: usize) 
     }
 }
 
+fn jpeg_options() -> DecoderOptions {
+    let any_size = usize::from(u16::MAX);
+    DecoderOptions::default().set_max_width(any_size).set_max_height(any_size)
+}
+
+/// Returns a grey or YCbCr progressive JPEG at an eighth of its size, unless that is below `edge_min`.
+fn open_first_scans(file: &[u8], edge_min: usize) -> Option<Image<'static>> {
+    let mut decoder = JpegDecoder::new_with_options(ZCursor::new(file), jpeg_options());
+    decoder.decode_headers().ok()?;
+    let info = decoder.info()?;
+    let size = (usize::from(info.width), usize::from(info.height));
+    let (width, height) = (size.0.div_ceil(8), size.1.div_ceil(8));
+    let channels = usize::from(info.components);
+    let model = (decoder.input_colorspace()?, channels);
+    let is_supported = matches!(model, (ColorSpace::Luma, 1) | (ColorSpace::YCbCr, 3));
+    if !info.sof.is_progressive() || !is_supported || width.max(height) < edge_min {
+        return None;
+    }
+    let averages = BlockAverages::read(file).filter(|it| it.size == size)?;
+
+    let decode = move |target: DecodeTarget<'_>| -> Result<(), String> {
+        let mut row = Vec::new();
+        for y in 0..height {
+            averages.row(y, &mut row);
+            if channels == 3 {
+                row.as_chunks_mut::<3>().0.iter_mut().for_each(tiff_file::ycbcr_to_rgb);
+            }
+            push_all(target.scaler, &row, width, channels);
+        }
+        Ok(())
+    };
+    let decode = Box::new(decode);
+    Some(Image { width, height, buffer_bytes: 0, orientation: UPRIGHT, colours: None, decode })
+}
+
 /// Decodes at the smallest scale that covers `edge`, which skips most of the work.
 fn open_jpeg(file: &[u8], edge: usize) -> Result<Image<'_>, String> {
-    let any_size = usize::from(u16::MAX);
-    let options = DecoderOptions::default().set_max_width(any_size).set_max_height(any_size);
+    let options = jpeg_options();
     let mut decoder = JpegDecoder::new_with_options(ZCursor::new(file), options);
     decoder.decode_headers().map_err(unreadable)?;
     let info = decoder.info().ok_or_else(|| unreadable("it has no header"))?;

@@ -3,11 +3,12 @@
 use std::io::Cursor;
 
 use image_webp::{ColorType, EncoderParams, WebPDecoder, WebPEncoder};
+use node_runtime::env::MemoryBudget;
 use protocol_base::Prng;
 use tokio_util::sync::CancellationToken;
 
-use super::decode::{render, working_bytes};
-use super::isolated;
+use super::decode::{render, render_within, working_bytes};
+use super::{BlockAverages, isolated};
 
 const RED: [u8; 4] = [255, 0, 0, 255];
 const BLUE: [u8; 4] = [0, 0, 255, 255];
@@ -15,6 +16,8 @@ const BLUE: [u8; 4] = [0, 0, 255, 255];
 /// 128 by 64 pixels, like the generated images.
 const BASELINE: &[u8] = include_bytes!("../../../tests/fixtures/images/baseline.jpg");
 const PROGRESSIVE: &[u8] = include_bytes!("../../../tests/fixtures/images/progressive.jpg");
+/// The same coefficients, with a scan for each component and a restart marker after every three blocks.
+const SEPARATE_SCANS: &[u8] = include_bytes!("../../../tests/fixtures/images/separate-scans.jpg");
 const INTERLACED: &[u8] = include_bytes!("../../../tests/fixtures/images/interlaced.png");
 
 /// Orientation 6: the stored image must be turned clockwise.
@@ -77,16 +80,25 @@ fn every_format() -> [Vec<u8>; 7] {
     ]
 }
 
+/// Returns the memory for an image that the daemon of a large machine decodes itself.
+fn daemon_bytes(file: &[u8], edge: usize) -> Result<Option<u32>, String> {
+    Ok(working_bytes(file, edge)?.filter(|it| *it <= MemoryBudget::default().image_bytes))
+}
+
 fn try_thumbnail(file: &[u8], edge: usize) -> Result<Vec<u8>, String> {
     isolated(|| {
-        working_bytes(file, edge)?.ok_or("it needs the sandbox")?;
+        daemon_bytes(file, edge)?.ok_or("it needs the sandbox")?;
         render(file, edge, &CancellationToken::new())
     })
 }
 
 /// Returns a thumbnail's size, and its first and last pixels rounded to pure colours.
 fn corners(file: &[u8], edge: usize) -> ((u32, u32), [u8; 4], [u8; 4]) {
-    let mut decoder = WebPDecoder::new(Cursor::new(try_thumbnail(file, edge).unwrap())).unwrap();
+    corners_of(try_thumbnail(file, edge).unwrap())
+}
+
+fn corners_of(webp: Vec<u8>) -> ((u32, u32), [u8; 4], [u8; 4]) {
+    let mut decoder = WebPDecoder::new(Cursor::new(webp)).unwrap();
     let mut samples = vec![0; decoder.output_buffer_size().unwrap()];
     decoder.read_image(&mut samples).unwrap();
     let channels = if decoder.has_alpha() { 4 } else { 3 };
@@ -126,6 +138,43 @@ fn applies_the_exif_orientation() {
 }
 
 #[test]
+fn a_progressive_jpeg_that_does_not_fit_is_reduced_to_its_first_scans() {
+    let length = u16::try_from(EXIF.len() + 8).unwrap().to_be_bytes();
+    let turned = [&b"\xff\xd8\xff\xe1"[..], &length, b"Exif\0\0", EXIF, &PROGRESSIVE[2..]].concat();
+    for (file, memory_bytes, size) in [
+        (PROGRESSIVE, 1 << 30, (128, 64)),
+        (PROGRESSIVE, 0, (16, 8)),
+        (&turned[..], 0, (8, 16)),
+        (BASELINE, 0, (128, 64)),
+    ] {
+        let webp = render_within(None, file, 400, memory_bytes).unwrap();
+        assert_eq!(corners_of(webp), (size, RED, BLUE));
+    }
+}
+
+#[test]
+fn first_scans_are_read_across_restarts_and_separate_scans_and_survive_damage() {
+    let rows = |file: &[u8]| {
+        let image = BlockAverages::read(file)?;
+        let row = |y| {
+            let mut row = Vec::new();
+            image.row(y, &mut row);
+            row
+        };
+        Some((0..image.size.1.div_ceil(8)).map(row).collect::<Vec<_>>())
+    };
+    assert_eq!(rows(SEPARATE_SCANS).unwrap(), rows(PROGRESSIVE).unwrap());
+    for at in 0..SEPARATE_SCANS.len() {
+        rows(&SEPARATE_SCANS[..at]);
+        for bit in [0, 3, 4, 7] {
+            let mut damaged = SEPARATE_SCANS.to_vec();
+            damaged[at] ^= 1 << bit;
+            rows(&damaged);
+        }
+    }
+}
+
+#[test]
 fn keeps_transparency() {
     let (_, first, last) = corners(&png_file([0; 4], None), 32);
     assert_eq!((first, last[3]), (RED, 0));
@@ -161,10 +210,10 @@ fn headers_decide_which_images_are_refused_and_which_need_the_sandbox() {
         patched(gif_file(), frame, 5, &[0x20; 4]),
         b"II*\0".to_vec(),
     ] {
-        assert_eq!(working_bytes(&file, 400), Ok(None));
+        assert_eq!(daemon_bytes(&file, 400), Ok(None));
     }
-    assert!(working_bytes(&jpeg(BASELINE, b"\xff\xc0", 10_000), 1500).unwrap().is_some());
-    assert!(working_bytes(&jpeg(PROGRESSIVE, b"\xff\xc2", 3_500), 400).unwrap().is_some());
+    assert!(daemon_bytes(&jpeg(BASELINE, b"\xff\xc0", 10_000), 1500).unwrap().is_some());
+    assert!(daemon_bytes(&jpeg(PROGRESSIVE, b"\xff\xc2", 3_500), 400).unwrap().is_some());
 }
 
 #[test]

@@ -7,14 +7,16 @@ mod colour;
 mod decode;
 #[cfg(test)]
 mod decode_test;
+mod first_scans;
 mod picture;
 mod tiff_file;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub(crate) use colour::ColourSpace;
-pub use decode::{WORKING_BYTES_MAX, render, working_bytes};
-pub(crate) use decode::{exposure, grey, render_assuming};
+pub(crate) use decode::{exposure, grey, render_within};
+pub use decode::{render, working_bytes};
+pub use first_scans::BlockAverages;
 pub use node_parsers::media::{MediaFormat, SNIFF_BYTES, sniff};
 
 /// Runs `work`, and turns a panic in a codec into an error.

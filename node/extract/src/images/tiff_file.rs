@@ -79,7 +79,7 @@ fn sample(samples: &DecodingResult, bit: usize, depth: usize) -> Option<u8> {
 }
 
 /// Applies the full-range matrix of JFIF.
-fn ycbcr_to_rgb(pixel: &mut [u8; 3]) {
+pub(super) fn ycbcr_to_rgb(pixel: &mut [u8; 3]) {
     let luma = f32::from(pixel[0]);
     let blue = f32::from(pixel[1]) - 128.0;
     let red = f32::from(pixel[2]) - 128.0;

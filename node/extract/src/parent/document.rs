@@ -9,6 +9,7 @@ use protocol_base::limits::{EXTRACT_FILE_BYTES_MAX, TEXT_BYTES_MAX};
 use protocol_federation::text::{Extraction, PAGE_BREAK, SkipReason, Text, Tools};
 
 use super::input::{Input, Spool};
+use super::memory::Turn;
 use super::ocr::{Ocr, PAGE_PIXELS};
 use super::process::{Parser, RAW_TEXT_BYTES_MAX};
 use super::programs::Program;
@@ -19,10 +20,11 @@ use crate::formats::{ATTACHMENTS_MAX, Format};
 const ATTACHMENTS_TIME_FACTOR: u32 = 10;
 
 pub(super) async fn extract(sandbox: &Sandbox, mut input: Input<'_>) -> Result<Extraction, Fault> {
+    let turn = sandbox.programs.memory.turn().await;
     let tools = sandbox.tools();
     let ocr = sandbox.ocr.as_ref().filter(|_| tools.contains(Tools::OCR));
     let ocr_time_left = ocr.map_or(Duration::ZERO, |ocr| ocr.time_limit);
-    let mut job = Job { sandbox, tools, ocr, time_left: sandbox.time_limit, ocr_time_left };
+    let mut job = Job { sandbox, turn, tools, ocr, time_left: sandbox.time_limit, ocr_time_left };
     match input.sniff().await? {
         Some(Format::Mail | Format::Ole) => job.read_container(input).await,
         format => job.read(format, input).await,
@@ -32,6 +34,7 @@ pub(super) async fn extract(sandbox: &Sandbox, mut input: Input<'_>) -> Result<E
 /// The extraction of one file and its attachments.
 struct Job<'a> {
     sandbox: &'a Sandbox,
+    turn: Turn<'a>,
     /// The tools at the start. A program can break or be repaired meanwhile.
     tools: Tools,
     ocr: Option<&'a Ocr>,
@@ -55,6 +58,7 @@ impl Job<'_> {
         mut input: Input<'_>,
     ) -> Result<Text, Failure> {
         let format = format.ok_or(Failure::Skip(SkipReason::Unsupported))?;
+        let memory = &self.sandbox.programs.memory;
         let raw = match (format, self.ocr) {
             (Format::Picture | Format::Heif, None) => {
                 return Err(Failure::Skip(SkipReason::NeedsOcr));
@@ -71,15 +75,15 @@ impl Job<'_> {
                 ocr.read_picture(input, time_left).await?.text
             }
             (Format::Pdf, Some(ocr)) => {
-                let pdf = Spool::fill(input).await?;
+                let pdf = Spool::fill(input, memory).await?;
                 let raw = self.pdftotext(pdf.input()).await?;
-                scans::complete(ocr, &pdf, raw, &mut self.ocr_time_left).await?
+                scans::complete(ocr, &pdf, raw, &mut self.turn, &mut self.ocr_time_left).await?
             }
             (Format::Pdf, None) if self.tools.contains(Tools::PDFTOTEXT) => {
                 self.pdftotext(input).await?
             }
             _ => {
-                let printed = Parser::built_in().run(input, &mut self.time_left).await?;
+                let printed = Parser::built_in().run(input, memory, &mut self.time_left).await?;
                 let is_pdf = format == Format::Pdf;
                 return output::off_thread(move || output::decode(&printed.bytes, is_pdf)).await;
             }
@@ -112,6 +116,7 @@ impl Job<'_> {
             if text.body.len() > TEXT_BYTES_MAX {
                 break;
             }
+            self.turn.pass().await;
             let allowed = shared_time.min(self.sandbox.time_limit);
             self.time_left = allowed;
             let mut input = spool.range(range);
@@ -137,10 +142,11 @@ impl Job<'_> {
         &mut self,
         input: Input<'_>,
     ) -> Result<(Text, Spool, Vec<Range<u64>>), Failure> {
-        let mut spool = Spool::new()?;
+        let memory = &self.sandbox.programs.memory;
+        let mut spool = Spool::new(memory)?;
         let mut parser = Parser::built_in();
         parser.output_bytes_max += usize::try_from(EXTRACT_FILE_BYTES_MAX).unwrap_or_default();
-        Box::pin(parser.run_into(input, &mut self.time_left, spool.writer())).await?;
+        Box::pin(parser.run_into(input, memory, &mut self.time_left, &mut spool)).await?;
         let head = spool.read(0, RAW_TEXT_BYTES_MAX)?;
         let ((_, lengths), rest) =
             postcard::take_from_bytes::<(Result<Text, SkipReason>, Vec<u64>)>(&head)

@@ -7,15 +7,20 @@ use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGKILL, SIGSEGV, SIGTRAP, SIGXCPU};
 use protocol_federation::text::SkipReason;
 
 use super::Failure;
-use crate::child::CANNOT_START;
+use crate::child::{CANNOT_START, SIGNAL_STATUS};
 
 /// The kernel kills a parser first, whichever process has used up the memory. The file is blamed
 /// only if the parser had grown to this size.
 const BLAMED_MEMORY_BYTES: u64 = 128 << 20;
 
-/// What Rust, C++, Poppler and Leptonica print when an allocation fails.
-const ALLOCATION_FAILURES: [&str; 4] =
-    ["memory allocation of", "bad_alloc", "Out of memory", "malloc fail"];
+/// What Rust, C++, Poppler, Leptonica and libheif print when an allocation fails.
+const ALLOCATION_FAILURES: [&str; 5] = [
+    "memory allocation of",
+    "bad_alloc",
+    "Out of memory",
+    "malloc fail",
+    "Memory allocation error",
+];
 
 /// `messages` is the end of the parser's standard error. Once parsing has begun it can quote the
 /// document, so it must not reach the log.
@@ -24,10 +29,14 @@ pub(super) fn classify(status: ExitStatus, messages: &str, peak_memory_bytes: u6
         let line = messages.lines().next_back().unwrap_or_default().replace(char::is_control, " ");
         return Failure::retry(format!("cannot start the parser: {line:.300}"));
     }
-    Failure::Skip(match (status.code(), status.signal()) {
+    let ending = match status.code().map(|code| code - SIGNAL_STATUS) {
+        Some(signal @ 1..=64) => (None, Some(signal)),
+        _ => (status.code(), status.signal()),
+    };
+    Failure::Skip(match ending {
         (_, Some(SIGXCPU)) => SkipReason::Timeout,
         (_, Some(SIGKILL)) if peak_memory_bytes >= BLAMED_MEMORY_BYTES => SkipReason::OutOfMemory,
-        (Some(_), _) | (_, Some(SIGABRT | SIGSEGV))
+        (Some(_), _) | (_, Some(SIGABRT | SIGSEGV | SIGTRAP))
             if ALLOCATION_FAILURES.iter().any(|text| messages.contains(text)) =>
         {
             SkipReason::OutOfMemory
@@ -63,6 +72,8 @@ mod tests {
             (SIGABRT, "memory allocation of 9 bytes failed", 0, Some(SkipReason::OutOfMemory)),
             (SIGABRT, "stack overflow", 0, Some(SkipReason::Crashed)),
             (SIGKILL, "", BLAMED_MEMORY_BYTES, Some(SkipReason::OutOfMemory)),
+            (exit(128 + SIGSEGV), "bad_alloc", 0, Some(SkipReason::OutOfMemory)),
+            (exit(128 + SIGKILL), "", 0, None),
             (exit(101), "panicked", 0, Some(SkipReason::Crashed)),
             (exit(1), "Incorrect password", 0, Some(SkipReason::Password)),
             (exit(1), "Syntax Error", 0, Some(SkipReason::Damaged)),

@@ -14,6 +14,7 @@ use protocol_federation::text::SkipReason;
 use rustix::fs::{MemfdFlags, SealFlags, fcntl_add_seals, memfd_create};
 
 use super::Failure;
+use super::memory::{Charge, Memory};
 use crate::formats::{self, Format, SNIFF_BYTES};
 
 /// The longest wait for the next chunk of a file.
@@ -87,46 +88,57 @@ impl<'a> Input<'a> {
 
 /// A file that several parsers read in turn, or in which one seeks. It is an anonymous memory file,
 /// because a temporary file would put the document on disk unencrypted.
-pub(super) struct Spool(File);
+pub(super) struct Spool {
+    file: File,
+    charge: Charge,
+}
+
+impl Write for Spool {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.file.write(bytes)?;
+        self.charge.add(written as u64);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 impl Spool {
-    pub(super) fn new() -> io::Result<Self> {
+    pub(super) fn new(memory: &Memory) -> io::Result<Self> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
-        Ok(Self(File::from(memfd_create("document", flags)?)))
+        Ok(Self { file: File::from(memfd_create("document", flags)?), charge: memory.charge() })
     }
 
-    pub(super) fn writer(&mut self) -> &mut File {
-        &mut self.0
-    }
-
-    pub(super) async fn fill(input: Input<'_>) -> Result<Self, Failure> {
-        let mut spool = Self::new()?;
+    pub(super) async fn fill(input: Input<'_>, memory: &Memory) -> Result<Self, Failure> {
+        let mut spool = Self::new(memory)?;
         spool.append(input).await?;
         Ok(spool)
     }
 
     pub(super) async fn append(&mut self, mut input: Input<'_>) -> Result<(), Failure> {
         while let Some(chunk) = input.next_chunk().await? {
-            self.0.write_all(&chunk)?;
+            self.write_all(&chunk)?;
         }
         Ok(())
     }
 
     pub(super) fn overwrite(&self, offset: u64, bytes: &[u8]) -> Result<(), Failure> {
-        Ok(self.0.write_all_at(bytes, offset)?)
+        Ok(self.file.write_all_at(bytes, offset)?)
     }
 
     /// Makes the file immutable, and returns it for a child process. A child that could extend the
     /// file would escape its memory limit.
     pub(super) fn sealed(&self) -> io::Result<File> {
-        fcntl_add_seals(&self.0, SealFlags::WRITE | SealFlags::GROW | SealFlags::SHRINK)?;
-        self.0.try_clone()
+        fcntl_add_seals(&self.file, SealFlags::WRITE | SealFlags::GROW | SealFlags::SHRINK)?;
+        self.file.try_clone()
     }
 
     /// Reads up to `length` bytes at `offset`.
     pub(super) fn read(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
-        let read = self.0.read_at(&mut bytes, offset)?;
+        let read = self.file.read_at(&mut bytes, offset)?;
         bytes.truncate(read);
         Ok(bytes)
     }
@@ -166,7 +178,7 @@ mod tests {
         let chunks = ["%P".to_owned(), "DF-1.4\n".to_owned(), "x".repeat(200_000)];
         let mut input = Input::new(stream::iter(chunks.map(|it| Ok(Bytes::from(it)))).boxed());
         assert_eq!(input.sniff().await, Ok(Some(Format::Pdf)));
-        let spool = Spool::fill(input).await.unwrap();
+        let spool = Spool::fill(input, &Memory::new(0)).await.unwrap();
         assert_eq!(length(spool.input()).await, Ok(200_009));
         assert_eq!(length(spool.input()).await, Ok(200_009));
     }

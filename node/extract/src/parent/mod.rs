@@ -5,6 +5,7 @@
 mod document;
 mod exit;
 mod input;
+mod memory;
 mod ocr;
 mod output;
 mod process;
@@ -27,6 +28,7 @@ use protocol_base::{Fault, Kind};
 use protocol_federation::text::{Extraction, SkipReason, Tools};
 
 use input::Input;
+use memory::Memory;
 use ocr::Ocr;
 use programs::Programs;
 use thumbnails::Thumbnailer;
@@ -47,6 +49,8 @@ pub struct SandboxOptions {
     pub time_limit: Duration,
     /// The peer's data and secrets. A system program is not used if it could read any of them.
     pub private_paths: Vec<PathBuf>,
+    /// Memory for all child processes together, and for the files that are held for them.
+    pub memory_bytes: u64,
 }
 
 /// Parses each file in confined child processes. It has no process or thread between files.
@@ -83,10 +87,10 @@ impl Sandbox {
     /// Looks for the system's programs on `PATH`.
     ///
     /// # Errors
-    /// Text recognition is on, but a program, a language or Landlock is missing.
+    /// Text recognition is on, but a program, a language or a means of confinement is missing.
     pub async fn new(options: SandboxOptions) -> anyhow::Result<Self> {
-        let SandboxOptions { ocr, time_limit, private_paths } = options;
-        let programs = Programs::new(ocr.clone(), private_paths).await?;
+        let SandboxOptions { ocr, time_limit, private_paths, memory_bytes } = options;
+        let programs = Programs::new(ocr.clone(), private_paths, Memory::new(memory_bytes)).await?;
         let thumbnailer = Thumbnailer::new(time_limit, programs.clone());
         let ocr_limit = time_limit.mul_f64(OCR_CPU_MAX.div_duration_f64(EXTRACT_CPU_MAX));
         let ocr = ocr.map(|languages| Ocr::new(languages, ocr_limit, programs.clone()));

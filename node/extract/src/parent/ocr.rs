@@ -10,6 +10,7 @@ use protocol_federation::text::{PAGE_BREAK, SkipReason, Text};
 
 use super::Failure;
 use super::input::{Input, Spool};
+use super::memory::Memory;
 use super::process::{Parser, RAW_TEXT_BYTES_MAX};
 use super::programs::{Program, Programs};
 use crate::images::{self, MediaFormat};
@@ -49,11 +50,12 @@ impl Ocr {
         picture: Input<'_>,
         time_left: &mut Duration,
     ) -> Result<Reading, Failure> {
-        let picture = Spool::fill(picture).await?;
+        let memory = &self.programs.memory;
+        let picture = Spool::fill(picture, memory).await?;
         let format = images::sniff(&picture.read(0, images::SNIFF_BYTES)?).ok();
         // Tesseract ignores the EXIF orientation that cameras rely on.
         if format == Some(MediaFormat::Jpeg)
-            && let Some(image) = Grey::decode(&picture, time_left).await?
+            && let Some(image) = Grey::decode(&picture, memory, time_left).await?
             && !image.is_shrunken_strip()
         {
             return self.read_grey(image, time_left).await;
@@ -64,7 +66,7 @@ impl Ocr {
         }
         // The built-in decoders read only the first page of a TIFF file.
         if format != Some(MediaFormat::Tiff)
-            && let Some(image) = Grey::decode(&picture, time_left).await?
+            && let Some(image) = Grey::decode(&picture, memory, time_left).await?
         {
             return first.or_better(self.read_grey(image, time_left).await);
         }
@@ -166,10 +168,14 @@ impl Grey {
     }
 
     /// Applies the EXIF orientation. Returns `None` if the built-in decoders cannot read the file.
-    async fn decode(picture: &Spool, time_left: &mut Duration) -> Result<Option<Self>, Failure> {
+    async fn decode(
+        picture: &Spool,
+        memory: &Memory,
+        time_left: &mut Duration,
+    ) -> Result<Option<Self>, Failure> {
         let mut parser = Parser::grey(PAGE_PIXELS);
         parser.output_bytes_max = IMAGE_BYTES_MAX;
-        match Box::pin(parser.run(picture.input(), time_left)).await {
+        match Box::pin(parser.run(picture.input(), memory, time_left)).await {
             Ok(printed) => Ok(Self::parse(printed.bytes).ok()),
             Err(Failure::Skip(_)) => Ok(None),
             Err(retry @ Failure::Retry(_)) => Err(retry),

@@ -15,10 +15,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::input::{CHUNK_BYTES, Input};
+use super::memory::Memory;
 use super::programs::{Program, Programs};
 use super::watchdog::Watchdog;
 use super::{Failure, exit};
-use crate::child::{FLAG, GREY_FLAG, MEDIA_FLAG, THUMBNAIL_FLAG};
+use crate::child::{CHECK_FLAG, FLAG, GREY_FLAG, MEDIA_FLAG, THUMBNAIL_FLAG};
 
 /// The text that is read from a parser. The margin is for white space that is removed later.
 pub(super) const RAW_TEXT_BYTES_MAX: usize = TEXT_BYTES_MAX + (1 << 20);
@@ -69,7 +70,7 @@ impl Programs {
         }
         let path = self.path(program).map_err(Failure::retry)?;
         let parser = Parser { output_bytes_max, ..Parser::program(&path, arguments) };
-        let outcome = Box::pin(parser.run(input, time_left)).await;
+        let outcome = Box::pin(parser.run(input, &self.memory, time_left)).await;
         self.verify(program, outcome).await
     }
 }
@@ -102,19 +103,25 @@ impl Parser {
         Self { command: command.map(OsString::from).into(), ..Self::built_in() }
     }
 
+    /// A child that only confines itself.
+    pub(super) fn check() -> Self {
+        Self { command: vec![CHECK_FLAG.into()], ..Self::built_in() }
+    }
+
     pub(super) fn grey(edge: usize) -> Self {
         Self { command: vec![GREY_FLAG.into(), edge.to_string().into()], ..Self::built_in() }
     }
 
-    /// Runs the parser and subtracts the time that it used from `time_left`. Dropping the future
-    /// kills the process.
+    /// Runs the parser and subtracts the time that it used from `time_left`. The caller must
+    /// have a turn of `memory`. Dropping the future kills the process.
     pub(super) async fn run(
         self,
         input: Input<'_>,
+        memory: &Memory,
         time_left: &mut Duration,
     ) -> Result<Printed, Failure> {
         let mut bytes = Vec::new();
-        let is_truncated = self.run_into(input, time_left, &mut bytes).await?;
+        let is_truncated = self.run_into(input, memory, time_left, &mut bytes).await?;
         Ok(Printed { bytes, is_truncated })
     }
 
@@ -122,13 +129,15 @@ impl Parser {
     pub(super) async fn run_into(
         mut self,
         input: Input<'_>,
+        memory: &Memory,
         time_left: &mut Duration,
         sink: &mut (dyn Write + Send),
     ) -> Result<bool, Failure> {
         if time_left.is_zero() {
             return Err(Failure::Skip(SkipReason::Timeout));
         }
-        let mut child = self.spawn(*time_left)?;
+        let memory_bytes = memory.parser_bytes();
+        let mut child = self.spawn(*time_left, memory_bytes)?;
         let pid = child.id().expect("the child is not reaped");
         // An unprivileged daemon cannot give a child a higher priority than its own.
         let niceness = self.niceness.max(getpriority_process(None).map_err(std::io::Error::from)?);
@@ -136,7 +145,7 @@ impl Parser {
         // own priority too late.
         setpriority_process(Pid::from_raw(pid.cast_signed()), niceness)
             .map_err(std::io::Error::from)?;
-        let mut watchdog = Watchdog::new(pid, *time_left);
+        let mut watchdog = Watchdog::new(pid, *time_left, memory_bytes);
         let stdout = child.stdout.take().expect("standard output is piped");
         let stderr = child.stderr.take().expect("standard error is piped");
         let finished = try_join3(
@@ -146,6 +155,10 @@ impl Parser {
         )
         .await;
         *time_left = time_left.saturating_sub(watchdog.time_used());
+        if finished.is_err() {
+            // The next process needs the memory of this one.
+            child.kill().await.ok();
+        }
         let (status, is_truncated, messages) = finished?;
         // A parser whose output was cut off dies of the closed pipe.
         if status.success() || is_truncated {
@@ -156,13 +169,14 @@ impl Parser {
 
     /// The kernel kills the child when the *thread* that started it exits. So this must run on one
     /// of the runtime's workers, and not on a blocking thread, which exits when it is idle.
-    fn spawn(&mut self, time_limit: Duration) -> std::io::Result<Child> {
+    fn spawn(&mut self, time_limit: Duration, memory_bytes: u64) -> std::io::Result<Child> {
         // This link leads to the running executable even after an upgrade has replaced its file.
         Command::new("/proc/self/exe")
             .arg0("shoald")
             .arg(FLAG)
             .arg(std::process::id().to_string())
             .arg((time_limit.as_secs() + 1).to_string())
+            .arg(memory_bytes.to_string())
             .args(&self.command)
             .env_clear()
             .current_dir("/")

@@ -7,6 +7,7 @@ use protocol_federation::text::{PAGE_BREAK, SkipReason, Text};
 
 use super::Failure;
 use super::input::Spool;
+use super::memory::Turn;
 use super::ocr::{Grey, IMAGE_BYTES_MAX, Ocr, PAGE_PIXELS};
 use super::process::RAW_TEXT_BYTES_MAX;
 use super::programs::Program;
@@ -35,6 +36,7 @@ pub(super) async fn complete(
     ocr: &Ocr,
     pdf: &Spool,
     raw: Text,
+    turn: &mut Turn<'_>,
     time_left: &mut Duration,
 ) -> Result<Text, Failure> {
     let pages = raw.body.split_terminator(PAGE_BREAK).take(PAGES_MAX);
@@ -65,6 +67,7 @@ pub(super) async fn complete(
             first_failure = first_failure.or(Some(SkipReason::Timeout));
             break;
         }
+        turn.pass().await;
         let recognised = tolerate(read_page(ocr, pdf, index + 1, time_left).await)?;
         bytes += recognised.len();
         pages[index] = merge(&pages[index], &recognised);

@@ -114,7 +114,7 @@ pub async fn start<E: Env>(
         spread: settings.spread,
         metrics: ObjectMetrics::default(),
         bugs: settings.bugs(),
-        state: Opaque::new(TransferState::new(options.memory.transfer_bytes)),
+        state: Opaque::new(TransferState::new(&options.memory)),
     };
     let mut subsystems = Subsystems::new(objects, &settings, options.witness);
     let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));

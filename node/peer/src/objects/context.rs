@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use node_runtime::cache::BlockCache;
-use node_runtime::env::{Env, Opaque};
+use node_runtime::env::{Env, MemoryBudget, Opaque};
 use node_runtime::rpc::Rpc;
 use node_services::meta::{Freshness, Meta};
 use node_services::peers::Peers;
@@ -109,12 +109,13 @@ pub(crate) struct TransferState {
 
 impl Default for TransferState {
     fn default() -> Self {
-        Self::new(TRANSFER_BYTES_MAX)
+        Self::new(&MemoryBudget::default())
     }
 }
 
 impl TransferState {
-    pub(crate) fn new(memory_bytes: u32) -> Self {
+    pub(crate) fn new(budget: &MemoryBudget) -> Self {
+        let memory_bytes = budget.transfer_bytes;
         Self {
             renewed: RenewalCache::default(),
             edit_queues: EditQueues::default(),
@@ -134,7 +135,7 @@ impl TransferState {
             lag: ReplicaLag::default(),
             degraded: DegradedCount::default(),
             redundancy: RedundancyState::default(),
-            thumbnails: Thumbnails::new(memory_bytes),
+            thumbnails: Thumbnails::new(budget),
         }
     }
 

@@ -1,4 +1,5 @@
-//! Divides the `memory` setting among the daemon's caches and buffers.
+//! Divides the `memory` setting among the daemon's caches and buffers, and the rest of the machine's
+//! memory among its decoders.
 
 const MIB: u64 = 1 << 20;
 
@@ -16,6 +17,15 @@ const WRITE_BUFFER_BYTES_MAX: u64 = 192 * MIB;
 /// Maximum memory for blocks in flight: a full window for 64 transfers at once.
 const TRANSFER_BYTES_MAX: u64 = 1024 * MIB;
 
+/// What a machine needs besides the `memory` setting and the decoders: two password hashes, the images that wait
+/// for the daemon's decoders, and the operating system with the queues that have no share.
+const RESERVED_BYTES: u64 = (2 * 19 + 32 + 192) * MIB;
+
+/// The daemon's own image decoders. The minimum fits a large thumbnail of a baseline JPEG, and the maximum a
+/// progressive JPEG of 12 megapixels.
+const IMAGE_BYTES_MIN: u32 = 64 << 20;
+const IMAGE_BYTES_MAX: u32 = 128 << 20;
+
 /// The size of each cache and buffer, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -32,6 +42,12 @@ pub struct MemoryBudget {
     pub search_writer_bytes: usize,
     /// Blocks in flight for uploads. Downloads size their read-ahead by the same amount.
     pub transfer_bytes: u32,
+    /// Decoding images in the daemon. It is not part of the total.
+    #[doc(hidden)]
+    pub image_bytes: u32,
+    /// Child processes, and the files that the daemon holds for them. It is not part of the total.
+    #[doc(hidden)]
+    pub sandbox_bytes: u64,
 }
 
 impl MemoryBudget {
@@ -51,6 +67,17 @@ impl MemoryBudget {
         Self::divide(Self::TOTAL_BYTES_MIN)
     }
 
+    /// Fits decoding into what the total leaves of `machine_bytes`, and into half of the machine.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_machine(self, machine_bytes: u64) -> Self {
+        let spare = machine_bytes.saturating_sub(self.total_bytes.saturating_add(RESERVED_BYTES));
+        let decoding = spare.min(machine_bytes / 2);
+        let image_bytes = u32::try_from(decoding / 8).unwrap_or(u32::MAX);
+        let image_bytes = image_bytes.clamp(IMAGE_BYTES_MIN, IMAGE_BYTES_MAX);
+        Self { image_bytes, sandbox_bytes: decoding.saturating_sub(image_bytes.into()), ..self }
+    }
+
     fn divide(total_bytes: u64) -> Self {
         let search_writer =
             (total_bytes / 32).clamp(SEARCH_WRITER_BYTES_MIN, SEARCH_WRITER_BYTES_MAX);
@@ -67,6 +94,8 @@ impl MemoryBudget {
             write_buffer_bytes: addressable(write_buffers),
             search_writer_bytes: addressable(search_writer),
             transfer_bytes: u32::try_from(transfers).unwrap_or(u32::MAX),
+            image_bytes: IMAGE_BYTES_MAX,
+            sandbox_bytes: u64::MAX,
         }
     }
 }
@@ -96,6 +125,19 @@ mod tests {
         let smallest = MemoryBudget::new(MemoryBudget::TOTAL_BYTES_MIN).unwrap();
         assert!(smallest.transfer_bytes >= limits::UPLOAD_WINDOW_BYTES);
         assert_eq!(MemoryBudget::new(MemoryBudget::TOTAL_BYTES_MIN - 1), None);
+    }
+
+    #[test]
+    fn decoding_gets_what_the_machine_has_left() {
+        for (total, machine, expected) in [
+            (256, 1024, (64, 442)),
+            (512, 1024, (64, 186)),
+            (256, 512, (64, 0)),
+            (256, 8192, (128, 3968)),
+        ] {
+            let budget = MemoryBudget::new(total << 20).unwrap().on_machine(machine << 20);
+            assert_eq!((budget.image_bytes >> 20, budget.sandbox_bytes >> 20), expected);
+        }
     }
 
     proptest! {

@@ -115,6 +115,11 @@ pub(super) fn write_drop_in(machine: &Machine, config: &Config) -> anyhow::Resul
             "Environment=SHOAL_ENCRYPTION_KEY_FILE=/run/credentials/{UNIT}/encryption-key"
         ));
     }
+    // Without Landlock, the parsers confine themselves with namespaces.
+    if !config.witness && !node_extract::has_landlock() {
+        service.push("RestrictNamespaces=user mnt pid".to_owned());
+        service.push("SystemCallFilter=mount chroot capset".to_owned());
+    }
     let path = machine.unit_dir.join(DROP_IN);
     let is_needed = service.len() > 1 || path.exists();
     let text = format!("{DROP_IN_HEADER}\n{}\n\n{}\n", unit.join("\n"), service.join("\n"));

@@ -1,6 +1,7 @@
 //! Tests that documents are parsed in confinement, and that a hostile one costs one skipped file.
 
 mod documents;
+mod kernels;
 mod programs;
 mod recognition;
 mod thumbnails;
@@ -145,6 +146,12 @@ fn a_system_program_cannot_reach_files_sockets_or_other_processes() {
     assert_eq!(unconfined.unwrap().stdout, b"allowed\n".repeat(count));
     let confined = extract(&format!("{FAKE_PDFTOTEXT} && {inherit}"), &[], &subverting(&script));
     assert_eq!(confined.unwrap().split_whitespace().collect::<Vec<_>>(), vec!["denied"; count]);
+}
+
+#[test]
+fn a_parser_gets_only_the_memory_that_the_daemon_leaves() {
+    let greedy = subverting("printf -v text %200000000s x; while :; do :; done");
+    assert_fails(extract(FAKE_PDFTOTEXT, &["--memory=4096GiB"], &greedy), "out_of_memory: ");
 }
 
 #[test]

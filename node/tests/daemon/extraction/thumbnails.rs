@@ -54,6 +54,10 @@ fn a_playlist_that_is_disguised_as_a_video_is_not_followed() {
 
 #[test]
 fn a_media_decoder_cannot_reach_files_or_sockets_or_change_its_input() {
+    assert_media_decoder_may("input output");
+}
+
+pub(super) fn assert_media_decoder_may(rights: &str) {
     let dir = tempfile::tempdir().unwrap();
     let secret = dir.path().join("secret");
     fs::write(&secret, "secret").unwrap();
@@ -80,6 +84,6 @@ fn a_media_decoder_cannot_reach_files_or_sockets_or_change_its_input() {
     let setup = "exec 7<<END\nkey\nEND\ninstall -D script bin/ffmpeg && export PATH=\"$PWD/bin\"";
     let daemon = Daemon::start(dir.path(), setup, &[]);
     let response = refusal(&daemon, VIDEO, 503);
-    assert!(response.contains("allowed: input output."), "{response}");
+    assert!(response.contains(&format!("allowed: {rights}.")), "{response}");
     assert_eq!(fs::read_to_string(&secret).unwrap(), "secret");
 }

@@ -85,7 +85,11 @@ fn programs(snapshot: &Snapshot) -> Vec<Finding> {
             let message = format!(
                 "{program} does not work on {peer}, so some files may get no text or thumbnail"
             );
-            check.report(Warning, message, &format!("On {peer}, {remedy}. No restart is needed."));
+            let restart = match program.as_str() {
+                "the sandbox" => "Then restart shoald",
+                _ => "No restart is needed",
+            };
+            check.report(Warning, message, &format!("On {peer}, {remedy}. {restart}."));
         }
     }
     check.findings

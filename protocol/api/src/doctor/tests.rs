@@ -264,6 +264,11 @@ fn a_broken_program_is_a_warning_with_a_remedy() {
     let finding = findings.iter().find(|finding| finding.check == "programs").unwrap();
     assert_eq!(finding.severity, Warning);
     assert_eq!(finding.remedy.as_deref(), Some("On a, reinstall it. No restart is needed."));
+
+    details.broken_programs = [("the sandbox".into(), "allow it".into())].into();
+    let findings = checks::all(&two_peers_with(&details));
+    let finding = findings.iter().find(|finding| finding.check == "programs").unwrap();
+    assert_eq!(finding.remedy.as_deref(), Some("On a, allow it. Then restart shoald."));
 }
 
 fn two_peers_with(details: &PeerDetails) -> Snapshot {

@@ -2,23 +2,26 @@
 
 use std::path::PathBuf;
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 use rustix::fs::{Access, access};
 
 use crate::child::files;
 
 /// Returns the real path of a program on `PATH`, or an error if it is installed but unsafe to use.
-pub(super) fn find(name: &str, private_paths: &[PathBuf]) -> anyhow::Result<Option<PathBuf>> {
+pub(super) fn find(
+    name: &str,
+    private_paths: &[PathBuf],
+    sandbox_problem: Option<String>,
+) -> anyhow::Result<Option<PathBuf>> {
     let directories = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&directories)
         .filter(|directory| directory.is_absolute())
         .filter_map(|directory| directory.join(name).canonicalize().ok())
         .find(|path| path.is_file() && access(path, Access::EXEC_OK).is_ok());
     let Some(program) = found else { return Ok(None) };
-    ensure!(
-        files::is_supported(),
-        "{name} cannot be confined without Landlock; use Linux 5.13 or later with Landlock enabled, and allow the service to use its system calls"
-    );
+    if let Some(remedy) = sandbox_problem {
+        bail!("{name} cannot be confined; {remedy}");
+    }
     let private_paths = resolve(private_paths);
     for readable in resolve(&files::readable_by(&program)) {
         if let Some(private) = private_paths.iter().find(|path| path.starts_with(&readable)) {

@@ -16,7 +16,9 @@ use protocol_federation::text::Tools;
 use tracing::{info, warn};
 
 use super::Failure;
+use super::memory::Memory;
 use super::process::Printed;
+use crate::child::files;
 
 /// The delay before the first trials, which keeps them from competing with the daemon's start.
 const FIRST_TRIAL_DELAY: Duration = Duration::from_secs(5);
@@ -75,13 +77,16 @@ enum State {
 }
 
 /// The system programs of this machine. Clones share their state.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Programs {
+    pub(super) memory: Memory,
     /// Tesseract's languages, if text recognition is on.
     languages: Option<String>,
     private_paths: Vec<PathBuf>,
     /// Has an entry for each program that the settings call for.
     states: Arc<Mutex<BTreeMap<Program, State>>>,
+    /// What to do, and why, if child processes cannot be confined.
+    sandbox_problem: Arc<Mutex<Option<String>>>,
 }
 
 impl Programs {
@@ -89,16 +94,27 @@ impl Programs {
     pub(super) async fn new(
         languages: Option<String>,
         private_paths: Vec<PathBuf>,
+        memory: Memory,
     ) -> anyhow::Result<Self> {
-        let programs = Self { languages, private_paths, states: Arc::default() };
+        let programs = Self {
+            memory,
+            languages,
+            private_paths,
+            states: Arc::default(),
+            sandbox_problem: Arc::default(),
+        };
+        // A kernel that has Landlock rarely lacks seccomp, so there the check need not delay the start.
+        if !files::has_landlock() {
+            programs.check_sandbox().await;
+        }
         if let Some(languages) = &programs.languages {
             for program in Program::FOR_OCR {
                 let (name, package, _) = program.description();
-                let path = lookup::find(name, &programs.private_paths)?.with_context(|| {
+                let path = programs.find(name)?.with_context(|| {
                     format!("{name} is not on PATH; install the package {package}")
                 })?;
                 if program == Program::Tesseract {
-                    trial::require_languages(&path, languages).await?;
+                    trial::require_languages(&path, languages, &programs.memory).await?;
                 }
                 programs.states().insert(program, State::Untried(path));
             }
@@ -160,7 +176,11 @@ impl Programs {
     }
 
     /// Returns the name and remedy of each program that is broken, or that text recognition has lost.
+    /// If none can be confined, it names only the sandbox.
     pub(super) fn broken(&self) -> BTreeMap<String, String> {
+        if let Some(remedy) = self.sandbox_problem().clone() {
+            return BTreeMap::from([("the sandbox".to_owned(), remedy)]);
+        }
         let states = self.states();
         let broken = states.iter().filter(|(program, state)| match state {
             State::Untried(_) | State::Working(_) => false,
@@ -176,22 +196,45 @@ impl Programs {
     pub(super) async fn monitor(self) {
         tokio::time::sleep(FIRST_TRIAL_DELAY).await;
         let programs: Vec<Program> = self.states().keys().copied().collect();
+        self.check_sandbox().await;
         loop {
             for &program in &programs {
                 // A directory on `PATH` may be on a slow disk.
                 let shared = self.clone();
                 let located = tokio::task::spawn_blocking(move || shared.locate(program)).await;
                 if located.is_ok() && !matches!(self.state(program), State::Working(_)) {
+                    let _turn = self.memory.turn().await;
                     self.try_sample(program).await;
                 }
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
+            if self.sandbox_problem().is_some() {
+                self.check_sandbox().await;
+            }
         }
+    }
+
+    /// Records whether child processes can be confined.
+    async fn check_sandbox(&self) {
+        let problem = trial::confinement(&self.memory).await.err().map(|cause| {
+            format!(
+                "allow user namespaces in the kernel and the service, or use a kernel with Landlock and seccomp ({cause})"
+            )
+        });
+        let previous = std::mem::replace(&mut *self.sandbox_problem(), problem.clone());
+        if let (None, Some(remedy)) = (previous, problem) {
+            warn!("the sandbox does not work; {remedy}");
+        }
+    }
+
+    fn find(&self, name: &str) -> anyhow::Result<Option<PathBuf>> {
+        let sandbox_problem = self.sandbox_problem().clone();
+        lookup::find(name, &self.private_paths, sandbox_problem)
     }
 
     fn locate(&self, program: Program) {
         let (name, ..) = program.description();
-        let state = match lookup::find(name, &self.private_paths) {
+        let state = match self.find(name) {
             Ok(Some(path)) if self.path(program).as_ref() == Ok(&path) => return,
             Ok(Some(path)) => State::Untried(path),
             Ok(None) => State::Missing,
@@ -209,7 +252,7 @@ impl Programs {
         let Ok(path) = self.path(program) else { return false };
         let (name, ..) = program.description();
         let languages = self.languages.as_deref().unwrap_or_default();
-        let outcome = trial::run(program, &path, languages).await;
+        let outcome = trial::run(program, &path, languages, &self.memory).await;
         let state = if outcome.is_ok() { State::Working(path) } else { State::Broken(path) };
         let was_broken = matches!(self.states().insert(program, state), Some(State::Broken(_)));
         match &outcome {
@@ -224,6 +267,10 @@ impl Programs {
 
     fn state(&self, program: Program) -> State {
         self.states().get(&program).cloned().unwrap_or_default()
+    }
+
+    fn sandbox_problem(&self) -> MutexGuard<'_, Option<String>> {
+        self.sandbox_problem.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn states(&self) -> MutexGuard<'_, BTreeMap<Program, State>> {

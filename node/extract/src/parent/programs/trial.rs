@@ -8,6 +8,7 @@ use protocol_base::limits::EXTRACT_CPU_MAX;
 use super::Program;
 use crate::parent::Failure;
 use crate::parent::input::{Input, Spool};
+use crate::parent::memory::Memory;
 use crate::parent::process::Parser;
 
 /// One page with the word "Shoal".
@@ -22,7 +23,12 @@ const VIDEO: &[u8] = include_bytes!("samples/video.mp4");
 const NICENESS: i32 = 5;
 
 /// Fails unless the program gives the expected output for its sample.
-pub(super) async fn run(program: Program, path: &Path, languages: &str) -> anyhow::Result<()> {
+pub(super) async fn run(
+    program: Program,
+    path: &Path,
+    languages: &str,
+    memory: &Memory,
+) -> anyhow::Result<()> {
     let recognise = format!("stdin stdout --psm 7 -l {languages}");
     let (sample, arguments, expected) = match program {
         Program::Pdftotext => (PDF, "-enc UTF-8 - -", "Shoal"),
@@ -38,14 +44,18 @@ pub(super) async fn run(program: Program, path: &Path, languages: &str) -> anyho
             "PNG",
         ),
     };
-    let output = output_of(program, path, arguments, sample).await.map_err(describe)?;
+    let output = output_of(program, path, arguments, sample, memory).await.map_err(describe)?;
     ensure!(output.contains(expected), "its output is wrong");
     Ok(())
 }
 
 /// Checks that tesseract finds each of `languages`, such as `eng+deu`, in the sandbox.
-pub(super) async fn require_languages(tesseract: &Path, languages: &str) -> anyhow::Result<()> {
-    let listed = output_of(Program::Tesseract, tesseract, "--list-langs", &[]).await;
+pub(super) async fn require_languages(
+    tesseract: &Path,
+    languages: &str,
+    memory: &Memory,
+) -> anyhow::Result<()> {
+    let listed = output_of(Program::Tesseract, tesseract, "--list-langs", &[], memory).await;
     let installed =
         listed.map_err(describe).context("`tesseract --list-langs` fails in the sandbox")?;
     for language in languages.split('+') {
@@ -57,14 +67,24 @@ pub(super) async fn require_languages(tesseract: &Path, languages: &str) -> anyh
     Ok(())
 }
 
+/// Fails with the cause if a child process cannot confine itself.
+pub(super) async fn confinement(memory: &Memory) -> anyhow::Result<()> {
+    let mut parser = Parser::check();
+    parser.niceness = NICENESS;
+    let mut time_left = EXTRACT_CPU_MAX;
+    let run = parser.run(Input::from_bytes(Vec::new()), memory, &mut time_left);
+    Box::pin(run).await.map(drop).map_err(describe)
+}
+
 async fn output_of(
     program: Program,
     path: &Path,
     arguments: &str,
     sample: &[u8],
+    memory: &Memory,
 ) -> Result<String, Failure> {
     let arguments: Vec<&str> = arguments.split(' ').collect();
-    let spool = Spool::fill(Input::from_bytes(sample.to_vec())).await?;
+    let spool = Spool::fill(Input::from_bytes(sample.to_vec()), memory).await?;
     let mut parser = if matches!(program, Program::Heif | Program::Ffmpeg) {
         Parser::media_program(path, &arguments, spool.sealed()?)
     } else {
@@ -72,7 +92,7 @@ async fn output_of(
     };
     parser.niceness = NICENESS;
     let mut time_left = EXTRACT_CPU_MAX;
-    Ok(Box::pin(parser.run(spool.input(), &mut time_left)).await?.into_text().body)
+    Ok(Box::pin(parser.run(spool.input(), memory, &mut time_left)).await?.into_text().body)
 }
 
 fn describe(failure: Failure) -> anyhow::Error {

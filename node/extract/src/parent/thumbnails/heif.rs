@@ -50,7 +50,13 @@ impl RenderJob<'_> {
                 Err(failure) => return Err(failure),
             }
         }
-        self.heif_image(&["-p", "-s", &size], file).await
+        match self.heif_image(&["-p", "-s", &size], file).await {
+            // A preview of any size is better than nothing.
+            Err(failure @ Failure::Skip(SkipReason::OutOfMemory)) => {
+                self.heif_image(&["-s", &size], file).await.or(Err(failure))
+            }
+            outcome => outcome,
+        }
     }
 
     pub(super) async fn heif_image(

@@ -50,6 +50,7 @@ const STDOUT: &str = "/proc/self/fd/1";
 /// Why a file got no thumbnail.
 enum ThumbnailError {
     Refused(String),
+    OutOfMemory,
     Retry(Fault),
 }
 
@@ -60,10 +61,7 @@ impl From<Failure> for ThumbnailError {
             Failure::Skip(SkipReason::Damaged | SkipReason::Crashed) => {
                 Self::Refused("the file is corrupt or unsupported".to_owned())
             }
-            Failure::Skip(SkipReason::OutOfMemory) => Self::Refused(format!(
-                "decoding the file takes more than {} MiB",
-                EXTRACT_MEMORY_BYTES_MAX >> 20
-            )),
+            Failure::Skip(SkipReason::OutOfMemory) => Self::OutOfMemory,
             Failure::Skip(reason) => Self::Refused(reason.to_string()),
         }
     }
@@ -92,7 +90,7 @@ impl Thumbnailer {
         edge: usize,
         time_left: &mut Duration,
     ) -> Result<Vec<u8>, Failure> {
-        let file = Spool::fill(file).await?;
+        let file = Spool::fill(file, &self.programs.memory).await?;
         heif::prepare(&file)?;
         let mut job = RenderJob { time_left: *time_left, is_urgent: false, ..self.job(edge) };
         let png = job.heif_image(&["-p", "-s", &edge.to_string()], &file).await;
@@ -105,10 +103,24 @@ impl Thumbnailer {
         file: &dyn StoredFile,
         edge: usize,
     ) -> Result<Result<Vec<u8>, String>, Fault> {
+        let _turn = self.programs.memory.turn().await;
         match Box::pin(self.job(edge).render(file)).await {
             Ok(webp) => Ok(Ok(webp)),
             Err(ThumbnailError::Refused(reason)) => Ok(Err(reason)),
             Err(ThumbnailError::Retry(fault)) => Err(fault),
+            Err(ThumbnailError::OutOfMemory) => match self.programs.memory.parser_bytes() {
+                bytes @ EXTRACT_MEMORY_BYTES_MAX => {
+                    Ok(Err(format!("decoding the file takes more than {} MiB", bytes >> 20)))
+                }
+                // A fault, because another peer may succeed, or this one once it holds no other files.
+                bytes => Err(Fault::new(
+                    Kind::Unavailable,
+                    format!(
+                        "cannot make a thumbnail: decoding the file takes more than the {} MiB that this peer can spare; ask a peer with more memory, or lower this one's --memory",
+                        bytes >> 20
+                    ),
+                )),
+            },
         }
     }
 }
@@ -126,6 +138,7 @@ impl RenderJob<'_> {
     async fn render(&mut self, file: &dyn StoredFile) -> Result<Vec<u8>, ThumbnailError> {
         let head = read_range(file, 0..HEAD_BYTES).await?;
         let format = images::sniff(&head).map_err(ThumbnailError::Refused)?;
+        let memory = &self.programs.memory;
         let mut colour = Vec::new();
         let mut png = match format {
             MediaFormat::Jpeg
@@ -138,18 +151,18 @@ impl RenderJob<'_> {
             }
             MediaFormat::Heif => {
                 self.require(Program::Heif)?;
-                let file = Spool::fill(whole(file, EXTRACT_FILE_BYTES_MAX)?).await?;
+                let file = Spool::fill(whole(file, EXTRACT_FILE_BYTES_MAX)?, memory).await?;
                 colour = heif::prepare(&file)?;
                 self.heif_thumbnail(&file).await?
             }
             MediaFormat::Pdf => self.first_page(whole(file, EXTRACT_FILE_BYTES_MAX)?).await?,
             MediaFormat::Mp4 => {
                 self.require(Program::Ffmpeg)?;
-                self.best_frame("mov", &video::mp4_excerpt(file).await?).await?
+                self.best_frame("mov", &video::mp4_excerpt(file, memory).await?).await?
             }
             MediaFormat::Stream(demuxer) => {
                 self.require(Program::Ffmpeg)?;
-                self.best_frame(demuxer, &video::stream_excerpt(file).await?).await?
+                self.best_frame(demuxer, &video::stream_excerpt(file, memory).await?).await?
             }
         };
         // ffmpeg can report success without having found a frame.
@@ -257,7 +270,8 @@ impl RenderJob<'_> {
         if self.is_urgent {
             parser.niceness = NICENESS;
         }
-        let mut printed = Box::pin(parser.run(input, &mut self.time_left)).await;
+        let mut printed =
+            Box::pin(parser.run(input, &self.programs.memory, &mut self.time_left)).await;
         if let Some(program) = program {
             printed = Box::pin(self.programs.verify(program, printed)).await;
         }
@@ -290,6 +304,7 @@ mod tests {
     use futures::stream::{self, BoxStream, StreamExt};
 
     use super::*;
+    use crate::parent::memory::Memory;
 
     struct OversizedJpeg;
 
@@ -306,7 +321,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_oversized_image_is_refused_unread() {
-        let thumbnailer = Thumbnailer::new(Duration::ZERO, Programs::default());
+        let programs = Programs::new(None, Vec::new(), Memory::new(0)).await.unwrap();
+        let thumbnailer = Thumbnailer::new(Duration::ZERO, programs);
         let rendered = thumbnailer.render(&OversizedJpeg, 400).await.unwrap();
         assert_eq!(rendered.unwrap_err(), "the file is larger than 256 MiB");
     }

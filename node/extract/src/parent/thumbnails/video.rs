@@ -9,6 +9,7 @@ use protocol_federation::text::SkipReason;
 use super::{BOXES_MAX, read_range};
 use crate::parent::Failure;
 use crate::parent::input::{Input, Spool};
+use crate::parent::memory::Memory;
 
 /// The media data that is copied: over a second at 100 Mbit/s.
 const MEDIA_BYTES_MAX: u64 = 16 << 20;
@@ -16,15 +17,18 @@ const MEDIA_BYTES_MAX: u64 = 16 << 20;
 /// The most that the index of an MP4 file, and whatever precedes its media data, may take.
 const INDEX_BYTES_MAX: u64 = 64 << 20;
 
-pub(super) async fn stream_excerpt(file: &dyn StoredFile) -> Result<Spool, Failure> {
-    Spool::fill(Input::new(file.read(0..file.size().min(MEDIA_BYTES_MAX)))).await
+pub(super) async fn stream_excerpt(
+    file: &dyn StoredFile,
+    memory: &Memory,
+) -> Result<Spool, Failure> {
+    Spool::fill(Input::new(file.read(0..file.size().min(MEDIA_BYTES_MAX))), memory).await
 }
 
 /// Returns the start of an MP4 file, followed by its index if that comes later. The index holds
 /// offsets from the start of the file, so it stays valid for the frames that are kept.
-pub(super) async fn mp4_excerpt(file: &dyn StoredFile) -> Result<Spool, Failure> {
+pub(super) async fn mp4_excerpt(file: &dyn StoredFile, memory: &Memory) -> Result<Spool, Failure> {
     if file.size() <= MEDIA_BYTES_MAX {
-        return stream_excerpt(file).await;
+        return stream_excerpt(file, memory).await;
     }
     let Mp4Layout { media_start, index } = locate(file).await?;
     let is_index_first = index.start < media_start;
@@ -34,7 +38,7 @@ pub(super) async fn mp4_excerpt(file: &dyn StoredFile) -> Result<Spool, Failure>
     }
     let media_end = if is_index_first { file.size() } else { index.start };
     let cut = media_end.min(media_start + MEDIA_BYTES_MAX);
-    let mut excerpt = Spool::fill(Input::new(file.read(0..cut))).await?;
+    let mut excerpt = Spool::fill(Input::new(file.read(0..cut)), memory).await?;
     if !is_index_first {
         // A 32-bit size also overrides a 64-bit one, which becomes unused media data.
         let media_bytes = u32::try_from(cut - media_start).expect("at most MEDIA_BYTES_MAX");
@@ -108,7 +112,7 @@ mod tests {
     }
 
     async fn excerpt(head: &[&[u8]], tail: &'static [u8]) -> Result<Vec<u8>, Failure> {
-        let spool = mp4_excerpt(&SparseFile { head: head.concat(), tail }).await?;
+        let spool = mp4_excerpt(&SparseFile { head: head.concat(), tail }, &Memory::new(0)).await?;
         spool.input().into_bytes().await
     }
 

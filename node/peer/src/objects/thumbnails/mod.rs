@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use node_extract::images::{self, SNIFF_BYTES, isolated};
-use node_runtime::env::{Env, StoredFile};
+use node_runtime::env::{Env, MemoryBudget, StoredFile};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::Content;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
@@ -35,7 +35,7 @@ const FILE_BYTES_MAX: u32 = 32 << 20;
 /// Images that are read or decoded in the daemon at once.
 const RUNNING_MAX: usize = 4;
 
-/// Child processes that decode at once. With two, one slow file does not hold up the rest.
+/// Files that are passed to the sandbox at once. With two, one slow file does not hold up the rest, if memory allows.
 const SANDBOXED_MAX: usize = 2;
 
 /// Thumbnails that are being made or waited for. A browser requests a few at a time.
@@ -76,20 +76,22 @@ pub(super) struct Thumbnails {
     running: Arc<Semaphore>,
     file_bytes: Arc<Semaphore>,
     working_bytes: Arc<Semaphore>,
+    working_bytes_max: u32,
     /// A job that waits for this holds none of the others, so videos do not delay ordinary images.
     sandboxed: Arc<Semaphore>,
 }
 
 impl Thumbnails {
-    /// `transfer_bytes` is the transfers' share of memory, from which the cache borrows.
-    pub(super) fn new(transfer_bytes: u32) -> Self {
+    /// The cache borrows from the transfers' share of memory.
+    pub(super) fn new(budget: &MemoryBudget) -> Self {
         Self {
-            cache: Mutex::new(Cache::new(transfer_bytes)),
+            cache: Mutex::new(Cache::new(budget.transfer_bytes)),
             stored: StoredThumbnails::default(),
             pending: Mutex::default(),
             running: Arc::new(Semaphore::new(RUNNING_MAX)),
             file_bytes: Arc::new(Semaphore::new(FILE_BYTES_MAX as usize)),
-            working_bytes: Arc::new(Semaphore::new(images::WORKING_BYTES_MAX as usize)),
+            working_bytes: Arc::new(Semaphore::new(budget.image_bytes as usize)),
+            working_bytes_max: budget.image_bytes,
             sandboxed: Arc::new(Semaphore::new(SANDBOXED_MAX)),
         }
     }
@@ -119,7 +121,7 @@ impl Thumbnails {
 ///
 /// # Errors
 /// [`Kind::Invalid`] if the file is unsupported, exceeds a limit or needs a missing program,
-/// [`Kind::Busy`] if too many are queued, or the error from reading it.
+/// [`Kind::Busy`] if too many are queued, [`Kind::Unavailable`] if this peer lacks the memory, or the error from reading it.
 pub async fn thumbnail<E: Env>(
     context: &ObjectContext<E>,
     content: &Content,
@@ -211,7 +213,8 @@ async fn render<E: Env>(
     let source = Arc::new(source);
     let inspected = Arc::clone(&source);
     let inspect = move || isolated(|| images::working_bytes(&inspected.bytes, edge));
-    let Some(working_bytes) = env.compute(inspect).await? else { return Ok(None) };
+    let working_bytes = env.compute(inspect).await?.filter(|it| *it <= state.working_bytes_max);
+    let Some(working_bytes) = working_bytes else { return Ok(None) };
     let permit = acquire(&state.working_bytes, working_bytes).await;
     let cancelled = CancellationToken::new();
     let _cancel_on_drop = cancelled.clone().drop_guard();
@@ -231,6 +234,7 @@ async fn acquire(semaphore: &Arc<Semaphore>, permits: u32) -> OwnedSemaphorePerm
 mod tests {
     use std::sync::Arc;
 
+    use node_runtime::env::MemoryBudget;
     use protocol_base::{Cid, Codec, Kind};
 
     use super::{PENDING_MAX, ThumbnailKey, ThumbnailSize, Thumbnails};
@@ -241,7 +245,7 @@ mod tests {
 
     #[test]
     fn requests_share_a_job_and_the_queue_is_bounded() {
-        let state = Thumbnails::new(64 << 20);
+        let state = Thumbnails::new(&MemoryBudget::default());
         let mut jobs: Vec<_> = (0..PENDING_MAX).map(|at| state.job(key(at)).unwrap()).collect();
         assert!(Arc::ptr_eq(&jobs[0], &state.job(key(0)).unwrap()));
         assert_eq!(state.job(key(PENDING_MAX)).unwrap_err().kind, Kind::Busy);
