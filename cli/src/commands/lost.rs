@@ -7,6 +7,7 @@ use cli_base::output;
 use cli_base::target::Name;
 use cli_client::endpoint::{Endpoints, IDLE_TIMEOUT, Routing};
 use cli_client::request::ApiRequest;
+use protocol_api::doctor::text::{peer_argument, shell_word};
 use protocol_api::{FsckProblem, FsckState, Object, Status};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -21,9 +22,11 @@ pub(super) fn check_disks(status: &Status) -> Result<(), Fault> {
         if let Some(disk) = disks.find(|disk| disk.state.is_absent()) {
             let detail = format!(
                 "possible data loss: the unreadable objects may be on the disk {} of {}; reconnect it and \
-                 mount it again, or give it up with `shoal cluster replace PEER --disk DIR`",
+                 mount it again, or give it up with `shoal cluster replace {} --disk {}`",
                 disk.path,
                 render::status::name(&member.peer),
+                peer_argument(status, &member.peer),
+                shell_word(&disk.path),
             );
             return Err(Fault::new(Kind::Corrupt, detail));
         }

@@ -2,6 +2,7 @@
 
 use cli_client::endpoint::Endpoints;
 use cli_client::status::{self, Snapshot};
+use protocol_api::doctor::text::shell_word;
 use reqwest::Url;
 
 const DEFAULT_PORT: u16 = 4780;
@@ -17,20 +18,11 @@ pub(super) fn join(ticket: &str, snapshot: &Snapshot) -> String {
     let port =
         urls.filter(|url| url.domain().is_none()).find_map(|url| url.port_or_known_default());
     let flag = port.filter(|port| *port != DEFAULT_PORT).map(|port| format!(" --port {port}"));
-    format!("sudo shoald setup --join {}{}", quote(ticket), flag.unwrap_or_default())
+    format!("sudo shoald setup --join {}{}", shell_word(ticket), flag.unwrap_or_default())
 }
 
 /// Returns the flag to append if any member encrypts. If that is unknown, setup itself still warns.
 pub(super) async fn encryption_flag(endpoints: &Endpoints) -> &'static str {
     let members = status::encryption(endpoints).await.unwrap_or_default();
     if members.iter().any(|it| it.encrypts) { " --encryption-key-file KEY_FILE" } else { "" }
-}
-
-/// Quotes a word for a POSIX shell, if it needs that.
-pub(super) fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -21,6 +21,7 @@ use cli_client::error::EndpointError;
 use cli_client::request::ApiRequest;
 use cli_client::status::{self, Snapshot};
 use cli_client::{discovery, profile};
+use protocol_api::doctor::text::shell_word;
 use protocol_api::{CreateInvite, Invited, Safety};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -29,7 +30,7 @@ use tokio::time::{Instant, sleep};
 
 use self::step::{Replacement, Selection, Step};
 use super::confirm::confirm;
-use super::setup_line::{self, quote};
+use super::setup_line;
 use crate::args::ReplaceArgs;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -187,7 +188,7 @@ impl ReplaceCommand {
                 let mut line = setup_line::join(&invited.ticket, snapshot);
                 line += setup_line::encryption_flag(&self.endpoints).await;
                 if !zone.is_empty() {
-                    line += &format!(" --zone {}", quote(zone));
+                    line += &format!(" --zone {}", shell_word(zone));
                 }
                 if *is_witness {
                     line += " --witness";
@@ -200,7 +201,7 @@ impl ReplaceCommand {
                 self.say(&format!("On {old}, mount the new disk and run this with its directory:"));
                 self.say(&format!(
                     "  sudo shoald setup --replace-disk {} --with NEW_DIR",
-                    quote(path)
+                    shell_word(path)
                 ));
                 self.say("If the old disk has failed, unmount it first. If it is only disconnected, reconnect it and mount it again instead.");
             }

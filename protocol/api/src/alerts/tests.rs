@@ -155,6 +155,20 @@ fn missing_data_ends_no_problem() {
 }
 
 #[test]
+fn a_remedy_names_the_machine_and_the_disk() {
+    let mut world = World { is_off: [false, false, true], ..World::default() };
+    world.expect(6, &["`shoal cluster replace c`, or `shoal cluster remove c`"]);
+    world.defect = Some(|s| {
+        s.peers[0].peer.name = "b".into();
+        let path = "/mnt/my disk".into();
+        let failed = DiskStatus { state: DiskState::Failed, path, ..DiskStatus::default() };
+        stats(s).disks = vec![failed; 2];
+    });
+    let remedy = "replace id-b --disk '/mnt/my disk'`, or stop the peer and run `shoald remove-disk '/mnt/my disk' --lost`";
+    world.expect(6, &[remedy]);
+}
+
+#[test]
 fn a_problem_is_sent_again_only_when_it_becomes_a_failure() {
     let mut world = World { defect: Some(|s| s.peers[1].peer.used = 85), ..World::default() };
     world.expect(6, &["b uses 85%"]);

@@ -7,7 +7,7 @@ use protocol_base::byte_count::format as bytes;
 use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::text::name;
+use super::text::{name, peer_argument};
 use super::{Check, Concern, Finding, Snapshot, capacity, classes, disks, https, links, timeouts};
 use crate::{Health, HealthState, Peer, PeerStatus, Status, clock_error};
 
@@ -151,20 +151,18 @@ fn quorum(status: &Status) -> Vec<Finding> {
 
 fn reachability(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("reachability");
-    let is_missing = |member: &PeerStatus| !member.reachable && !member.peer.drained;
-    if let Some(offline) = names(status, is_missing) {
-        let remedy = "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If a peer is permanently lost, run `shoal cluster replace PEER`, or `shoal cluster remove PEER`, which needs quorum and gives up the copies on that peer.";
-        check.report(Failure, format!("no response from {offline}"), remedy);
-        for member in status.peers.iter().filter(|member| is_missing(member)) {
-            check.alert(Concern::Machine, Some(&member.peer), "");
+    for PeerStatus { peer, .. } in status.peers.iter().filter(|member| !member.reachable) {
+        let argument = peer_argument(status, peer);
+        if peer.drained {
+            let message = format!("drained and offline, but not removed: {}", name(peer));
+            check.report(Warning, message, &format!("Run `shoal cluster remove {argument}`."));
+        } else {
+            let remedy = format!(
+                "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum and gives up the copies on that peer."
+            );
+            check.report(Failure, format!("no response from {}", name(peer)), &remedy);
+            check.alert(Concern::Machine, Some(peer), "");
         }
-    }
-    if let Some(drained) = names(status, |member| !member.reachable && member.peer.drained) {
-        check.report(
-            Warning,
-            format!("drained and offline, but not removed: {drained}"),
-            "Run `shoal cluster remove PEER`.",
-        );
     }
     for member in &status.peers {
         let Some(stats) = &member.stats else { continue };

@@ -4,7 +4,7 @@ use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::https::reports;
-use super::text::{name, notable_disks};
+use super::text::{name, notable_disks, peer_argument, shell_word};
 use super::{Check, Concern, Finding, Snapshot};
 use crate::{DiskState, Status};
 
@@ -14,16 +14,17 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
         let state = format!("{} on {} is {}", disk.path, name(peer), disk.state.name());
         let free = disk.free_bytes.map(|free| format!(", {} free", bytes(free)));
         let usage = format!("{state} ({} used{})", bytes(disk.used_bytes), free.unwrap_or_default());
+        let directory = shell_word(&disk.path);
         if disk.state.is_absent() {
             let reason = disk.error.as_deref().unwrap_or("no reason is known");
             let refill = match stats.missing_bytes {
                 0 => "Nothing is left to refill".to_owned(),
                 left => format!("{} is left to refill", bytes(left)),
             };
-            let remedy = "Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace PEER --disk DIR`";
+            let remedy = format!("Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace {} --disk {directory}`", peer_argument(status, peer));
             let command = match stats.disks.len() {
-                1 => "move-blocks --source-lost --to NEW_DIR",
-                _ => "remove-disk DIR --lost",
+                1 => "move-blocks --source-lost --to NEW_DIR".to_owned(),
+                _ => format!("remove-disk {directory} --lost"),
             };
             let remedy = &format!("{remedy}, or stop the peer and run `shoald {command}`, which gives up the copies on it.");
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy);
@@ -37,7 +38,7 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
             let remedy = "New blocks go to the peer's other disks. Free space on it, or add a disk.";
             check.report(Warning, &usage, remedy);
         } else if disk.state == DiskState::Drained {
-            check.report(Warning, &usage, "Stop the peer and run `shoald remove-disk DIR`.");
+            check.report(Warning, &usage, &format!("Stop the peer and run `shoald remove-disk {directory}`."));
         } else if disk.state == DiskState::Unknown {
             let message = format!("{} on {} did not report its space", disk.path, name(peer));
             check.report(Unknown, message, "Run this again, and check the device if it persists.");

@@ -28,6 +28,22 @@ pub fn name(peer: &Peer) -> &str {
     if peer.name.is_empty() { &peer.peer_id } else { &peer.name }
 }
 
+/// Returns the argument that selects a peer in a command: its name, or its id if that is ambiguous.
+pub fn peer_argument(status: &Status, peer: &Peer) -> String {
+    let namesakes = status.peers.iter().filter(|member| member.peer.name == peer.name).count();
+    let is_usable = namesakes == 1 && peer.name.starts_with(char::is_alphanumeric);
+    shell_word(if is_usable { &peer.name } else { &peer.peer_id })
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 /// Formats a duration approximately: `3 minutes`.
 pub(crate) fn duration_text(millis: u64) -> String {
     let units = [("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000)];
