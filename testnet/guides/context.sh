@@ -14,7 +14,7 @@ obstacle() {
         *'sudo -u shoal-sync '* | *'chown -R shoal:'* | *'--data-dir /var/lib/shoal '*) echo "needs the package's users" ;;
         installation:*docker* | kubernetes:*) echo 'needs Docker or Kubernetes' ;;
         *'mount -t davfs '* | *'rclone mount '*) echo 'needs FUSE' ;;
-        *'shoal oidc configure '*) echo 'needs a provider; see the oidc suite' ;;
+        *'shoal oidc '@(configure|relink|unlink|remove)*) echo 'needs a provider; see the oidc suite' ;;
         off-site-copy:*@(restic |rclone |restored/)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
         *'shoal cluster replace '*) echo 'waits for new hardware' ;;
         *': mc '*) command -v mc >/dev/null || echo 'mc is not installed; the s3-applications suite runs it' ;;

@@ -1,0 +1,149 @@
+# What the commands in the guides' prose and tables assume. Prose often names a command without its arguments, so those
+# are added here. Each command prepares its own state, because the order follows the text.
+# Machines 1 to 3 are the cluster `home`, and 4 is its friend. Commands that start or change a peer get a new machine.
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154
+
+create_inline_context() {
+    newest=4
+    mount -t tmpfs tmpfs /var/lib
+    on 1 shoald setup --cluster home &&
+        on 2 shoald setup --join "$(on 1 shoal cluster invite)" &&
+        on 3 shoald setup --name attic --join "$(on 1 shoal cluster invite)" &&
+        log_in 1 default && shoal user create ann --restricted && shoal user create laptop --restricted &&
+        shoal upload report.pdf --to docs/ && shoal grant docs --user laptop --write &&
+        publish_notes && on 4 shoal publish --folder photos/2024 &&
+        shoal friend add "$(on 4 shoal friend invite --as ben)" --as ann &&
+        eventually shoal ls ann:photos/2024/ || return
+    python3 -c 'from wsgiref.simple_server import make_server
+make_server("127.0.0.1", 8080, lambda _, respond: respond("200 OK", []) and []).serve_forever()' &
+}
+
+add() { command+=" $*"; }
+
+new_machine() { machine=$((++newest)); }
+
+# Makes a cluster of one stopped peer, with a file and this many blocks disks.
+stopped_peer() { # DISKS
+    local disks=() disk
+    new_machine
+    for disk in $(seq "$1"); do mkdir "/mnt/$machine-$disk" && disks+=(--blocks-dir "/mnt/$machine-$disk"); done
+    mkdir "/mnt/$machine-new"
+    shoald setup --cluster "spare$machine" "${disks[@]}" &&
+        head -c 3M /dev/urandom | sudo shoal upload - --to docs/large && stop "$machine"
+}
+
+drain_disk() { # DIR
+    local config=machine$machine/.config/shoal/shoald.toml
+    echo "drain-dir = [\"$1\"]" >>"$config"
+    shoald setup && eventually is_drained && stop "$machine"
+}
+
+is_drained() { grep -q 'is drained' <<<"$(sudo shoal doctor)"; }
+
+# Writes or rewrites enough of the friend's files for a follow to ask for consent.
+publish_notes() {
+    local number
+    for number in {1..12}; do date +%N >"public/$number"; done
+    on 4 shoal sync public shoal://photos/2024
+}
+
+follow() {
+    local number
+    grep -q copies/ann <<<"$(shoal follow ls)" || shoal follow add ann:photos/2024 --to copies/ann --max-size 1GB
+    for number in {1..12}; do eventually shoal stat "copies/ann/$number" || return; done
+}
+
+first_id() { "$@" --json | grep -oP '"id": "?\K[^",]+' | sed -n 1p; }
+
+prepare_inline() {
+    local link
+    machine=1
+    shoal upload album/oslo.jpg --to photos/ || return
+    case ${1#inline: } in
+        'shoal '@(user|key|bucket|share|folder)) add ls ;;
+        'shoal scrub') add status ;;
+        'shoal '@(user\ invite|user\ disable)) add ann '&& shoal user enable ann' ;;
+        'shoal user passwd') add "<<<${PASSWORD@Q}" ;;
+        'shoal session revoke') add --all --user ann ;;
+        'shoal login'*)
+            link="https://127.0.0.1:4780/#ca=$(fingerprint 1)"
+            fill "'LINK'" LINK && fill LINK "'$link'" && fill NAME other
+            add "<<<$(shoal key create)"
+            ;;
+        *'key create --user NAME') fill NAME ann ;;
+        *'key revoke'*) command="shoal key revoke $(first_id shoal key create --user ann)" ;;
+        *'--group NAME') shoal group create family && fill NAME family && fill BUCKET docs ;;
+        *'policy rm'*) shoal key create --user laptop --keep-history docs ;;
+        *'policy allow') add photos --public ;;
+        *'bucket '@(show|wait) | *'ls --deleted' | 'shoal '@(search|lock)) add photos ;;
+        *BUCKET) fill BUCKET photos ;;
+        'shoal home') shoal home --create ;;
+        'shoal unpublish') add --bucket photos ;;
+        'shoal '@(rm|stat)) add photos/oslo.jpg ;;
+        'shoal download') add photos/oslo.jpg -o copy.jpg ;;
+        'shoal mv') add photos/oslo.jpg photos/bergen.jpg ;;
+        'shoal restore -r') shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
+        'shoal upload'*) add scan.pdf --to docs/ ;;
+        'shoal sync'*) add album shoal://album ;;
+        *'publish CID') fill CID "$(shoal upload scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;
+        *'share hide ID')
+            fill ID "$(first_id shoal share create photos/oslo.jpg --user ann)"
+            add --token "$(shoal key create --user ann)"
+            ;;
+        *'friend invite') add --as cy ;;
+        *NAME:) fill NAME ann ;;
+        *'follow confirm'*) follow && publish_notes && command="eventually $command" ;;
+        *'follow set') follow && add copies/ann --max-size 80GB ;;
+        *'follow rm') follow && add copies/ann ;;
+        *'folder '@(run|rm))
+            mkdir "folder-${1##* }" && shoal folder add "folder-${1##* }" "shoal://docs/${1##* }" --no-service
+            if [[ $1 == *rm ]]; then add folder-rm; else command="prints folder-run ${command@Q}"; fi
+            ;;
+        *'alert add URL') fill URL http://127.0.0.1:8080/topic ;;
+        *'queue '@(retry|forget)) add --all ;;
+        *'cluster backup') add metadata.backup --force ;;
+        *'config --url') add https://home.local:4780 ;;
+        *'--require-encryption true')
+            openssl rand -hex 32 >peer.key && chmod 600 peer.key && new_machine
+            shoald setup --cluster encrypted --encryption-key-file peer.key && command="sudo $command"
+            ;;
+        *'ca --replace') command="script -qec ${command@Q} /dev/null <<<y" ;;
+        *'cluster set'*)
+            [[ $1 == *PEER* ]] || add PEER --zone
+            if [[ $command == *zone ]]; then add attic; else add 100GB; fi
+            fill PEER attic
+            ;;
+        *'cluster '@(drain|remove))
+            new_machine && shoald setup --name "old$machine" --join "$(shoal cluster invite)"
+            command="shoal cluster drain old$machine && shoal cluster remove old$machine"
+            ;;
+        *'setup --help') ;;
+        *'shoald setup'*--join*) new_machine && fill SITE office ;;
+        *'shoald setup'*)
+            mkdir -p .cargo/bin && ln -sf "$(type -P shoald)" .cargo/bin/
+            new_machine && add --cluster "spare$machine"
+            ;;
+        *'shoald --data-dir'*)
+            command="SHOAL_HTTP=127.0.1.1:4780 SHOAL_S3=off SHOAL_LISTEN=/ip4/127.0.1.1/tcp/0 $command"
+            command="prints 'daemon started' ${command@Q}"
+            ;;
+        *--rejoin*)
+            stop 3 && fill TICKET "$(shoal cluster invite)"
+            command="HOME=$HOME/machine3 exec unshare --map-user=1000 --map-group=1000 $command"
+            command="prints 'daemon started' ${command@Q} && eventually on 3 shoald setup"
+            ;;
+        *'recover --from FILE')
+            new_machine && shoald setup --cluster backup && sudo shoal cluster backup own.backup && stop "$machine"
+            fill FILE own.backup
+            ;;
+        *'shoald recover'*) stopped_peer 0 ;;
+        *--source-lost) stopped_peer 1 && rm -r "/mnt/$machine-1" && fill DIR "/mnt/$machine-new" ;;
+        *move-blocks) stopped_peer 0 && add --to "/mnt/$machine-new" ;;
+        *move-blocks*) stopped_peer 1 ;;
+        *'DIR --lost') stopped_peer 2 && rm -r "/mnt/$machine-2" && fill DIR "/mnt/$machine-2" ;;
+        *remove-disk*)
+            stopped_peer 2 && drain_disk "/mnt/$machine-2" && command="shoald remove-disk /mnt/$machine-2"
+            ;;
+    esac || return
+    [[ $command != *TICKET* ]] || fill TICKET "$(on 1 shoal cluster invite)"
+}
