@@ -3,11 +3,9 @@
 glewlwyd gets a temporary database, a self-signed certificate and a loopback port.
 """
 
-import argparse
 import json
 import sqlite3
 import ssl
-import time
 import urllib.request
 from contextlib import closing
 from pathlib import Path
@@ -21,7 +19,7 @@ from harness.processes import TIMEOUT_S, run, wait_until
 from harness.suite import Suite
 
 SCHEMA = Path("/usr/share/dbconfig-common/data/glewlwyd/install/sqlite3")
-CERTIFICATE = "tls.pem"
+CERTIFICATE = Path("tls.pem")
 CLIENT_SECRET = "walrus-secret"
 PASSWORD = "correct horse"
 SETTINGS = """
@@ -45,10 +43,10 @@ database={{ type="sqlite3"; path="glewlwyd.db"; }};
 class Browser:
     """An HTTP client that keeps cookies, and uses neither proxies nor redirects."""
 
-    def __init__(self) -> None:
+    def __init__(self, root: Path | None = CERTIFICATE) -> None:
         self.opener = urllib.request.OpenerDirector()
         self.opener.add_handler(urllib.request.HTTPHandler())
-        self.opener.add_handler(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=CERTIFICATE)))
+        self.opener.add_handler(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=root)))
         self.opener.add_handler(urllib.request.HTTPCookieProcessor())
 
     def send(self, method: str, url: str, body: Any = None, status: int = 200) -> Any:
@@ -150,9 +148,9 @@ def configure(cluster: Cluster, provider: Glewlwyd) -> None:
     secret = Path("client-secret")
     secret.write_text(f"{CLIENT_SECRET}\n")
     shown = cluster.shoal(
-        *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", CERTIFICATE],
-        *["--client-id", "shoal", "--client-secret-file", secret, "--scopes", "openid", "--map-group", "Staff=team"],
-        *["--default-quota", "1GB"],
+        *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", str(CERTIFICATE)],
+        *["--client-id", "shoal", "--client-secret-file", secret.name, "--scopes", "openid"],
+        *["--map-group", "Staff=team", "--default-quota", "1GB"],
     )
     assert provider.issuer in shown and CLIENT_SECRET not in shown, shown
 
@@ -184,7 +182,7 @@ def renew_until(cluster: Cluster, route: str, text: str, **settings: str) -> Non
     wait_until(text, lambda: text in json.dumps(cluster.api("GET", route)), interval_s=0.5)
 
 
-def check_renewals(cluster: Cluster, provider: Glewlwyd, browser: Browser, measure: bool) -> None:
+def check_renewals(cluster: Cluster, provider: Glewlwyd, browser: Browser) -> None:
     renew_until(cluster, "oidc/provider", "the last renewal failed", client_secret="wrong")
     browser.send("GET", api(cluster, 0, "whoami"))
     provider.set_groups(["Staff"])
@@ -194,15 +192,9 @@ def check_renewals(cluster: Cluster, provider: Glewlwyd, browser: Browser, measu
     provider.set_groups(["Staff"])
     renew_until(cluster, "users/ann-2", "team")
     browser.send("GET", api(cluster, 0, "whoami"))
-    # The account has just been renewed, so this is the worst moment to leave. glewlwyd would go on
-    # renewing a user who is only disabled.
+    # glewlwyd would go on renewing a user who is only disabled.
     provider.admin.send("DELETE", f"{provider.api}/user/ann")
-    if measure:
-        started = time.monotonic()
-        wait_until("the refusal", lambda: cluster.api("GET", "users/ann-2").get("disabled_by"), 1, timeout_s=900)
-        print(f"a user who was removed at the provider lost access after {time.monotonic() - started:.0f} s")
-    else:
-        renew_until(cluster, "users/ann-2", "disabled_by")
+    renew_until(cluster, "users/ann-2", "disabled_by")
     browser.send("GET", api(cluster, 0, "whoami"), status=401)
 
     # She returns with a new subject.
@@ -212,10 +204,6 @@ def check_renewals(cluster: Cluster, provider: Glewlwyd, browser: Browser, measu
     cluster.shoal("oidc", "relink", "ann-2", "--from", "ann-3")
     sign_in(cluster, provider, ["team"])
     browser.send("GET", api(cluster, 0, "whoami"))
-
-
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--measure", action="store_true", help="time a leaver's loss of access with default settings")
 
 
 def main(suite: Suite) -> None:
@@ -229,7 +217,7 @@ def main(suite: Suite) -> None:
     browser = sign_in(cluster, provider, [])
     print("ok: sign-in across peers, group mapping and key rotation")
 
-    check_renewals(cluster, provider, browser, suite.options.measure)
+    check_renewals(cluster, provider, browser)
     print("ok: the account follows the provider, and survives a wrong client secret")
 
     earlier = provider.issuer
