@@ -12,7 +12,7 @@ use protocol_api::oidc::OidcGroupMapping;
 pub(crate) enum OidcCommand {
     /// Set up the provider, or change some of its settings
     #[command(
-        after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt\n\n\
+        after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt --discover-scopes\n\n\
         First register the redirect URI that `shoal oidc show` prints at the provider. Changes apply at once to users with a refresh token, and to others at their next sign-in."
     )]
     Configure(Box<OidcChanges>),
@@ -72,6 +72,9 @@ pub(crate) struct OidcChanges {
     /// Scopes to request, separated by spaces [default for a new provider: openid profile email]
     #[arg(long, value_name = "TEXT")]
     pub(crate) scopes: Option<String>,
+    /// Add the scopes `groups` and `offline_access` if the provider offers them; it must allow them for this client
+    #[arg(long)]
+    pub(crate) discover_scopes: bool,
     /// Claim that names a new user [default for a new provider: preferred_username]
     #[arg(long, value_name = "CLAIM")]
     pub(crate) name_claim: Option<String>,

@@ -107,6 +107,7 @@ fn request_body(changes: &OidcChanges) -> Result<SetOidcProvider, Fault> {
         client_secret: or_removed(secret, changes.public_client).map(SecretText),
         label: changes.label.clone(),
         scopes: changes.scopes.clone(),
+        discover_scopes: changes.discover_scopes,
         name_claim: changes.name_claim.clone(),
         groups_claim: changes.groups_claim.clone(),
         mappings: sets_mappings.then(|| changes.map_group.clone()),

@@ -26,7 +26,7 @@ export interface OidcProvider {
 }
 
 export type ProviderChanges = Partial<
-  Omit<OidcProvider, "has_client_secret"> & { client_secret: string }
+  Omit<OidcProvider, "has_client_secret"> & { client_secret: string; discover_scopes: boolean }
 >;
 
 export interface OidcSettings {

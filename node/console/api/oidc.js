@@ -7,7 +7,7 @@ import { apiUrl, request } from "./client.js";
 /** @import { OidcIdentity, OidcOffer, OidcSettings, ProviderChanges } from "./oidc-types.js" */
 
 const RETURN_KEY = "shoal-oidc-return";
-const FALLBACK_KEY = "shoal-oidc-fallback";
+const RETRY_KEY = "shoal-oidc-retry";
 
 /**
  * @param {AbortSignal} signal
@@ -41,29 +41,28 @@ export async function signInWithProvider(offer) {
  * @param {{ link?: boolean }} body
  */
 export async function startSignIn(next, body = {}) {
-  /** @type {{ url: string, fallback_urls?: string[] }} */
-  const { url, fallback_urls = [] } = await request("POST", apiUrl(["oidc", "start"]), { body });
+  /** @type {{ url: string, retry_url?: string | null }} */
+  const { url, retry_url } = await request("POST", apiUrl(["oidc", "start"]), { body });
   store(RETURN_KEY, next);
-  store(FALLBACK_KEY, fallback_urls.join(" "));
+  store(RETRY_KEY, retry_url ?? "");
   return url;
 }
 
-/** Returns the provider's next page for this sign-in with fewer scopes, or "" if none is left. */
-export function takeFallbackUrl() {
-  const [url = "", ...rest] = readStored(FALLBACK_KEY).split(" ");
-  store(FALLBACK_KEY, rest.join(" "));
+/** Returns, once, the provider's page that also asks for groups, or "" if there is none. */
+export function takeRetryUrl() {
+  const url = readStored(RETRY_KEY);
+  store(RETRY_KEY, "");
   return url;
 }
 
 /**
  * Exchanges the provider's code for a session, and returns the route to open.
- * @param {{ code: string, state: string }} body
+ * @param {{ code: string, state: string, can_retry?: boolean }} body
  */
 export async function finishSignIn(body) {
   await request("POST", apiUrl(["oidc", "finish"]), { body });
   const next = readStored(RETURN_KEY);
   store(RETURN_KEY, "");
-  store(FALLBACK_KEY, "");
   return /^#\/(?!oidc)/.test(next) ? next : "#/files";
 }
 

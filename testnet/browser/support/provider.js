@@ -28,6 +28,7 @@ export async function withProvider(use) {
     "/token"() {
       const exp = Math.round(Date.now() / 1000) + 600;
       const claims = { iss: issuer, aud: "shoal", exp, nonce, ...provider.person };
+      if (!scope.includes("groups")) delete claims.groups;
       const message = `${encode({ alg: "RS256" })}.${encode(claims)}`;
       const signature = sign("sha256", Buffer.from(message), privateKey);
       return { id_token: `${message}.${signature.toString("base64url")}` };
@@ -35,17 +36,12 @@ export async function withProvider(use) {
   };
   server.on("request", (request, response) => {
     const { pathname, searchParams } = new URL(request.url, issuer);
-    // The provider advertises two scopes, but rejects one here and the other on its page.
-    if (pathname === "/token" && scope.includes("offline_access")) {
-      return response.writeHead(400).end(JSON.stringify({ error: "not_allowed" }));
-    }
     if (pathname !== "/authorize") return response.end(JSON.stringify(documents[pathname]?.()));
     nonce = searchParams.get("nonce");
     const back = `${searchParams.get("redirect_uri")}?state=${searchParams.get("state")}`;
     scope = searchParams.get("scope");
-    if (scope.includes("groups")) {
-      return response.writeHead(302, { Location: `${back}&error=invalid_scope` }).end();
-    }
+    // The provider advertises this scope, but refuses it without sending the browser back.
+    if (scope.includes("offline_access")) return response.writeHead(400).end("Invalid scope");
     response.setHeader("Content-Type", "text/html");
     response.end(
       `<a href="${back}&code=1">Allow</a> <a href="${back}&error=access_denied">Deny</a>`,

@@ -27,16 +27,19 @@ test("an administrator sets up a provider, a new user signs in and another links
     "Required group": "Staff",
     "Quota of new users": "5",
   });
+  const settings = await cluster.api("GET", "oidc/provider");
+  expect(settings.provider.scopes).toBe("openid profile email groups offline_access");
+  await cluster.api("PATCH", "oidc/provider", { scopes: "openid profile email" });
   await ui.click("Map a group");
   await ui.complete("Save", { "Group at the provider": "Staff" });
   await expect(ui.region("Group mapping")).toContainText("Staff");
   await expect(ui.region("Provider")).toContainText(/5(\.0)?\sGiB/);
 
   const { page } = visitor;
-  // The provider rejects offline access only after its page, so the console returns there.
+  // The configured scopes release no groups, so the console returns to the provider for them.
   async function allow() {
     await visitor.link("Allow").click();
-    await expect(page).toHaveURL(/scope=openid%20profile%20email&/);
+    await expect(page).toHaveURL(/scope=openid%20profile%20email%20groups&/);
     await visitor.link("Allow").click();
   }
   provider.person = { sub: "1", preferred_username: "ann", groups: ["/Staff"] };
@@ -47,8 +50,9 @@ test("an administrator sets up a provider, a new user signs in and another links
   await visitor.link("Deny").click();
   await expect(page.getByRole("alert")).toContainText("cancelled");
   await visitor.expectAccessible();
-  await visitor.link("Try again with fewer permissions").click();
-  await visitor.link("Allow").click();
+  await visitor.link("Go to sign-in").click();
+  await visitor.click("Sign in with Acme");
+  await allow();
   await expect(page.getByRole("alert")).toContainText("not in the group");
   provider.person.groups = ["Staff"];
   await visitor.link("Go to sign-in").click();

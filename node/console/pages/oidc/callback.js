@@ -1,9 +1,9 @@
 // The page to which the provider sends the browser back. With `next`, it starts a sign-in instead.
 
-import { finishSignIn, startSignIn, takeFallbackUrl } from "../../api/oidc.js";
+import { finishSignIn, startSignIn, takeRetryUrl } from "../../api/oidc.js";
 import { currentSession } from "../../api/session.js";
 import { asSentence, errorText } from "../../lib/format.js";
-import { html, nothing } from "../../lib/lit.js";
+import { html } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
 import { notice, waiting } from "../../ui/elements.js";
 
@@ -24,6 +24,9 @@ export function captureCallback() {
  */
 function refusal(code) {
   if (code === "access_denied") return "The sign-in was cancelled, or the provider refused it.";
+  if (code === "invalid_scope") {
+    return "The provider refused a scope. An administrator must allow it there, or remove it from the single sign-on settings.";
+  }
   const detail = /^[a-z_]{1,40}$/.test(code) ? ` (${code})` : "";
   return `The provider reported an error${detail}. Try again, or ask an administrator.`;
 }
@@ -39,7 +42,16 @@ async function proceed(next) {
   }
   const code = response.get("code");
   if (!code) throw new Error(refusal(response.get("error") ?? ""));
-  history.replaceState(null, "", await finishSignIn({ code, state: response.get("state") ?? "" }));
+  const state = response.get("state") ?? "";
+  const retryUrl = takeRetryUrl();
+  try {
+    const body = { code, state, can_retry: retryUrl ? true : undefined };
+    history.replaceState(null, "", await finishSignIn(body));
+  } catch (error) {
+    if (!retryUrl || !errorText(error).startsWith("the provider sent no groups")) throw error;
+    location.replace(retryUrl);
+    return;
+  }
   // Nothing that was loaded for an earlier session may remain.
   location.reload();
 }
@@ -47,18 +59,7 @@ async function proceed(next) {
 /** @type {import("../../lib/routes.js").Page} */
 export function callbackPage(params) {
   let failure = "";
-  // A provider may advertise a scope that it does not allow this client or this person.
-  const errorCode = providerResponse?.get("error");
-  let fallbackUrl = "";
   proceed(params.get("next")).catch((error) => {
-    if (errorCode || errorText(error).startsWith("the provider gave no token")) {
-      fallbackUrl = takeFallbackUrl();
-    }
-    // Someone who may have cancelled decides whether to try again.
-    if (fallbackUrl && errorCode !== "access_denied") {
-      location.replace(fallbackUrl);
-      return;
-    }
     failure = asSentence(errorText(error));
     redraw();
   });
@@ -66,7 +67,6 @@ export function callbackPage(params) {
   const failed = () =>
     html`<h1>Single sign-on failed</h1>
       ${notice("bad", failure)}
-      ${fallbackUrl ? html`<a href=${fallbackUrl}>Try again with fewer permissions</a>` : nothing}
       <a href="#/files">${currentSession() ? "Go to files" : "Go to sign-in"}</a>`;
   const pending = () =>
     html`<h1>Signing in</h1>

@@ -156,7 +156,8 @@ function advancedFields(old) {
         value: old ? old.lifetime_ms / DAY_MS : 30,
         hint: "Devices work for this long if the provider is unreachable or gives no refresh token.",
       })}
-      ${field("Scopes", "scopes", { value: old?.scopes ?? "openid profile email", hint: "Shoal adds groups and offline_access if the provider offers them." })}
+      ${field("Scopes", "scopes", { value: old?.scopes ?? "openid profile email" })}
+      ${checkbox("Add groups and offline_access if the provider offers them", "discover", !old)}
       ${field("User name claim", "name_claim", { value: old?.name_claim ?? "preferred_username" })}
       ${field("Groups claim", "groups_claim", { value: old?.groups_claim ?? "groups" })}
       <div class="field">
@@ -231,6 +232,7 @@ function providerDialog(old) {
         required_group: text("required_group"),
         lifetime_ms: Math.round(Number(value("days")) * DAY_MS),
         scopes: text("scopes"),
+        discover_scopes: value("discover") ? true : undefined,
         name_claim: text("name_claim"),
         groups_claim: text("groups_claim"),
         ca_cert: text("ca"),

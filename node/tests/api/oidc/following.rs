@@ -8,7 +8,7 @@ use super::{Office, browser};
 
 impl Office {
     /// Saves the settings, which makes every renewal due, and waits until `path` shows `text`.
-    async fn renew_until(&self, path: &str, text: &str) {
+    pub(super) async fn renew_until(&self, path: &str, text: &str) {
         self.configure(&json!({})).expect(200).await;
         eventually(text, async || self.read(path).await.to_string().contains(text).then_some(()))
             .await;
@@ -20,6 +20,7 @@ async fn a_rotating_token_survives_failures_and_only_a_refusal_disables() {
     let office = Office::start().await;
     let provider = || office.provider.state();
     provider().scopes = vec!["groups", "offline_access"];
+    office.configure(&json!({ "discover_scopes": true })).expect(200).await;
     let attempt = office.attempt().await;
     assert_eq!(attempt.request["scope"], "openid profile email groups offline_access");
     let session = office.finish(&attempt, 200).await;
@@ -39,6 +40,13 @@ async fn a_rotating_token_survives_failures_and_only_a_refusal_disables() {
     whoami().expect(200).await;
     assert_eq!(office.read("users/ann").await["groups"], json!([]));
     assert_eq!(office.read("oidc/provider").await["warnings"], json!([]));
+
+    // A vague error counts as a refusal, now that the same request has succeeded.
+    provider().refresh_error = Some((400, r#"{"error":"invalid_request"}"#));
+    office.renew_until("users/ann", r#""disabled_by":"provider""#).await;
+    provider().user_info["name"] = "Olga".into();
+    provider().refresh_error = None;
+    office.renew_until("users/ann", "Olga").await;
 
     // A lost response explains the next refusal, so only the browser must sign in again.
     let create = browser(&office.daemon, session.cookie(), "POST tokens").json(&json!({}));

@@ -3,6 +3,7 @@
 mod credential_table;
 mod following;
 mod provider;
+mod scopes;
 
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
@@ -78,7 +79,12 @@ impl Office {
         let start =
             browser(&self.daemon, cookies, "POST oidc/start").json(&json!({ "link": link }));
         let started = start.expect(200).await;
-        let request = parameters(&started.text("url"));
+        self.attempt_at(&started, "url", cookies)
+    }
+
+    /// Opens the provider's page that is in the field `page` of the response `started`.
+    fn attempt_at(&self, started: &Reply, page: &str, cookies: &str) -> Attempt {
+        let request = parameters(&started.text(page));
         assert_eq!(request["redirect_uri"], format!("{}/", self.daemon.url));
         let signing_key = self.provider.state().key;
         Attempt {
@@ -101,6 +107,8 @@ impl Office {
 
     /// Makes the provider accept the attempt's code once.
     fn approve(&self, attempt: &Attempt) {
+        let is_refused = |scope: &str| self.provider.state().refused_scope == scope;
+        assert!(!attempt.request["scope"].split(' ').any(is_refused), "the browser never returns");
         let token = sign(&attempt.header, &attempt.claims, attempt.signing_key);
         let code = attempt.request["nonce"].clone();
         self.provider.state().codes.insert(code, (attempt.request.clone(), token));

@@ -28,6 +28,10 @@ pub(super) struct ProviderState {
     /// The authorization request and the ID token of each unused code.
     pub(super) codes: BTreeMap<String, (Parameters, String)>,
     pub(super) scopes: Vec<&'static str>,
+    /// A scope for which the provider shows an error page instead of sending the browser back.
+    pub(super) refused_scope: &'static str,
+    /// Whether a sign-in without `offline_access` also gets a refresh token.
+    pub(super) renews_sessions: bool,
     /// The only valid refresh token. Each use rotates it.
     pub(super) refresh_token: u64,
     /// The status and the body with which to reject refresh tokens.
@@ -104,13 +108,12 @@ async fn respond(
                 let next = state.refresh_token.to_string();
                 return Ok(Json(json!({ "access_token": "access", "refresh_token": next })));
             }
-            let (request, id_token) =
-                state.codes.remove(&form["code"]).ok_or(StatusCode::BAD_REQUEST)?;
+            let unknown = (StatusCode::BAD_REQUEST, r#"{"error":"invalid_grant"}"#);
+            let (request, id_token) = state.codes.remove(&form["code"]).ok_or(unknown)?;
             let challenge = URL_SAFE_NO_PAD.encode(&Sha256::digest(&form["code_verifier"])[..]);
             assert_eq!(challenge, request["code_challenge"]);
             assert_eq!(form["redirect_uri"], request["redirect_uri"]);
-            let token = request["scope"]
-                .contains("offline_access")
+            let token = (state.renews_sessions || request["scope"].contains("offline_access"))
                 .then(|| state.refresh_token.to_string());
             json!({ "id_token": id_token, "access_token": "access", "refresh_token": token })
         }

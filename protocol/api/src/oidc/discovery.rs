@@ -4,6 +4,12 @@ use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::{OidcProvider, is_secure_url};
 use serde::Deserialize;
 
+/// The scope under which some providers release a person's groups.
+pub const GROUPS_SCOPE: &str = "groups";
+
+/// The scope for a refresh token that outlives the person's session at the provider.
+pub const OFFLINE_SCOPE: &str = "offline_access";
+
 /// The endpoints of a provider.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Discovery {
@@ -48,20 +54,22 @@ impl Discovery {
         Ok(found)
     }
 
-    /// Returns the lists of scopes to try, in order. The first adds the advertised scopes for groups
-    /// and refresh tokens, if the cluster needs them. The last has only the configured scopes.
+    /// Returns whether the provider advertises a scope that the settings lack.
+    ///
+    /// It may still refuse that scope to this client or person, on a page that never leads back.
+    /// A sign-in that could succeed therefore requests only the configured scopes.
     #[must_use]
-    pub fn scope_choices(&self, provider: &OidcProvider, can_renew: bool) -> Vec<String> {
-        let mut choices = vec![provider.scopes.clone()];
-        let uses_groups = provider.relevant_groups().next().is_some();
-        for (scope, is_needed) in [("groups", uses_groups), ("offline_access", can_renew)] {
-            let is_advertised = self.scopes_supported.iter().flatten().any(|it| it == scope);
-            if is_needed && is_advertised && !provider.scopes.split(' ').any(|it| it == scope) {
-                choices =
-                    choices.into_iter().flat_map(|it| [format!("{it} {scope}"), it]).collect();
-            }
-        }
-        choices
+    pub fn offers_extra(&self, provider: &OidcProvider, scope: &str) -> bool {
+        self.scopes_supported.iter().flatten().any(|it| it == scope)
+            && !provider.scopes.split(' ').any(|it| it == scope)
+    }
+
+    /// Returns the configured scopes, followed by those of `wanted` that the provider advertises.
+    #[must_use]
+    pub fn scopes_with(&self, provider: &OidcProvider, wanted: &[&str]) -> String {
+        let mut scopes = vec![provider.scopes.as_str()];
+        scopes.extend(wanted.iter().copied().filter(|scope| self.offers_extra(provider, scope)));
+        scopes.join(" ")
     }
 
     /// Returns whether the client secret goes in the request's body instead of its header.

@@ -13,7 +13,7 @@ mod types;
 use protocol_base::{Fault, Kind};
 
 pub use claims::VerifiedClaims;
-pub use discovery::Discovery;
+pub use discovery::{Discovery, GROUPS_SCOPE, OFFLINE_SCOPE};
 pub use flow::{FLOW_LIFETIME_MS, SignInFlow, redirect_uri};
 pub use token::{ProviderTokens, TokenError, TokenRequest};
 pub use types::{

@@ -12,7 +12,6 @@ use super::discovery::Discovery;
 use super::flow::{encode_form, escape};
 use crate::SecretText;
 
-/// After an error that starts with this, the console retries a sign-in with fewer scopes.
 const NO_TOKEN: &str = "the provider gave no token";
 
 /// Error codes about the person or their grant. `invalid_code` is Glewlwyd's.
@@ -83,7 +82,8 @@ pub struct ProviderTokens {
 pub enum TokenError {
     /// The provider accepted the client, and refused the code or the refresh token.
     Refused,
-    /// HTTP 400 without a body, which Glewlwyd sends for a revoked token and for a wrong client.
+    /// An error that need not concern the token. For a revoked one, Glewlwyd sends HTTP 400 without
+    /// a body, and LemonLDAP::NG sends `invalid_request`.
     Unexplained,
     /// The response says nothing about the person.
     Failed(Fault),
@@ -116,7 +116,7 @@ impl ProviderTokens {
         // An oversized token stays too long to be stored, but its command must fit in the log.
         let refresh_token = text("refresh_token").map(|mut secret| {
             secret.truncate(secret.floor_char_boundary(2 * REFRESH_TOKEN_BYTES_MAX));
-            RefreshToken { secret, expires }
+            RefreshToken { expires, ..RefreshToken::new(secret) }
         });
         let tokens = Self {
             id_token: text("id_token").map(SecretText),
@@ -128,7 +128,9 @@ impl ProviderTokens {
             200 if tokens.id_token.is_some() || tokens.access_token.is_some() => return Ok(tokens),
             400 | 403 if GRANT_ERRORS.contains(&code) => return Err(TokenError::Refused),
             401 if code == "invalid_grant" => return Err(TokenError::Refused),
-            400 if body.is_empty() => return Err(TokenError::Unexplained),
+            400 if body.is_empty() || code == "invalid_request" => {
+                return Err(TokenError::Unexplained);
+            }
             _ if status == 401 || CLIENT_ERRORS.contains(&code) => (
                 Kind::Denied,
                 "an administrator must check the client ID and secret, and allow offline access",

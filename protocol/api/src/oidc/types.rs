@@ -30,9 +30,8 @@ pub struct StartOidc {
 pub struct OidcRedirect {
     /// The provider's page, which the browser opens next.
     pub url: String,
-    /// The pages to try in turn if the provider rejects the sign-in. They omit optional scopes.
-    #[serde(default)]
-    pub fallback_urls: Vec<String>,
+    /// The same page with the scope `groups` added, for a sign-in that fails for lack of groups.
+    pub retry_url: Option<String>,
 }
 
 /// Body of `POST oidc/finish`: the parameters with which the provider sent the browser back.
@@ -43,6 +42,9 @@ pub struct FinishOidc {
     pub code: SecretText,
     /// The value that ties the code to this browser.
     pub state: String,
+    /// Whether the browser has an unused `retry_url`. Missing groups then do not count as a refusal.
+    #[serde(default)]
+    pub can_retry: bool,
 }
 
 /// Makes the members of a group at the provider members of a group in the cluster.
@@ -69,6 +71,9 @@ pub struct SetOidcProvider {
     pub label: Option<String>,
     /// The scopes to request, separated by spaces. The default is `openid profile email`.
     pub scopes: Option<String>,
+    /// Whether to add `groups` and `offline_access` to the scopes, if the provider now advertises them.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub discover_scopes: bool,
     /// The claim that names a new user. The default is `preferred_username`.
     pub name_claim: Option<String>,
     /// The claim that lists a person's groups; dots select a nested one. The default is `groups`.

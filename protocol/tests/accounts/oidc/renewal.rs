@@ -95,9 +95,10 @@ fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
     let renewed = |token| Some((token, confirmed(GroupsClaim::Present)));
     let expiring = |at_ms| {
         let expires = Some(WallTime::from_unix_millis(at_ms));
-        renewed(Some(RefreshToken { secret: "next".to_owned(), expires }))
+        renewed(Some(RefreshToken { expires, ..RefreshToken::new("next".to_owned()) }))
     };
     let oversized = Some(RefreshToken::new("x".repeat(REFRESH_TOKEN_BYTES_MAX + 1)));
+    let session_bound = secret(1).map(|token| RefreshToken { is_session_bound: true, ..token });
     let timeout = || Some((None, Verdict::Unanswered("timeout".to_owned())));
     // Renewals are two minutes apart. `None` is one whose peer crashed.
     for (case, results, stays_active) in [
@@ -105,6 +106,7 @@ fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
         ("not yet expired", vec![expiring(120_001)], false),
         ("sliding expiry", vec![expiring(1), renewed(None)], false),
         ("oversized", vec![renewed(oversized)], true),
+        ("session-bound", vec![renewed(session_bound)], true),
         ("crash", vec![renewed(secret(1)), None], true),
         ("timeout", vec![renewed(secret(1)), timeout()], true),
         ("no rotation", vec![renewed(secret(0)), None, timeout()], false),

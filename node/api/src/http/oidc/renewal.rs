@@ -153,7 +153,12 @@ impl Round {
     ) -> (Option<RefreshToken>, Result<Verdict, Fault>) {
         let request = TokenRequest::refresh(&self.provider, &self.discovery, token);
         match self.client.request_tokens(api, &self.discovery, request).await {
-            Ok(tokens) => (tokens.refresh_token.clone(), self.verify(api, subject, &tokens).await),
+            Ok(mut tokens) => {
+                let is_session_bound = token.is_session_bound;
+                let next =
+                    tokens.refresh_token.take().map(|it| RefreshToken { is_session_bound, ..it });
+                (next, self.verify(api, subject, &tokens).await)
+            }
             Err(TokenError::Refused) => (None, Ok(Verdict::Refused)),
             Err(TokenError::Unexplained)
                 if renewal.has_succeeded && self.accepts_client(api).await =>

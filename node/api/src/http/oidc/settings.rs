@@ -1,6 +1,7 @@
 //! Shows and changes the provider's settings and the links of users.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -8,8 +9,8 @@ use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::oidc::{
-    OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings, OidcWarning, RelinkOidc,
-    SetOidcProvider,
+    Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings,
+    OidcWarning, RelinkOidc, SetOidcProvider,
 };
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcOp, OidcProvider};
@@ -24,6 +25,9 @@ use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
 use crate::common::route::routes;
 use crate::http::{documents, named, proposed};
+
+/// How long the provider may delay a description of the settings, which `shoal doctor` waits for.
+const ADVICE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -52,7 +56,7 @@ async fn configure(
     Json(set): Json<SetOidcProvider>,
 ) -> Result<Json<OidcSettings>, Failure> {
     caller.must_be_admin()?;
-    let default_quota = set.default_quota_bytes;
+    let (default_quota, discover_scopes) = (set.default_quota_bytes, set.discover_scopes);
     let level = default_quota.map_or(FeatureLevel::FILES, |_| FeatureLevel::RESILIENCE);
     api.node.meta().require_level(level).await?;
     let StoredSettings { provider: old, cluster_url, .. } =
@@ -61,14 +65,16 @@ async fn configure(
     if cluster_url.is_none() {
         return Err(Fault::new(Kind::Conflict, NO_CLUSTER_URL).into());
     }
-    if old
+    let is_new = old
         .as_ref()
-        .is_none_or(|old| old.issuer != provider.issuer || old.ca_cert != provider.ca_cert)
-    {
+        .is_none_or(|old| old.issuer != provider.issuer || old.ca_cert != provider.ca_cert);
+    if is_new || discover_scopes {
         // The settings are at fault, so a client must not retry on another peer.
-        let invalid = |fault: Fault| Failure::invalid(fault.detail);
-        let client = ProviderClient::new(&api, &provider).await.map_err(invalid)?;
-        client.discover(&provider.issuer).await.map_err(invalid)?;
+        let discovery =
+            discover(&api, &provider).await.map_err(|fault| Failure::invalid(fault.detail))?;
+        if discover_scopes {
+            provider.scopes = discovery.scopes_with(&provider, &[GROUPS_SCOPE, OFFLINE_SCOPE]);
+        }
     }
     // A new key ends the sign-ins in progress, whose codes must not go to another provider.
     api.node.env().fill_secret(&mut provider.secrets.flow_key);
@@ -219,7 +225,20 @@ fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvi
     Ok(provider)
 }
 
+async fn discover(api: &Api, provider: &OidcProvider) -> Result<Discovery, Fault> {
+    ProviderClient::new(api, provider).await?.discover(&provider.issuer).await
+}
+
+/// While the provider is unreachable, the document has no advice about scopes.
 async fn document(api: &Api, freshness: Freshness) -> Result<OidcSettings, Fault> {
-    let now = api.node.env().wall();
-    api.node.meta().read(freshness, move |state: &dyn Source| status::document(state, now)).await
+    let (meta, env) = (api.node.meta(), api.node.env());
+    let discovery = match meta.read(Freshness::Local, accounts::query::oidc_provider).await? {
+        Some(provider) => {
+            env.in_time(ADVICE_TIMEOUT, Box::pin(discover(api, &provider))).await.ok()
+        }
+        None => None,
+    };
+    let now = env.wall();
+    let read = move |state: &dyn Source| status::document(state, discovery.as_ref(), now);
+    meta.read(freshness, read).await
 }

@@ -16,8 +16,8 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_api::oidc::{
-    FLOW_LIFETIME_MS, FinishOidc, OidcOffer, OidcRedirect, SignInFlow, StartOidc, VerifiedClaims,
-    redirect_uri,
+    FLOW_LIFETIME_MS, FinishOidc, GROUPS_SCOPE, OFFLINE_SCOPE, OidcOffer, OidcRedirect, SignInFlow,
+    StartOidc, VerifiedClaims, redirect_uri,
 };
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
@@ -47,6 +47,9 @@ const SIGN_INS_MAX: usize = 32;
 const USED_COOKIE_LIFETIME: Duration = Duration::from_secs(400 * 86_400);
 
 const DISABLED: &str = "this account is disabled; ask an administrator to enable it";
+
+/// After this error, the console opens the sign-in's `retry_url`.
+const GROUPS_ABSENT: &str = "the provider sent no groups";
 
 const GROUPS_WITHHELD: &str = "the provider did not send your groups, because there are too many; an administrator must limit them to those assigned to this application";
 
@@ -120,7 +123,8 @@ impl ProviderAccess {
         let mut claims =
             VerifiedClaims::of_token(provider, &id_token.0, &keys, &flow.nonce(), now)?;
         client.complete(&mut claims, &discovery, &tokens).await?;
-        Ok((claims, tokens.refresh_token))
+        let is_session_bound = discovery.offers_extra(provider, OFFLINE_SCOPE);
+        Ok((claims, tokens.refresh_token.map(|token| RefreshToken { is_session_bound, ..token })))
     }
 }
 
@@ -171,12 +175,15 @@ async fn start(
     // A browser that signs in a second time was signed out, and may now serve another person.
     let reauthenticate =
         start.link || cookie::value_in(&request.headers, &used_cookie_name(&services)).is_some();
-    let mut urls =
-        discovery.scope_choices(&access.provider, access.can_renew).into_iter().map(|scopes| {
-            flow.authorization_url(&discovery, &access.redirect_uri, &scopes, reauthenticate)
-        });
-    let redirect =
-        OidcRedirect { url: urls.next().unwrap_or_default(), fallback_urls: urls.collect() };
+    let ProviderAccess { provider, redirect_uri, .. } = &access;
+    let url = flow.authorization_url(&discovery, redirect_uri, &provider.scopes, reauthenticate);
+    let can_retry =
+        provider.required_group.is_some() && discovery.offers_extra(provider, GROUPS_SCOPE);
+    let retry_url = can_retry.then(|| {
+        let scopes = discovery.scopes_with(provider, &[GROUPS_SCOPE]);
+        flow.authorization_url(&discovery, redirect_uri, &scopes, false)
+    });
+    let redirect = OidcRedirect { url, retry_url };
     Ok(([cookie], Json(redirect)).into_response())
 }
 
@@ -220,6 +227,9 @@ async fn finish(
     let details = claims.details();
     let is_withheld = details.groups_claim == GroupsClaim::Withheld;
     let is_admitted = access.provider.admits(&sign_in.groups);
+    if !is_admitted && finish.can_retry && details.groups_claim == GroupsClaim::Absent {
+        return Err(Failure(Fault::new(Kind::Denied, GROUPS_ABSENT)));
+    }
     if !is_admitted {
         info!(name = %sign_in.name, "refusing a sign-in without the required group: {}", details.summary);
     } else if is_withheld && !access.provider.mappings.is_empty() {

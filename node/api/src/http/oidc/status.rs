@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use protocol_api::doctor::text::shell_word;
 use protocol_api::oidc::{
-    OidcGroupMapping, OidcProviderInfo, OidcRefusal, OidcSettings, OidcWarning, redirect_uri,
+    Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcGroupMapping, OidcProviderInfo, OidcRefusal,
+    OidcSettings, OidcWarning, redirect_uri,
 };
 use protocol_base::WallTime;
 use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcProvider};
@@ -17,7 +19,11 @@ use crate::http::documents;
 const NAMES_MAX: usize = 5;
 
 /// Cost: three reads for each linked user.
-pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings, SourceError> {
+pub(super) fn document(
+    state: &dyn Source,
+    discovery: Option<&Discovery>,
+    now: WallTime,
+) -> Result<OidcSettings, SourceError> {
     let stored = StoredSettings::read(state)?;
     let added = oidc::query::state(state)?;
     let mut settings = OidcSettings {
@@ -29,8 +35,11 @@ pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings
     };
     let Some(provider) = stored.provider else { return Ok(settings) };
     let (mut without_token, mut failing, mut last_error) = (Vec::new(), Vec::new(), String::new());
+    let mut gets_groups = false;
     for user in oidc::query::linked_users(state)? {
         let Some(account) = accounts::query::oidc_account(state, &user)? else { continue };
+        gets_groups |= account.issuer == provider.issuer
+            && (provider.mappings.is_empty() || !account.groups.is_empty());
         if account.issuer != provider.issuer {
             settings.earlier_issuers.entry(account.issuer).or_default().push(user.to_string());
         } else if stored.can_renew && accounts::query::state(state, &user)? == AccountState::Active
@@ -44,6 +53,15 @@ pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings
             }
         }
     }
+    if let Some(discovery) = discovery {
+        let lacks_groups = !gets_groups && provider.relevant_groups().next().is_some();
+        settings.warnings.extend(scope_warning(
+            &provider,
+            discovery,
+            lacks_groups,
+            stored.can_renew,
+        ));
+    }
     for (issuer, users) in &settings.earlier_issuers {
         settings.warnings.extend(warning(
             users,
@@ -54,7 +72,7 @@ pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings
     settings.warnings.extend(warning(
         &without_token,
         "no valid refresh token, so changes at the provider go unnoticed until the next sign-in",
-        "Have them sign in again. If this recurs, allow refresh tokens and the scope offline_access at the provider. Disable anyone who has left.",
+        "Have them sign in again. If this recurs, allow refresh tokens and the scope offline_access at the provider, without asking for consent. Disable anyone who has left.",
     ));
     settings.warnings.extend(warning(
         &failing,
@@ -66,6 +84,29 @@ pub(super) fn document(state: &dyn Source, now: WallTime) -> Result<OidcSettings
         .map(|(at, detail)| OidcRefusal { time: documents::time_text(at), detail });
     settings.provider = Some(provider_info(provider, added.default_quota));
     Ok(settings)
+}
+
+/// Advises the advertised scopes that would help. Only an administrator knows if the client may use them.
+fn scope_warning(
+    provider: &OidcProvider,
+    discovery: &Discovery,
+    lacks_groups: bool,
+    can_renew: bool,
+) -> Option<OidcWarning> {
+    let (scopes, effects): (Vec<&str>, Vec<&str>) = [
+        (GROUPS_SCOPE, lacks_groups, "it may send no groups"),
+        (OFFLINE_SCOPE, can_renew, "devices may stop syncing and leavers may keep their access"),
+    ]
+    .into_iter()
+    .filter(|(scope, is_useful, _)| *is_useful && discovery.offers_extra(provider, scope))
+    .map(|(scope, _, effect)| (scope, effect))
+    .unzip();
+    let (missing, all) =
+        (scopes.join(" and "), shell_word(&discovery.scopes_with(provider, &scopes)));
+    (!scopes.is_empty()).then(|| OidcWarning {
+        message: format!("the scopes lack {missing}, which the provider offers, so {}", effects.join(", ")),
+        remedy: format!("Allow {missing} for this client at the provider, run `shoal oidc configure --scopes {all}`, and have people sign in again."),
+    })
 }
 
 fn warning(users: &[String], problem: &str, remedy: &str) -> Option<OidcWarning> {

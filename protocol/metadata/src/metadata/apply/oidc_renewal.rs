@@ -92,6 +92,7 @@ impl Step<'_> {
         let Some(provider) = provider else { return Ok(Outcome::Done) };
 
         let before @ (was_disabled, _) = &self.followed_state(user)?;
+        let is_session_bound = sent.as_ref().is_some_and(|token| token.is_session_bound);
         // A token that worked after its stated expiry has a sliding one.
         let has_expired = sent
             .and_then(|token| token.expires)
@@ -100,6 +101,12 @@ impl Step<'_> {
         match verdict {
             Verdict::Confirmed { groups, details } => {
                 self.confirm(&mut renewal, &provider, groups, details)?;
+            }
+            // The person may only have signed out at the provider.
+            Verdict::Refused if !was_disabled && is_session_bound => {
+                self.delete_renewal(user);
+                self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
+                return Ok(Outcome::Done);
             }
             // The provider would refuse this token for anyone. Devices and links keep working, as
             // without a token, and the next visit to the console fetches a new one.

@@ -30,12 +30,15 @@ pub struct RefreshToken {
     pub secret: String,
     /// When the token expires, if the provider said so.
     pub expires: Option<WallTime>,
+    /// Whether the sign-in did not request the offline access that the provider offers. The token
+    /// may then end with the person's session there, so its refusal says nothing about their account.
+    pub is_session_bound: bool,
 }
 
 impl RefreshToken {
     #[must_use]
     pub const fn new(secret: String) -> Self {
-        Self { secret, expires: None }
+        Self { secret, expires: None, is_session_bound: false }
     }
 
     pub(in crate::metadata) const fn is_storable(&self) -> bool {

@@ -216,7 +216,9 @@ fn check_renewal<'a>(
     let is_refused = match (&result.verdict, provider) {
         (Verdict::Failed(_) | Verdict::Unanswered(_), _) | (_, None) => return Ok(None),
         (Verdict::Refused, _) => {
-            old.is_refused || old.renewal.as_ref().is_some_and(|it| !it.may_be_spent)
+            let is_session_bound = old.refresh_token.as_ref().is_some_and(|it| it.is_session_bound);
+            let may_be_spent = old.renewal.as_ref().is_some_and(|it| it.may_be_spent);
+            old.is_refused || !(is_session_bound || may_be_spent)
         }
         (Verdict::Confirmed { groups, .. }, Some(provider)) => !provider.admits(groups),
     };

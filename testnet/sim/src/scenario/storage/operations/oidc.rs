@@ -96,7 +96,11 @@ pub(super) async fn follow_provider(mut client: Client) -> Result<(), Fault> {
     let groups = |client: &mut Client| {
         (!client.one_in(3)).then(|| PROVIDER_GROUP.to_owned()).into_iter().collect()
     };
-    let token = |client: &mut Client| Some(RefreshToken::new(client.prng.next_u64().to_string()));
+    let token = |client: &mut Client| {
+        let number = client.prng.next_u64();
+        let is_session_bound = number.is_multiple_of(4);
+        Some(RefreshToken { is_session_bound, ..RefreshToken::new(number.to_string()) })
+    };
     let details = ClaimDetails::default;
     if !client.one_in(4) {
         let sign_in = OidcSignIn {
