@@ -1,4 +1,4 @@
-//! Repair copies replicas and fragments in the order of a source's disk.
+//! Repair copies replicas and fragments with their neighbours, and keeps a file in order.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ async fn records(node: &Node<SimEnv>) -> Vec<Cid> {
 
 #[test]
 #[ignore = "long"]
-fn a_replaced_peer_stores_a_file_in_the_order_of_a_source() {
+fn a_replaced_peer_stores_a_file_in_order() {
     for (class, encrypts) in [("replicated", true), ("2+1", false)] {
         let plan = |plan: &mut Plan| {
             one_segment(plan);
@@ -48,10 +48,9 @@ fn a_replaced_peer_stores_a_file_in_the_order_of_a_source() {
             settle(cluster).await;
 
             let new = new.node().unwrap();
-            let repaired = records(&new).await;
-            assert_eq!(repaired.len(), LEAVES, "{class}");
-            let sources = [records(&node(cluster, 0)).await, records(&node(cluster, 1)).await];
-            assert!(sources.contains(&repaired), "{class}: {repaired:?} from {sources:?}");
+            let repaired = records(&new).await.into_iter().map(|key| key.block());
+            let leaves = file.bytes.chunks(1 << 20).map(|leaf| Cid::of(Codec::Raw, leaf));
+            assert_eq!(repaired.collect::<Vec<_>>(), leaves.collect::<Vec<_>>(), "{class}");
             assert_readable(&new, &[file]).await;
         });
     }

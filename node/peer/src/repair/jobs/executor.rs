@@ -220,7 +220,7 @@ impl<E: Env> BackgroundJobs<E> {
             let mut moved = 0;
             match new {
                 Some(spec) => puller.start(&context, &spec).await,
-                None => moved = weight * puller.step(&context, &metrics, count).await,
+                None => moved = weight * puller.step(&context, &metrics, bytes_max).await,
             }
             Finished { charged, moved, puller: Some(puller) }
         }));

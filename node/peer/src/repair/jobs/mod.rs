@@ -6,6 +6,7 @@
 
 mod batch;
 mod executor;
+mod file_order;
 mod neighbours;
 mod pull;
 mod restore;

@@ -12,6 +12,7 @@ use protocol_base::wire::{Class, PeerRequest, Reply};
 use protocol_base::{Cid, Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::repair::{Extent, ExtentBlock, Restore};
 
+use super::file_order;
 use crate::objects::replica::{has_each, unexpected_reply};
 use crate::repair::{RepairContext, gc};
 
@@ -24,6 +25,8 @@ pub(super) struct Neighbour {
     pub(super) block: ExtentBlock,
     /// The peers that have it, starting with the one whose extent it is in.
     pub(super) sources: Vec<PeerId>,
+    /// Its place in the order of writing. No two blocks of an extent have the same.
+    pub(super) rank: usize,
 }
 
 /// Returns the extent of `source` that has `key`.
@@ -48,12 +51,13 @@ pub(super) async fn select<E: Env>(
 ) -> Result<VecDeque<Neighbour>, Fault> {
     let blocks = lacking(context, extent.blocks).await?;
     let mut others = other_holders(context, source, &blocks).await;
-    let neighbours = blocks.into_iter().filter_map(|block| {
+    let ranks = file_order::ranks(context, &blocks).await;
+    let neighbours = blocks.into_iter().zip(ranks).filter_map(|(block, rank)| {
         let mut sources = vec![source];
         sources.extend(others.remove(&block.cid).unwrap_or_default());
         let needed = block.cid.class().coding().map_or(1, Coding::needed);
         let is_wanted = (needed..=job.sources.len()).contains(&sources.len());
-        is_wanted.then_some(Neighbour { block, sources })
+        is_wanted.then_some(Neighbour { block, sources, rank })
     });
     Ok(neighbours.collect())
 }

@@ -1,8 +1,9 @@
 //! Copies large blocks to this peer in the order of a source's disk.
 //!
 //! The job of a large block is reserved for its target. Before the target runs the job, it *pulls* the block's
-//! [extent](protocol_blocks::repair::Extent): it fetches the `neighbours` in order, and writes them in groups. The jobs
-//! of those blocks then find nothing to do. A peer pulls one extent at a time, so that a file stays contiguous.
+//! [extent](protocol_blocks::repair::Extent): it fetches the `neighbours` in disk order, and writes them in groups,
+//! in `file_order`. The jobs of those blocks then find nothing to do. A peer pulls one extent at a time, so that a
+//! file stays contiguous.
 //!
 //! A pull may stop at any point. Each job still runs afterwards, and retries or reports its own block.
 
@@ -18,7 +19,7 @@ use node_services::meta::Freshness;
 use node_services::store::Store;
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{
-    REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_GROUP_BYTES_MAX,
+    REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_GROUP_BYTES_MAX, UPLOAD_WINDOW_BYTES,
 };
 use protocol_base::wire::{BlockOutcome, OwnedBlock};
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
@@ -35,6 +36,13 @@ use crate::repair::{HealMetrics, RepairContext};
 
 /// How long a pull goes on fetching. Meanwhile, jobs that wait for it occupy the queue's slots.
 const PULL_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// Bytes that are fetched ahead of the writes, so that blocks can change places. An upload's window limits how far
+/// from its place a block can be.
+const REORDER_BYTES: u64 = UPLOAD_WINDOW_BYTES as u64;
+
+/// Bytes per write, which shares one sync.
+const GROUP_BYTES: u64 = STORE_GROUP_BYTES_MAX as u64;
 
 /// Reserves a copy job for its target, if its block is large enough to be in a segment.
 pub(in crate::repair) fn reserve_for_target(spec: &mut JobSpec) {
@@ -88,8 +96,8 @@ impl PullState {
 #[derive(Debug, Default)]
 pub(super) struct Puller {
     wanted: VecDeque<Neighbour>,
-    /// The blocks that the last step fetched, which the next one writes.
-    fetched: Vec<OwnedBlock>,
+    /// The blocks that wait to be written, by rank.
+    fetched: BTreeMap<usize, OwnedBlock>,
     fetch_until: Instant,
     /// The binary logarithm of the nanoseconds per KiB that each source last took. Sources of a similar speed are
     /// equal, so that pulls stay with one of them and its extents fit together.
@@ -101,19 +109,41 @@ impl Puller {
         self.wanted.is_empty() && self.fetched.is_empty()
     }
 
+    fn fetched_bytes(&self) -> u64 {
+        self.fetched.values().map(|block| block.bytes.len() as u64).sum()
+    }
+
     /// Returns how many blocks the next step fetches, and how many bytes that reads. Only a single block can exceed
     /// `bytes_max`.
     pub(super) fn next_step(&self, bytes_max: u64) -> (usize, u64) {
         let (mut count, mut read, mut written) = (0, 0, 0);
+        if self.fetched_bytes() > REORDER_BYTES + GROUP_BYTES {
+            return (count, read);
+        }
         for Neighbour { block, .. } in self.wanted.iter().take(REPAIR_BATCH_BLOCKS_MAX) {
             let more = bytes_read(&block.cid, block.bytes.into());
-            written += block.bytes;
-            if count > 0 && (read + more > bytes_max || written > STORE_GROUP_BYTES_MAX) {
+            written += u64::from(block.bytes);
+            if count > 0 && (read + more > bytes_max || written > GROUP_BYTES) {
                 break;
             }
             (count, read) = (count + 1, read + more);
         }
         (count, read)
+    }
+
+    /// Removes the blocks that the next step writes. Only the last can exceed `bytes_max`.
+    fn next_group(&mut self, bytes_max: u64) -> Vec<OwnedBlock> {
+        let kept = if self.wanted.is_empty() { 0 } else { REORDER_BYTES };
+        let due = self.fetched_bytes().saturating_sub(kept).min(bytes_max).min(GROUP_BYTES);
+        let (mut group, mut bytes) = (Vec::new(), 0);
+        while bytes < due
+            && group.len() < REPAIR_BATCH_BLOCKS_MAX
+            && let Some((_, block)) = self.fetched.pop_first()
+        {
+            bytes += block.bytes.len() as u64;
+            group.push(block);
+        }
+        group
     }
 
     /// Starts a pull for a job. It is done at once if there is nothing to gain.
@@ -170,25 +200,29 @@ impl Puller {
         sources
     }
 
-    /// Fetches the next `count` blocks while it writes those of the last step. Returns the bytes read.
+    /// Performs [`Self::next_step`] while it writes earlier blocks. Returns the bytes read.
     pub(super) async fn step<E: Env>(
         &mut self,
         context: &RepairContext<E>,
         metrics: &HealMetrics,
-        count: usize,
+        bytes_max: u64,
     ) -> u64 {
         let env = &context.env;
         let timeout = context.rpc.timeouts().scale(BLOCK_JOB_TIMEOUT);
-        let write = write(context, metrics, std::mem::take(&mut self.fetched));
+        let (count, read) = self.next_step(bytes_max);
+        let write = write(context, metrics, self.next_group(bytes_max));
         let fetch = self.fetch(context, count, timeout);
         let (written, fetched) = join(env.in_time(timeout, write), fetch).await;
         if let Err(fault) = written.as_ref().and(fetched.as_ref()) {
             debug!(err = %fault, "cannot pull an extent");
         }
+        if written.is_err() {
+            self.fetched.clear();
+        }
         if written.is_err() || fetched.is_err() || env.now() >= self.fetch_until {
             self.wanted.clear();
         }
-        self.fetched.iter().map(|block| bytes_read(&block.cid, block.bytes.len() as u64)).sum()
+        read
     }
 
     /// Fetches the next `count` blocks up to the first failure, and records the speed of their source.
@@ -202,11 +236,11 @@ impl Puller {
         let Some(source) = wanted.first().and_then(|it| it.sources.first()).copied() else {
             return Ok(());
         };
-        let started = context.env.now();
+        let (started, bytes_before) = (context.env.now(), self.fetched_bytes());
         let fetching = fetch_in_order(context, wanted, &mut self.fetched);
         let outcome = context.env.in_time(timeout, fetching).await;
-        let bytes: usize = self.fetched.iter().map(|block| block.bytes.len()).sum();
-        let nanos = context.env.now().since(started).as_nanos() / (bytes as u128 >> 10).max(1);
+        let kibibytes = u128::from((self.fetched_bytes() - bytes_before) >> 10);
+        let nanos = context.env.now().since(started).as_nanos() / kibibytes.max(1);
         self.slowness.insert(source, nanos.max(1).ilog2());
         outcome
     }
@@ -220,7 +254,7 @@ fn bytes_read(key: &Cid, bytes: u64) -> u64 {
 async fn fetch_in_order<E: Env>(
     context: &RepairContext<E>,
     wanted: Vec<Neighbour>,
-    fetched: &mut Vec<OwnedBlock>,
+    fetched: &mut BTreeMap<usize, OwnedBlock>,
 ) -> Result<(), Fault> {
     let mut wanted = wanted.into_iter();
     let mut requests: FuturesOrdered<BoxFuture<'_, _>> = FuturesOrdered::new();
@@ -228,22 +262,23 @@ async fn fetch_in_order<E: Env>(
         for neighbour in wanted.by_ref().take(BACKGROUND_SLOTS - requests.len()) {
             requests.push_back(Box::pin(fetch_one(context, neighbour)));
         }
-        let Some(block) = requests.next().await else { return Ok(()) };
-        fetched.push(block?);
+        let Some(response) = requests.next().await else { return Ok(()) };
+        let (rank, block) = response?;
+        fetched.insert(rank, block);
     }
 }
 
-/// Returns a verified block, or this peer's fragment of one.
+/// Returns a verified block, or this peer's fragment of one, with its rank.
 async fn fetch_one<E: Env>(
     context: &RepairContext<E>,
-    Neighbour { block: ExtentBlock { cid, owner, .. }, sources }: Neighbour,
-) -> Result<OwnedBlock, Fault> {
+    Neighbour { block: ExtentBlock { cid, owner, .. }, sources, rank }: Neighbour,
+) -> Result<(usize, OwnedBlock), Fault> {
     let mut bytes = block_for(context, cid, &sources).await?;
     if cid.is_fragment() {
         let own = context.peers.view().own();
         bytes = coded::derive(&context.env, cid, bytes, own).await?;
     }
-    Ok(OwnedBlock { cid, owner, bytes })
+    Ok((rank, OwnedBlock { cid, owner, bytes }))
 }
 
 async fn write<E: Env>(

@@ -48,9 +48,9 @@ pub(crate) async fn restore<E: Env>(
         if replica::has(&context.objects, cid, *target, Class::Background).await? {
             return Ok((RestoreOutcome::Unwanted, 0));
         }
-    } else if !gc::dead_owners(context, vec![*owner]).await?.is_empty() {
-        return Ok((RestoreOutcome::Unwanted, 0));
-    } else if is_complete_here(context, cid, job).await? {
+    } else if !gc::dead_owners(context, vec![*owner]).await?.is_empty()
+        || is_complete_here(context, cid, job).await?
+    {
         return Ok((RestoreOutcome::Unwanted, 0));
     } else {
         match copy().claim(*target).await {
