@@ -1,7 +1,6 @@
 //! Hashes the blocks of all transfers from one queue, so that those that wait share vector lanes.
 //!
 //! A thread never waits for its lanes to fill. The queue grows by itself when the processor is the limit.
-#![expect(clippy::disallowed_methods, reason = "this module provides real threads")]
 
 use std::collections::VecDeque;
 use std::fmt;
