@@ -71,7 +71,7 @@ def recognise(cluster: Cluster, scan: bytes) -> None:
 
 
 def repeat(done: Event, action: Callable[[], object]) -> None:
-    while not done.wait(0.5):
+    while not done.wait(5):
         action()
 
 
@@ -100,7 +100,7 @@ def measure(scope: Scope, files: list[Path], mebibytes: int) -> None:
         try:
             while not all(future.done() for future in working):
                 peak = max(peak, group.used_mib())
-                time.sleep(0.005)
+                time.sleep(0.01)
         finally:
             done.set()
     print(f"In {mebibytes} MiB, the peak is {peak} MiB, and the kernel killed {group.kills()} processes")

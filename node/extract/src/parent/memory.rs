@@ -25,6 +25,7 @@ const PARSER_BYTES_MIN: u64 = 128 << 20;
 #[derive(Clone, Debug)]
 pub(super) struct Memory {
     turns: Arc<Semaphore>,
+    pub(super) has_one_turn: bool,
     share_bytes: u64,
     /// The sum of all charges.
     held_bytes: Arc<AtomicU64>,
@@ -36,6 +37,7 @@ impl Memory {
         let turns = turns.clamp(1, TURNS_MAX);
         Self {
             turns: Arc::new(Semaphore::new(turns.into())),
+            has_one_turn: turns == 1,
             share_bytes: total_bytes / u64::from(turns),
             held_bytes: Arc::default(),
         }

@@ -29,6 +29,9 @@ const MESSAGES_BYTES_MAX: usize = 4096;
 
 const LOWEST_PRIORITY: i32 = 19;
 
+/// If jobs run one at a time, a thumbnail may be waiting for any child. So all get a thumbnail's priority.
+const ONE_TURN_NICENESS: i32 = 5;
+
 /// What a child process is to run.
 pub(super) struct Parser {
     /// The arguments that select a program or the image decoders. Empty for the built-in parsers.
@@ -139,6 +142,9 @@ impl Parser {
         let memory_bytes = memory.parser_bytes();
         let mut child = self.spawn(*time_left, memory_bytes)?;
         let pid = child.id().expect("the child is not reaped");
+        if memory.has_one_turn {
+            self.niceness = self.niceness.min(ONE_TURN_NICENESS);
+        }
         // An unprivileged daemon cannot give a child a higher priority than its own.
         let niceness = self.niceness.max(getpriority_process(None).map_err(std::io::Error::from)?);
         // Loading the executable costs more than parsing a small file, so the child would lower its
