@@ -76,6 +76,8 @@ struct PeerLink {
     /// Whether the last direct write took less than [`NEAR_WRITE_MAX`].
     is_near: bool,
     stored_at: Instant,
+    /// How long the last stored write took, including its time in queues.
+    latency: Duration,
     /// When the peer last forwarded a block to another.
     forwarded_at: Instant,
     backlog_until: Instant,
@@ -165,6 +167,7 @@ impl Uplink {
         }
         link.all.add(busy, write.bytes);
         link.stored_at = now;
+        link.latency = elapsed;
         link.is_stalled = false;
         if let Some(forwarder) = write.forwarder {
             self.link_mut(forwarder).forwarded_at = now;
@@ -220,6 +223,8 @@ impl Uplink {
 
     /// Returns when a write counts as stalled. The `timeout` restarts whenever the target and the
     /// forwarder complete other writes, and grows with the time that a block takes on their link.
+    /// It also grows with the forwarder's latency, because on a busy processor the first of many
+    /// forwarded writes takes much longer than the gaps between the others.
     #[must_use]
     pub fn stalls_at(
         &self,
@@ -234,7 +239,8 @@ impl Uplink {
         let wait = if link.open_bytes > 0 && link.all.bytes < CHUNK {
             longest
         } else {
-            link.all.per_chunk().saturating_mul(SLOWDOWN).clamp(timeout, longest)
+            let latency = forwarder.map_or(Duration::ZERO, |peer| self.link(peer).latency);
+            link.all.per_chunk().max(latency).saturating_mul(SLOWDOWN).clamp(timeout, longest)
         };
         let forwarded_at = forwarder.map_or(link.stored_at, |peer| self.link(peer).forwarded_at);
         link.stored_at.min(forwarded_at).max(started).after(wait)

@@ -70,6 +70,16 @@ fn a_large_block_leaves_the_gateway_once_however_long_writes_take() {
 }
 
 #[test]
+fn a_forwarder_with_a_high_latency_gets_more_time() {
+    let mut uplink = measured(&[B, C]);
+    let timeout = Duration::from_secs(1);
+    send(&mut uplink, B, 1_000, 1, 45);
+    assert_eq!(uplink.stalls_at(ms(3_000), C, Some(B), timeout), ms(4_000));
+    send(&mut uplink, B, 2_000, 20, 45);
+    assert_eq!(uplink.stalls_at(ms(3_000), C, Some(B), timeout), ms(6_600));
+}
+
+#[test]
 fn a_peer_without_a_baseline_starts_one_chain() {
     let mut trial = RoutedBlock::new(measured(&[B]), CHUNK_BYTES, &[(B, 0), (C, 0)]);
     assert_eq!(trial.depart(1_000), [(C, None)]);
