@@ -12,7 +12,7 @@ use shoal_testnet::sim::scenario::plan::Plan;
 use shoal_testnet::sim::{CrashKind, SimEnv};
 
 use super::{BUCKET, assert_readable, plain, put, random, set_class, settle, stop};
-use crate::cluster::helpers::{join, node, on_cluster, store};
+use crate::cluster::helpers::{join, node, on_cluster, store, wait_until};
 
 const LEAVES: usize = 12;
 
@@ -45,6 +45,11 @@ fn a_replaced_peer_stores_a_file_in_order() {
             operator::remove(cluster, &hosts[0], &hosts[2]).await;
             let new = cluster.add(Zone::default());
             join(cluster, &new).await;
+            let is_placed = || {
+                let view = node(cluster, 0).peers().view();
+                view.placement().topology().peer(new.machine.peer()).is_some()
+            };
+            wait_until(cluster, "the topology has the new peer", is_placed).await;
             settle(cluster).await;
 
             let new = new.node().unwrap();
