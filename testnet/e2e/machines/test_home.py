@@ -74,7 +74,8 @@ def test_without_landlock(suite):
     host.path("/etc/systemd/system/shoald.service.d/10-setup.conf").unlink()
     host.run("systemctl", "daemon-reload")
     host.run("systemctl", "restart", "shoald")
-    wait_until("the cause", lambda: "Landlock is unavailable" in host.run("shoal", "doctor", status=None).stdout, 0.5)
+    doctor = ["shoal", "--json", "doctor"]
+    wait_until("the cause", lambda: "Landlock is unavailable" in host.run(*doctor, status=None).stdout, 0.5)
 
 
 def check_failover(hosts, welcome, browser):
