@@ -77,10 +77,7 @@ fn time_left_runs_between_ticks_and_ignores_a_jump_of_the_wall_clock() {
     cluster.now = cluster.now.after_millis(60_000);
     assert_eq!(left(&cluster, "docs"), [Some(DAY_MS - 60_000)]);
     cluster.now = cluster.now.after_millis(400 * DAY_MS);
-    assert_eq!(
-        left(&cluster, "docs"),
-        [Some(DAY_MS - protocol_metadata::metadata::CLOCK_TICK_MAX_MS)]
-    );
+    assert_eq!(left(&cluster, "docs"), [Some(DAY_MS - protocol_base::limits::CLOCK_TICK_MS)]);
 }
 
 #[test]

@@ -1,25 +1,21 @@
-//! An idle peer lets its disks sleep, waits for them to spin up, and still scrubs by the calendar.
+//! An idle peer lets its blocks disks sleep, waits for them to spin up, and still scrubs by the calendar.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use node_peer::Root;
-use node_runtime::env::{Disk as _, Env as _, Map};
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::ReplicaCount;
 use protocol_blocks::repair::ScrubSettings;
-use protocol_metadata::metadata::{Actor, ControlOp, Op};
-use shoal_testnet::sim::scenario::catalogs::form_clusters;
 use shoal_testnet::sim::scenario::cluster::{Cluster, Host};
 use shoal_testnet::sim::scenario::plan::Plan;
-use shoal_testnet::sim::{self, CrashKind, World};
+use shoal_testnet::sim::{CrashKind, World};
 
 use super::helpers::{on_cluster, read, running, store, wait_until};
 
-/// Long enough for upload sessions to close, and for the marker that follows their last entry.
+/// Long enough for upload sessions to close.
 const SETTLE: Duration = Duration::from_secs(200);
-/// Covers every periodic write but the leader's record of the time.
+/// Covers two incarnation markers, which must go only to the data disk.
 const WINDOW: Duration = Duration::from_secs(130);
 const SPIN_UP: Duration = Duration::from_secs(20);
 const DAY_MS: i64 = 24 * 3_600_000;
@@ -45,28 +41,14 @@ async fn assert_untouched(world: &World, hosts: &[Arc<Host>]) {
 
 #[test]
 #[ignore = "long"]
-fn idle_peers_do_not_touch_their_disks_and_wait_for_a_spin_up() {
+fn idle_peers_do_not_touch_their_blocks_disks_and_wait_for_a_spin_up() {
     on_two_disks(3, async |cluster| {
         let (hosts, nodes) = (cluster.hosts(), running(cluster));
         let root = store(&nodes[0], 3 << 20).await;
         assert_untouched(&cluster.world, &hosts).await;
 
         hosts.iter().for_each(|host| host.machine.device().spin_down(SPIN_UP));
-        let watch = async {
-            for _ in 0..2 * SPIN_UP.as_secs() {
-                cluster.world.clock().sleep(Duration::from_secs(1)).await;
-                for node in &nodes {
-                    node.meta().check_disk_progress().expect("the disk is not stuck");
-                }
-            }
-        };
-        let commit = async {
-            let (meta, timeout) = (nodes[1].meta(), 2 * SPIN_UP);
-            let op = Op::Control(ControlOp::SetTimeouts { preset: meta.timeouts() });
-            meta.propose(op, Actor::System, timeout).await.expect("the write waits");
-        };
-        let download = Box::pin(read(&nodes[2], Root::Bare(root), ByteRange::default()));
-        let ((), (), downloaded) = tokio::join!(watch, commit, download);
+        let downloaded = Box::pin(read(&nodes[2], Root::Bare(root), ByteRange::default())).await;
         assert_eq!(downloaded.expect("the read waits").len(), 3 << 20);
         store(&nodes[1], 1 << 20).await;
         for node in &nodes {
@@ -74,24 +56,6 @@ fn idle_peers_do_not_touch_their_disks_and_wait_for_a_spin_up() {
             assert_eq!((store.corrupt_found(), store.lost_files()), (0, 0));
         }
     });
-}
-
-#[test]
-#[ignore = "long"]
-fn announcements_of_other_clusters_do_not_touch_the_disk() {
-    let body = async |world: World| {
-        let clusters = form_clusters(&world, &mut world.prng(), &[1, 1]).await;
-        // The scenario's scrub never rests, and its own writes would hide those of the registry.
-        let stored = async || {
-            let env = clusters[0].hosts()[0].node().unwrap().env().clone();
-            env.disk().scan(Map::Catalogs, Bytes::new(), None, 10).await.unwrap()
-        };
-        world.clock().sleep(Duration::from_secs(70)).await;
-        let before = stored().await;
-        world.clock().sleep(Duration::from_secs(70)).await;
-        assert!(!before.is_empty() && stored().await == before);
-    };
-    sim::run(7, false, body).unwrap();
 }
 
 #[test]

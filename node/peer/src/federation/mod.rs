@@ -33,7 +33,6 @@ mod provide;
 mod pull;
 mod registry;
 mod remote_summary;
-mod saved_records;
 mod server;
 mod sources;
 

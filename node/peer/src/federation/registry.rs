@@ -28,7 +28,6 @@ use super::client::first_responsive;
 use super::head_sync::sync_heads;
 use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
-use super::saved_records::SavedRecords;
 use super::{Catalogs, FederationContext, RegistrySnapshot};
 
 /// Delay before changes are persisted and published to readers.
@@ -86,7 +85,6 @@ pub(crate) async fn run_registry<E: Env>(
         sync_at: now.after(INITIAL_SYNC_INTERVAL),
         flush_at: None,
         flush_waiters: Vec::new(),
-        saved: SavedRecords::default(),
         senders: LruCache::new(SENDERS_MAX),
         context,
         catalogs,
@@ -117,7 +115,6 @@ struct RegistryTask<E: Env> {
     flush_at: Option<Instant>,
     /// Pulls waiting for pending changes to become durable.
     flush_waiters: Vec<oneshot::Sender<()>>,
-    saved: SavedRecords,
     /// Per sender: the start of its one-second window and the heads received in it.
     senders: LruCache<PeerId, (Instant, u32)>,
 }
@@ -126,7 +123,6 @@ impl<E: Env> RegistryTask<E> {
     /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     async fn open(&mut self) -> Result<(), Fault> {
         let now = self.context.env.now();
-        self.saved = SavedRecords::default();
         self.catalogs.links.load(&self.context).await?;
         self.catalog_registry.prefer(now, self.catalogs.links.preferred());
         let found = clusters_of(&self.context, &self.index).await?;
@@ -472,31 +468,19 @@ impl<E: Env> RegistryTask<E> {
             let key = Bytes::copy_from_slice(cluster.as_bytes());
             match record {
                 Some(record) => {
-                    let is_outdated = self.saved.replace(self.context.env.now(), cluster, &record);
-                    if !is_outdated && durability == Durability::Buffered {
-                        continue;
-                    }
                     let row = record
                         .encode()
                         .map_err(|err| Fault::new(Kind::Internal, err.to_string()))?;
                     batch.put(Map::Catalogs, key, row);
                 }
                 None => {
-                    self.saved.remove(cluster);
                     batch.delete(Map::Catalogs, key);
                     info!(%cluster, "cluster evicted from the catalog registry");
                     self.to_evict.push(cluster);
                 }
             }
         }
-        if batch.changes.is_empty() && durability == Durability::Buffered {
-            return Ok(());
-        }
-        let written = self.context.env.disk().write(batch, durability).await;
-        if written.is_err() {
-            self.saved = SavedRecords::default();
-        }
-        written.map_err(failed)
+        self.context.env.disk().write(batch, durability).await.map_err(failed)
     }
 
     fn publish(&mut self) {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use protocol_base::limits::PURGE_ENTRIES_MAX;
+use protocol_base::limits::{CLOCK_TICK_MS, PURGE_ENTRIES_MAX};
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::share;
 use protocol_metadata::metadata::trash::{self, TrashOp};
 use protocol_metadata::metadata::{
-    Actor, ClockReading, DueEntry, Op, Outcome, Source, SourceError, clock_tick_ms, files, query,
+    Actor, ClockReading, DueEntry, Op, Outcome, Source, SourceError, files, query,
 };
 use tracing::debug;
 
@@ -20,10 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn purge<E: Env>(meta: Meta<E>) {
-    let elected = meta.env().now();
     loop {
-        let tick_ms = clock_tick_ms(meta.env().now().since(elected));
-        match purge_once(&meta, tick_ms).await {
+        match purge_once(&meta).await {
             Ok(true) => continue,
             Ok(false) => {}
             Err(fault) => debug!(err = %fault, "cannot purge expired metadata"),
@@ -33,7 +31,7 @@ pub(super) async fn purge<E: Env>(meta: Meta<E>) {
 }
 
 /// Returns whether more entries may be due.
-async fn purge_once<E: Env>(meta: &Meta<E>, tick_ms: u64) -> Result<bool, Fault> {
+async fn purge_once<E: Env>(meta: &Meta<E>) -> Result<bool, Fault> {
     let has_history = meta.read(Freshness::Local, trash::has_expired_history).await?;
     if has_history {
         meta.propose(Op::Trash(TrashOp::ExpireHistory), Actor::System, PROPOSAL_TIMEOUT).await?;
@@ -41,7 +39,7 @@ async fn purge_once<E: Env>(meta: &Meta<E>, tick_ms: u64) -> Result<bool, Fault>
     let wall = meta.env().wall();
     let reading = meta.clock_reading();
     // Local state suffices, because the state machine checks each entry again.
-    let plan = meta.read(Freshness::Local, move |state| plan(state, wall, reading, tick_ms));
+    let plan = meta.read(Freshness::Local, move |state| plan(state, wall, reading));
     let Some(entries) = plan.await? else { return Ok(has_history) };
     let is_full = entries.len() == PURGE_ENTRIES_MAX;
     let outcome = meta.propose(Op::Purge { entries }, Actor::System, PROPOSAL_TIMEOUT).await?;
@@ -54,7 +52,6 @@ fn plan(
     state: &dyn Source,
     wall: WallTime,
     reading: Option<ClockReading>,
-    tick_ms: u64,
 ) -> Result<Option<Vec<DueEntry>>, SourceError> {
     let mut now = wall;
     let mut needs_tick = false;
@@ -62,7 +59,7 @@ fn plan(
         let clock = query::cluster_clock(state)?;
         let unrecorded = clock.and_then(|clock| reading.since(clock.reading?));
         let Some((clock, unrecorded)) = clock.zip(unrecorded) else { return Ok(Some(Vec::new())) };
-        (now, needs_tick) = (clock.now.after_millis(unrecorded), unrecorded >= tick_ms);
+        (now, needs_tick) = (clock.now.after_millis(unrecorded), unrecorded >= CLOCK_TICK_MS);
     }
     let entries = query::due(state, now, PURGE_ENTRIES_MAX)?;
     needs_tick |= !share::query::due(state, now, 1)?.is_empty();

@@ -5,7 +5,6 @@
 //! the error, nothing more is written and the peer stops.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -108,7 +107,6 @@ pub(super) struct Flusher {
     failure: Failure,
     stall_timer: StallTimer,
     pace: Pace,
-    syncs: Arc<AtomicU64>,
 }
 
 impl Flusher {
@@ -118,7 +116,6 @@ impl Flusher {
         let stall_timer = StallTimer::default();
         let hint = Arc::default();
         let pace = Pace::default();
-        let syncs = Arc::default();
         let task = run(
             env.clone(),
             queue,
@@ -126,15 +123,9 @@ impl Flusher {
             failure.clone(),
             stall_timer.clone(),
             pace.clone(),
-            Arc::clone(&syncs),
         );
         env.spawn("meta.log", task);
-        Self { jobs, hint, failure, stall_timer, pace, syncs }
-    }
-
-    /// Returns how many syncs have finished. Each is counted before any peer learns of it.
-    pub(super) fn syncs(&self) -> u64 {
-        self.syncs.load(Ordering::Relaxed)
+        Self { jobs, hint, failure, stall_timer, pace }
     }
 
     pub(super) fn pace(&self) -> &Pace {
@@ -168,7 +159,6 @@ async fn run<E: Env>(
     failure: Failure,
     stall_timer: StallTimer,
     pace: Pace,
-    syncs: Arc<AtomicU64>,
 ) {
     while let Some(first) = queue.recv().await {
         let mut bytes = first.bytes();
@@ -188,7 +178,6 @@ async fn run<E: Env>(
         let started = env.now();
         let outcome = stall_timer.time(&env, write_retrying_if_full(&env, batch, durability)).await;
         if synced {
-            syncs.fetch_add(1, Ordering::Relaxed);
             pace.record_sync(env.now().since(started));
         }
         if let Err(error) = &outcome

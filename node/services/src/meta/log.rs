@@ -240,11 +240,6 @@ impl<E: Env> Log<E> {
         self.lock().committed
     }
 
-    /// Returns a counter that rises whenever a change to the vote or the log has become durable.
-    pub(super) fn syncs(&self) -> u64 {
-        self.flusher.syncs()
-    }
-
     pub(super) fn stall_timer(&self) -> &StallTimer {
         self.flusher.stall_timer()
     }

@@ -1,9 +1,9 @@
 //! Rollback detection: stops a peer whose data directory was replaced with an older copy.
 //!
 //! Such a peer has forgotten votes and log entries. To detect it, each peer creates an incarnation
-//! marker ([`Mark`]) at startup and after its vote or log has changed, and other members record the
-//! latest one. A copy of a running peer is thus outdated soon after it differs, and an idle peer writes
-//! nothing. All markers are stored in [`Map::RaftState`].
+//! marker ([`Mark`]) at startup and periodically, and other members record the latest one. The
+//! periodic markers soon outdate a copy of a running peer. All markers are stored in
+//! [`Map::RaftState`].
 //!
 //! A peer exchanges votes and entries only with members that have recorded a marker from its
 //! current run. It accepts none until enough voters have done so, which ensures that an older copy
@@ -385,11 +385,10 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Keeps every voter informed of this peer's latest marker, and creates a new one after changes.
+    /// Keeps every voter informed of this peer's latest marker, and periodically creates a new one.
     pub(super) async fn run_rollback_check(self) {
         let rollback_check = self.rollback_check();
         let mut renewal = self.env().now().after(self.settings().mark_pause);
-        let mut marked_syncs = 0;
         let mut pause = PAUSE_MIN;
         let mut contacted = BTreeSet::new();
         let mut responses = FuturesUnordered::new();
@@ -406,12 +405,10 @@ impl<E: Env> Meta<E> {
                 return;
             }
             let is_participating = rollback_check.is_participating();
-            let syncs = self.log().syncs();
-            if is_participating && syncs != marked_syncs && self.env().now() >= renewal {
+            if is_participating && self.env().now() >= renewal {
                 renewal = self.env().now().after(self.settings().mark_pause);
-                match rollback_check.renew().await {
-                    Ok(()) => marked_syncs = syncs,
-                    Err(fault) => debug!(err = %fault, "cannot create a new incarnation"),
+                if let Err(fault) = rollback_check.renew().await {
+                    debug!(err = %fault, "cannot create a new incarnation");
                 }
                 continue;
             }

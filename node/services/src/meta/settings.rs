@@ -20,7 +20,7 @@ const HEARTBEAT: Duration = Duration::from_millis(150);
 const ELECTION_MIN: Duration = Duration::from_millis(500);
 const ELECTION_MAX: Duration = Duration::from_millis(1_000);
 
-/// Minimum interval between incarnation markers. Each costs a sync on this peer and on every voter.
+/// Interval between incarnation markers. Each costs a sync on this peer and on every voter.
 const MARKER_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Entries applied between snapshots. A snapshot allows the log before it to be purged.
@@ -103,8 +103,8 @@ pub struct MetaSettings {
     /// Whether an append waits for its sync before returning. This is slower, but safe with any
     /// openraft configuration.
     pub sync_before_return: bool,
-    /// Minimum interval between incarnation markers. Restoring a copy of a running peer's directory
-    /// may go undetected if the peer stopped within this time of its first change after the copy.
+    /// Interval between incarnation markers. Restoring a copy of a running peer's directory is
+    /// detected only if the copy is at least this old.
     pub mark_pause: Duration,
     /// Whether the leader runs its background tasks, such as voter changes, lease expiry and
     /// purging. Tests of single steps disable them.

@@ -2,12 +2,13 @@
 //!
 //! Heartbeats need no disk, so Raft itself cannot tell such a peer from a healthy one.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use openraft::async_runtime::watch::WatchReceiver;
-use protocol_base::{Fault, Instant, Kind};
+use protocol_base::{Fault, Kind};
 use tracing::{info, warn};
 
 use super::handle::Meta;
@@ -20,38 +21,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// follows, that stays below the 10 s for which a read waits for a leader.
 const STUCK_POLLS: u32 = 10;
 
-/// Replaces [`STUCK_POLLS`] if the disk may have to spin up first: 30 s.
-const SPIN_UP_POLLS: u32 = 60;
-
-/// Time without a write after which the disk may be asleep.
-const MAY_SLEEP_AFTER: Duration = Duration::from_secs(60);
-
 /// Counts the checks for which one task's current write has made no progress. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StallTimer(Arc<Mutex<Stall>>);
-
-#[derive(Debug, Default)]
-struct Stall {
-    polls: u32,
-    /// Whether the current write may be waiting for the disk to spin up.
-    may_be_waking: bool,
-    last_write: Option<Instant>,
-}
-
-impl Stall {
-    const fn polls_max(&self) -> u32 {
-        if self.may_be_waking { SPIN_UP_POLLS } else { STUCK_POLLS }
-    }
-}
+pub(super) struct StallTimer(Arc<AtomicU32>);
 
 impl StallTimer {
     /// Runs `write`, including its retries, and times it.
     pub(super) async fn time<E: Env, T>(&self, env: &E, write: impl Future<Output = T>) -> T {
-        self.begin(env.now());
         let count_polls = async {
             loop {
                 env.sleep_until(env.now().after(POLL_INTERVAL)).await;
-                if self.count_poll() {
+                if self.0.fetch_add(1, Ordering::Relaxed) == STUCK_POLLS - 1 {
                     warn!("a metadata write is stuck: the data disk is full or does not respond");
                 }
             }
@@ -61,40 +41,19 @@ impl StallTimer {
             outcome = write => outcome,
             never = count_polls => never,
         };
-        if self.is_stuck() {
+        if self.polls() >= STUCK_POLLS {
             info!("the stuck metadata write has ended");
         }
-        *self.lock() = Stall { last_write: Some(env.now()), ..Stall::default() };
+        self.note_progress();
         outcome
     }
 
-    fn lock(&self) -> MutexGuard<'_, Stall> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn begin(&self, now: Instant) {
-        let mut stall = self.lock();
-        stall.may_be_waking = stall.last_write.is_some_and(|at| now.since(at) >= MAY_SLEEP_AFTER);
-    }
-
-    /// Returns whether the write has just become stuck.
-    fn count_poll(&self) -> bool {
-        let mut stall = self.lock();
-        stall.polls = stall.polls.saturating_add(1);
-        stall.polls == stall.polls_max()
-    }
-
-    fn is_stuck(&self) -> bool {
-        let stall = self.lock();
-        stall.polls >= stall.polls_max()
-    }
-
     pub(super) fn note_progress(&self) {
-        self.lock().polls = 0;
+        self.0.store(0, Ordering::Relaxed);
     }
 
     fn polls(&self) -> u32 {
-        self.lock().polls
+        self.0.load(Ordering::Relaxed)
     }
 }
 
@@ -104,7 +63,7 @@ impl<E: Env> Meta<E> {
     }
 
     pub(super) fn is_disk_stuck(&self) -> bool {
-        self.log().stall_timer().is_stuck() || self.machine().stall_timer().is_stuck()
+        self.stalled_polls() >= STUCK_POLLS
     }
 
     /// Describes a stuck disk, if this peer has one.

@@ -8,12 +8,10 @@
 //! Cluster time starts at the wall time of the first reading, so that deadlines from earlier levels
 //! keep their meaning. Until then, deadlines use the wall clock.
 
-use core::time::Duration;
-
 use bytes::Bytes;
 use protocol_base::WallTime;
 use protocol_base::format::{FORMAT_VERSION, FormatError, decode, encode};
-use protocol_base::limits::{CLOCK_TICK_MS, COMMAND_BYTES_MAX, POLICY_HEADER_BYTES_MAX};
+use protocol_base::limits::{COMMAND_BYTES_MAX, POLICY_HEADER_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
 use super::apply::ApplyError;
@@ -37,24 +35,11 @@ const CONTEXT_BYTES_MAX: usize = 8 * POLICY_HEADER_BYTES_MAX;
 /// The first byte of a log entry that has a client's context. The rest of the entry follows it.
 const CLIENT_VERSION: u8 = 3;
 
-/// Cluster time between checkpoints. A version's age is underestimated by at most this and one tick.
+/// Cluster time between checkpoints, and so the most by which a version's age is underestimated.
 pub(super) const CHECKPOINT_INTERVAL_MS: u64 = 3_600_000;
 
 /// The start of 2024. An earlier wall time comes from a machine whose clock was never set.
 pub(super) const PLAUSIBLE_FROM: WallTime = WallTime::from_unix_millis(1_704_067_200_000);
-
-/// The longest time for which an idle leader does not record cluster time.
-pub const CLOCK_TICK_MAX_MS: u64 = 6 * 3_600_000;
-
-/// Returns how often an idle leader records cluster time, once it has led for this long.
-///
-/// Each tick wakes every peer's data disk, and a change of leader loses the time since the last one. Ticks therefore
-/// become rarer as a leader lasts, so that it loses at most a fifth of a long term.
-#[must_use]
-pub fn clock_tick_ms(leading_for: Duration) -> u64 {
-    let fifth = u64::try_from(leading_for.as_millis() / 5).unwrap_or(u64::MAX);
-    fifth.clamp(CLOCK_TICK_MS, CLOCK_TICK_MAX_MS)
-}
 
 /// A reading of the leader's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

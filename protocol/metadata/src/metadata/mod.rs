@@ -91,7 +91,7 @@ pub use accounts::PasswordHash;
 pub use apply::{ApplyError, apply, apply_stamped, check, check_room, may_write, recall};
 pub use audit::AuditEntry;
 pub use class::{BucketClass, ClassOp, PendingVersion, UploadForm};
-pub use clock::{CLOCK_TICK_MAX_MS, ClockReading, ClusterClock, StampedCommand, clock_tick_ms};
+pub use clock::{ClockReading, ClusterClock, StampedCommand};
 pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
 pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;

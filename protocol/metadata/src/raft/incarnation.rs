@@ -1,7 +1,7 @@
 //! Rollback detection: distinguishes a restarted peer from one whose data directory was replaced
 //! with an older copy.
 //!
-//! A peer creates a random incarnation marker at each start and after changes while it runs, and
+//! A peer creates a random incarnation marker at each start and periodically while it runs, and
 //! keeps the recent ones in its directory. Other members remember the latest marker that it
 //! reported. A restored copy continues from an older marker with different random values, so its
 //! history lacks the one they remember.

@@ -114,8 +114,12 @@ impl SimDisk {
         self.delay_read().await
     }
 
-    async fn delay_write(&self) -> Result<(), DiskError> {
+    async fn delay_file_write(&self) -> Result<(), DiskError> {
         self.device.access(self.process.clock()).await;
+        self.delay_write().await
+    }
+
+    async fn delay_write(&self) -> Result<(), DiskError> {
         self.process.clock().sleep(self.device.latency(|profile| profile.write)).await;
         self.check()
     }
@@ -297,7 +301,7 @@ impl Disk for SimDisk {
                 None => return Err(DiskError::Missing { name: name.to_owned() }),
             }
         };
-        self.delay_write().await?;
+        self.delay_file_write().await?;
         self.record("open", name, &[]);
         Ok(SimFile { disk: self.clone(), name: name.into(), content })
     }
@@ -320,7 +324,7 @@ impl Disk for SimDisk {
             state.unlinked.insert(name.to_owned(), content);
         }
         self.record("remove", name, &[]);
-        self.delay_write().await
+        self.delay_file_write().await
     }
 
     async fn space(&self) -> Result<Space, DiskError> {
@@ -362,7 +366,7 @@ impl DiskFile for SimFile {
             missing > 0
         };
         self.disk.record("write", &self.name, &[&offset.to_le_bytes(), &bytes]);
-        self.disk.delay_write().await?;
+        self.disk.delay_file_write().await?;
         if full { Err(DiskError::Full) } else { Ok(()) }
     }
 
@@ -390,7 +394,7 @@ impl DiskFile for SimFile {
             &[&range.start.to_le_bytes(), &range.end.to_le_bytes()],
         );
         lock(&self.content).zero(range);
-        self.disk.delay_write().await.map(|()| true)
+        self.disk.delay_file_write().await.map(|()| true)
     }
 
     async fn sync(&self) -> Result<(), DiskError> {

@@ -6,7 +6,7 @@ use super::device::Device;
 use crate::clock::Clock;
 use crate::lock::lock;
 
-/// The power state of a device. Lookups in the databases count as cached.
+/// The power state of the blocks disks. The databases are on the data disk, which never sleeps.
 #[derive(Debug, Default)]
 pub(super) struct Spindle {
     accesses: u64,
@@ -16,7 +16,7 @@ pub(super) struct Spindle {
 }
 
 impl Device {
-    /// Returns the number of writes and of reads from files so far.
+    /// Returns the number of reads and writes of files so far.
     #[doc(hidden)]
     #[must_use]
     pub fn accesses(&self) -> u64 {

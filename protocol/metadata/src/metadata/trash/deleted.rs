@@ -3,12 +3,11 @@
 use core::time::Duration;
 
 use protocol_base::WallTime;
-use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::limits::{CLOCK_TICK_MS, LIST_ROWS_MAX};
 
 use super::rows::{self, BucketTrash};
 use super::scan::{Page, Scope, scan};
 use crate::metadata::apply::ApplyError;
-use crate::metadata::clock::CLOCK_TICK_MAX_MS;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::{self, Expiration, LifecycleRule, Versioning};
 use crate::metadata::source::{Source, SourceError};
@@ -139,8 +138,7 @@ fn until_purge(
     };
     // The stored cluster time lags by up to one tick. The wall clock tells by how much.
     let age_ms = wall.as_unix_millis().saturating_sub(marker.modified.as_unix_millis());
-    let now =
-        deleted.after_millis(age_ms).clamp(clock.now, clock.now.after_millis(CLOCK_TICK_MAX_MS));
+    let now = deleted.after_millis(age_ms).clamp(clock.now, clock.now.after_millis(CLOCK_TICK_MS));
     Ok(Some(deadline.since(now)))
 }
 
