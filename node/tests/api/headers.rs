@@ -78,7 +78,7 @@ async fn a_body_with_another_cid_changes_nothing() {
     let daemon = Daemon::start(&[]).await;
     let long = "x".repeat(3 << 20);
     for content in ["hello", &long] {
-        let cid = daemon.put("box/source", content).await;
+        let cid = daemon.put(&format!("box/{}", content.len()), content).await;
         let put = format!("PUT /api/v1/objects/box/f?cid={cid}");
         daemon.admin(&put).body(content.to_owned()).expect(201).await;
         for route in [put, format!("POST /api/v1/content?cid={cid}")] {
