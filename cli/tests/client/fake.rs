@@ -63,7 +63,10 @@ pub(crate) const SILENT: u16 = 1;
 /// A recorded request.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecordedRequest {
+    /// The method and target, without the parameter in `cid`.
     pub(crate) line: String,
+    /// The CID that an upload expects its body to have.
+    pub(crate) cid: Option<String>,
     pub(crate) headers: BTreeMap<String, String>,
     pub(crate) body: String,
 }
@@ -148,8 +151,11 @@ impl FakePeer {
             }
             let mut words = line.split_whitespace().map(str::to_owned);
             let (method, path) = (words.next()?, words.next()?);
-            let mut recorded =
-                RecordedRequest { line: format!("{method} {path}"), ..RecordedRequest::default() };
+            let split = path.split_once("?cid=").or_else(|| path.split_once("&cid="));
+            let (target, cid) = split.filter(|(_, cid)| !cid.contains('&')).unzip();
+            let line = format!("{method} {}", target.unwrap_or(&path));
+            let cid = cid.map(str::to_owned);
+            let mut recorded = RecordedRequest { line, cid, ..RecordedRequest::default() };
             self.state.lock().unwrap().requests.push(recorded.line.clone());
             let mut length = Some(0);
             loop {
