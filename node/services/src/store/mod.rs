@@ -33,7 +33,6 @@ mod disks_test;
 #[cfg(test)]
 mod encryption_test;
 mod error;
-mod extent;
 mod fragments;
 mod gaps;
 mod garbage;

@@ -2,7 +2,6 @@
 
 mod conversion;
 mod direct;
-mod disk_order;
 mod healing;
 mod reads;
 mod repair;
