@@ -492,5 +492,8 @@ pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
     let settings = repair::ScrubSettings::default();
     let (now, wall) = (protocol_base::Instant::ZERO, WallTime::default());
     let current = repair::ScrubSchedule::resume(now, wall, settings, &[]).checkpoint(now);
-    vec![protocol::repair::Scrub::new(now, settings).encode().to_vec(), current.unwrap().to_vec()]
+    let mut released = protocol::repair::Scrub::new(now, settings);
+    let later = now.after(Duration::from_secs(1));
+    released.read(later, Cid::of(Codec::Raw, b"block"), 5, true, 10);
+    vec![released.encode().to_vec(), current.unwrap().to_vec()]
 }
