@@ -21,10 +21,10 @@ use super::meta::baseline;
 use super::relevance::{self, RelevanceArgs};
 use super::scratch::Scratch;
 use super::{
-    backup, cache, car, catalogs, compare, compress, contents, encrypt, erasure, export, folders,
-    growth, idle, links, meta, mirror, moves, multipart, paired, parsers, permissions, policy,
-    raft_commands, repair, repair_rate, search, seeks, slow, spread, stuck_disk, survival,
-    sync_watch, throughput, wan, webdav, witness, zip,
+    backup, cache, car, catalogs, compare, compress, contents, disk_sleep, encrypt, erasure,
+    export, folders, growth, idle, links, meta, mirror, moves, multipart, paired, parsers,
+    permissions, policy, raft_commands, repair, repair_rate, search, seeks, slow, spread,
+    stuck_disk, survival, sync_watch, throughput, wan, webdav, witness, zip,
 };
 use crate::harness::{cables, use_daemon};
 
@@ -195,6 +195,8 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
         let measured = seeks::run(&scratch, args.size.unwrap_or(seeks::SIZE_DEFAULT)).await?;
         let tables: Vec<_> = measured.iter().map(seeks::Seeks::table).collect();
         output.add("seeks", &measured, &tables)?;
+        let sleep = disk_sleep::run(&scratch, args.idle.periods()).await?;
+        output.add("disk_sleep", &sleep, &[sleep.table()])?;
     }
     if wants(Bench::Erasure) {
         let size = args.size.unwrap_or(erasure::SIZE_DEFAULT);

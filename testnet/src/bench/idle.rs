@@ -1,5 +1,4 @@
-//! CPU time and disk reads of a small and a large idle cluster, measured over the same window. A third cluster
-//! shows how long disks can sleep.
+//! CPU time and disk reads of a small and a large idle cluster, measured over the same window.
 
 use std::time::Duration;
 
@@ -9,7 +8,6 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
 use super::dataset;
-use super::idle_sleep::{self, Sleep};
 use super::report::Table;
 use super::scratch::Scratch;
 use crate::chaos::wait::pause;
@@ -41,9 +39,16 @@ pub(super) struct IdleArgs {
     /// Pause between loading and measuring. The default includes the anti-entropy round that reads the new objects.
     #[arg(long, value_name = "SECONDS", default_value_t = 660)]
     idle_settle: u32,
-    /// Length of the idle measurement.
+    /// Length of the idle measurement, also in the seeks benchmark.
     #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = clap::value_parser!(u32).range(1..))]
     idle_window: u32,
+}
+
+impl IdleArgs {
+    /// Returns the pause before the measurement, and its length.
+    pub(super) fn periods(self) -> [Duration; 2] {
+        [self.idle_settle, self.idle_window].map(|seconds| Duration::from_secs(seconds.into()))
+    }
 }
 
 /// Counters summed over a cluster's daemons.
@@ -118,7 +123,6 @@ pub(super) struct Idle {
     large_objects: u32,
     small: Cost,
     large: Cost,
-    sleep: Sleep,
 }
 
 impl Idle {
@@ -138,7 +142,7 @@ impl Idle {
             ]);
         }
         table.remark("reads by system calls include page cache hits");
-        vec![table, self.sleep.table()]
+        vec![table]
     }
 }
 
@@ -147,7 +151,7 @@ pub(super) async fn run(scratch: &Scratch, args: IdleArgs) -> anyhow::Result<Idl
     let small = Testnet::up(&scratch.path().join("idle-small"), &options).await?;
     let measured = async {
         let large = Testnet::up(&scratch.path().join("idle-large"), &options).await?;
-        let measured = measure(scratch, &small, &large, args).await;
+        let measured = measure(&small, &large, args).await;
         large.down()?;
         measured
     };
@@ -156,34 +160,23 @@ pub(super) async fn run(scratch: &Scratch, args: IdleArgs) -> anyhow::Result<Idl
     measured
 }
 
-async fn measure(
-    scratch: &Scratch,
-    small: &Testnet,
-    large: &Testnet,
-    args: IdleArgs,
-) -> anyhow::Result<Idle> {
+async fn measure(small: &Testnet, large: &Testnet, args: IdleArgs) -> anyhow::Result<Idle> {
     let http = Http::new()?;
     // The large cluster goes first, so that its compactions have longer to finish.
     load(&http, large, args.idle_large).await?;
     load(&http, small, args.idle_small).await?;
-    let [settle, window] =
-        [args.idle_settle, args.idle_window].map(|it| Duration::from_secs(it.into()));
+    let [settle, window] = args.periods();
+    pause(settle).await;
     let sample = async || tokio::try_join!(Cost::of(&http, small), Cost::of(&http, large));
-    let costs = async {
-        pause(settle).await;
-        let before = sample().await?;
-        pause(window).await;
-        anyhow::Ok((before, sample().await?))
-    };
-    let (costs, sleep) = tokio::join!(costs, Box::pin(idle_sleep::run(scratch, settle, window)));
-    let (before, after) = costs?;
+    let before = sample().await?;
+    pause(window).await;
+    let after = sample().await?;
     Ok(Idle {
         window_s: args.idle_window,
         small_objects: args.idle_small,
         large_objects: args.idle_large,
         small: after.0.since(before.0),
         large: after.1.since(before.1),
-        sleep: sleep?,
     })
 }
 

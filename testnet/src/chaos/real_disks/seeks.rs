@@ -1,4 +1,4 @@
-//! Scrubs, replaces, reads and compacts peers whose blocks are on modelled hard disks, for `testnet bench seeks`.
+//! Scrubs, replaces, reads, compacts and idles peers whose blocks are on modelled hard disks, for `testnet bench seeks`.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -88,15 +88,35 @@ pub(crate) async fn measure(
     size: u64,
     (class, needed): (&str, u64),
 ) -> anyhow::Result<Vec<Activity>> {
-    let pool = Pool::create(tempfile::tempdir_in(dir)?, DISK_BYTES)?;
-    let (http, folder) = (Http::new()?, tempfile::tempdir_in(dir)?);
-    let mut site = Site { http, machines: Vec::new(), files: Vec::new(), needed, folder, pool };
+    let mut site = Site::new(dir, needed)?;
     let measured = Box::pin(site.run(size, class)).await;
-    measured.with_context(|| site.machines.iter().map(|it| it.peer.log()).collect::<String>())
+    measured.with_context(|| site.logs())
+}
+
+/// Stores two files and waits for `settle`. Returns in how many of the next `window_s` seconds the busiest disk
+/// received a request.
+pub(crate) async fn count_busy_seconds(
+    dir: &Path,
+    settle: Duration,
+    window_s: u64,
+) -> anyhow::Result<u64> {
+    let mut site = Site::new(dir, 1)?;
+    let measured = Box::pin(site.idle(settle, window_s)).await;
+    measured.with_context(|| site.logs())
 }
 
 impl Site {
-    async fn run(&mut self, size: u64, class: &str) -> anyhow::Result<Vec<Activity>> {
+    fn new(dir: &Path, needed: u64) -> anyhow::Result<Self> {
+        let pool = Pool::create(tempfile::tempdir_in(dir)?, DISK_BYTES)?;
+        let (http, folder) = (Http::new()?, tempfile::tempdir_in(dir)?);
+        Ok(Self { http, machines: Vec::new(), files: Vec::new(), needed, folder, pool })
+    }
+
+    fn logs(&self) -> String {
+        self.machines.iter().map(|machine| machine.peer.log()).collect()
+    }
+
+    async fn start(&mut self) -> anyhow::Result<()> {
         for _ in 0..PEERS {
             self.add_machine().await?;
         }
@@ -109,6 +129,28 @@ impl Site {
             };
             eventually(sees_all).await?;
         }
+        Ok(())
+    }
+
+    async fn idle(&mut self, settle: Duration, window_s: u64) -> anyhow::Result<u64> {
+        self.start().await?;
+        self.upload(0, "replicated").await?;
+        pause(settle).await;
+        for machine in &self.machines {
+            machine.cable.take_work();
+        }
+        let mut busy_s = [0; PEERS];
+        for _ in 0..window_s {
+            pause(Duration::from_secs(1)).await;
+            for (busy_s, machine) in busy_s.iter_mut().zip(&self.machines) {
+                *busy_s += u64::from(machine.cable.take_work().seconds > 0.0);
+            }
+        }
+        Ok(busy_s.into_iter().max().unwrap_or(0))
+    }
+
+    async fn run(&mut self, size: u64, class: &str) -> anyhow::Result<Vec<Activity>> {
+        self.start().await?;
         let mut activities = vec![self.read_plain_file().await?];
         self.upload(size, class).await?;
         activities.push(self.scrub().await?);
