@@ -237,6 +237,13 @@ pub fn check_repair_status(input: &[u8]) -> bool {
     true
 }
 
+pub fn check_extent(input: &[u8]) -> bool {
+    let Ok(extent) = repair::Extent::decode(input) else { return false };
+    let again = extent.encode().expect("it was within the bound");
+    assert_eq!(repair::Extent::decode(&again), Ok(extent));
+    true
+}
+
 pub fn check_join_request(input: &[u8]) -> bool {
     let Ok(request) = JoinRequest::decode(input) else { return false };
     assert_eq!(JoinRequest::decode(&request.encode()), Ok(request));

@@ -49,6 +49,7 @@ impl<E: Env> Subsystems<E> {
             recovery: Arc::default(),
             conversion_space: Default::default(),
             census: Default::default(),
+            pulls: Default::default(),
             verification: Verification::default(),
             holds_single_copies: Arc::clone(&holds_single_copies),
             full: Arc::default(),

@@ -15,7 +15,9 @@ use protocol_base::fault_injection::Bugs;
 use protocol_base::{Instant, PeerId};
 use protocol_blocks::repair::ClientLatency;
 
-use super::{Census, ConversionSpace, GcMetrics, RecoveryGate, ScanMetrics, Verification};
+use super::{
+    Census, ConversionSpace, GcMetrics, PullState, RecoveryGate, ScanMetrics, Verification,
+};
 use crate::cluster::ClusterContext;
 use crate::objects::ObjectContext;
 
@@ -40,6 +42,7 @@ pub(crate) struct RepairContext<E: Env> {
     pub(crate) conversion_space: ConversionSpace,
     pub(crate) verification: Verification,
     pub(crate) census: Census,
+    pub(crate) pulls: PullState,
     /// Whether the metadata marks this peer as holding the only copy of a degraded write.
     pub(crate) holds_single_copies: Arc<AtomicBool>,
     /// Peers that reported a full disk, and when each report expires.

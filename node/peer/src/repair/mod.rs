@@ -35,7 +35,7 @@ pub(crate) use convert::{ConversionSpace, conversion_shortage, run_conversions};
 pub(crate) use drain::drain;
 pub(crate) use fsck::{fsck, unreadable_roots};
 pub(crate) use gc::{GcMetrics, run_gc};
-pub(crate) use jobs::{follow_peers, read_block, run_executor, run_queue};
+pub(crate) use jobs::{PullState, follow_peers, read_block, run_executor, run_queue};
 pub(crate) use loss_search::search_for_losses;
 pub(crate) use lost::track_lost_content;
 pub(crate) use recovered::{RecoveryGate, restore_after_recovery};

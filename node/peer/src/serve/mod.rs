@@ -154,6 +154,11 @@ impl<E: Env> Handler for PeerHandler<E> {
             request @ (PeerRequest::FollowReports | PeerRequest::ImportDetails { .. }) => {
                 Ok(Reply::Inventory { body: self.joined()?.follows.serve(&request)? })
             }
+            PeerRequest::Extent { key } => {
+                let body = store.extent_of(key).await?.encode();
+                let body = body.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
+                Ok(Reply::Inventory { body })
+            }
             PeerRequest::DistributeFragments { key, owner, block } => {
                 Box::pin(distribute_fragments(&self.joined()?.objects, key, owner, block)).await
             }
@@ -171,6 +176,7 @@ fn not_held(cid: Cid) -> Fault {
 #[cfg(test)]
 mod tests {
     use protocol_base::wire::{PeerRequest, Request};
+    use protocol_base::{Cid, Codec};
     use protocol_blocks::repair::InventoryRequest;
     use protocol_blocks::work::Message;
     use protocol_federation::text::TextCall;
@@ -179,6 +185,7 @@ mod tests {
     fn requests_keep_their_wire_form_and_collide_with_no_other_message() {
         let text = TextCall::Tools.encode().unwrap();
         assert!(Message::decode(&text).is_err());
+        let key = Cid::from_digest(Codec::Raw, [7; 32]);
         for (request, body) in [
             (PeerRequest::Stats, vec![1, 128]),
             (PeerRequest::ConversionSpace, vec![1, 129]),
@@ -186,6 +193,7 @@ mod tests {
             (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
             (PeerRequest::FollowReports, vec![1, 132]),
             (PeerRequest::ImportDetails { id: 2 }, vec![1, 133, 0, 0, 0, 0, 0, 0, 0, 2]),
+            (PeerRequest::Extent { key }, [&[1, 134][..], &[7; 32], &[key.form_byte()]].concat()),
         ] {
             assert!(InventoryRequest::decode(&body).is_err());
             let wire = Request::Inventory { body: body.into() };

@@ -1,16 +1,20 @@
-//! Reads and writes batches of small blocks for repair.
+//! Reads and writes batches of blocks for repair.
 //!
-//! A block that cannot be handled yields `None` and does not affect the others. The caller retries
+//! A small block that cannot be handled yields `None` and does not affect the others. The caller retries
 //! it with [`Store::get`] or [`Store::put`], which report the reason and mark corruption.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use node_runtime::env::{Disk, Env, Map};
 use protocol_base::Cid;
 use protocol_base::index::{BlockLocation, block_key, small_checksum};
-use protocol_base::limits::REPAIR_BATCH_BYTES_MAX;
+use protocol_base::limits::{BLOCK_BYTES_MAX, REPAIR_BATCH_BYTES_MAX, STORE_QUEUE_BYTES_MAX};
 use protocol_base::wire::{BlockOutcome, OwnedBlock};
+use tokio::sync::oneshot;
 
+use super::command::{Command, Put};
 use super::error::StoreError;
 use super::handle::Store;
 
@@ -67,6 +71,48 @@ impl<E: Env> Store<E> {
             });
         }
         join_all(puts).await
+    }
+
+    /// Like [`Self::put_verified`] for each of a few dozen blocks. They reach the writer together, so they are stored
+    /// in this order and share a sync.
+    ///
+    /// # Errors
+    /// [`StoreError::TooLarge`] if a block or their sum is too large, or [`StoreError::Stopped`].
+    #[doc(hidden)]
+    pub async fn put_in_order(
+        &self,
+        blocks: Vec<OwnedBlock>,
+    ) -> Result<Vec<Result<BlockOutcome, StoreError>>, StoreError> {
+        self.shared.check()?;
+        let total: usize = blocks.iter().map(|block| block.bytes.len()).sum();
+        let fits = blocks.iter().all(|block| block.bytes.len() <= BLOCK_BYTES_MAX as usize);
+        let size = u32::try_from(total).ok().filter(|it| fits && *it <= STORE_QUEUE_BYTES_MAX);
+        let size = size.ok_or(StoreError::TooLarge { bytes: total as u64 })?;
+        let room = Arc::clone(&self.room).acquire_many_owned(size).await;
+        let mut rest = room.map_err(|_| StoreError::Stopped)?;
+        let (mut puts, mut responses) = (Vec::new(), Vec::new());
+        for OwnedBlock { cid, owner, bytes } in blocks {
+            let room = rest.split(bytes.len()).ok_or(StoreError::Stopped)?;
+            let payload = self.pack(cid, bytes.clone()).await;
+            let (reply, response) = oneshot::channel();
+            puts.push(Put {
+                cid,
+                bytes,
+                payload,
+                owner,
+                root: false,
+                is_verified: true,
+                reply,
+                room,
+            });
+            responses.push(response);
+        }
+        let slots = self.commands.reserve_many(puts.len()).await;
+        for (slot, put) in slots.map_err(|_| StoreError::Stopped)?.zip(puts) {
+            slot.send(Command::Put(put));
+        }
+        let responses = join_all(responses).await.into_iter();
+        Ok(responses.map(|response| response.unwrap_or(Err(StoreError::Stopped))).collect())
     }
 }
 

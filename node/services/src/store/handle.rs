@@ -116,7 +116,7 @@ pub struct Store<E: Env> {
     pub(super) shared: Opaque<Shared<E>>,
     pub(super) commands: mpsc::Sender<Command>,
     /// Limits the block bytes in the writer's queue.
-    room: Arc<Semaphore>,
+    pub(super) room: Arc<Semaphore>,
 }
 
 impl<E: Env> Clone for Store<E> {

@@ -33,6 +33,7 @@ mod disks_test;
 #[cfg(test)]
 mod encryption_test;
 mod error;
+mod extent;
 mod fragments;
 mod gaps;
 mod garbage;

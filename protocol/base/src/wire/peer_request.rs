@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::Request;
-use crate::{Cid, OwnerId};
+use crate::{Cid, OwnerId, index};
 
 const INVENTORY_FORMAT: u8 = 1;
 const STATS: u8 = 128;
@@ -15,6 +15,7 @@ const OFFLINE_PEER: u8 = 130;
 const TEXT: u8 = 131;
 const FOLLOW_REPORTS: u8 = 132;
 const IMPORT_DETAILS: u8 = 133;
+const EXTENT: u8 = 134;
 
 /// A decoded request. The facade does not export this enum, so it can grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub enum PeerRequest {
     FollowReports,
     /// Asks the origin of an import job what to fetch and commit.
     ImportDetails { id: u64 },
+    /// Asks for the blocks that are stored next to a block or a fragment.
+    Extent { key: Cid },
     /// Gives a whole block to the holder of a fragment, which stores the fragments on all holders.
     DistributeFragments { key: Cid, owner: OwnerId, block: Bytes },
     /// Adds an owner's reference to a fragment, and asks for the length of the whole block.
@@ -53,6 +56,9 @@ impl PeerRequest {
                 [INVENTORY_FORMAT, IMPORT_DETAILS, a, b, c, d, e, f, g, h] => {
                     Self::ImportDetails { id: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
                 }
+                [INVENTORY_FORMAT, EXTENT, ..] => index::block_in(&body)
+                    .filter(|key| index::block_key(key) == body[2..])
+                    .map_or(Self::Basic(Request::Inventory { body }), |key| Self::Extent { key }),
                 _ => Self::Basic(Request::Inventory { body }),
             },
             // No fragment is referenced as a root, so that flag marks the next two requests.
@@ -79,6 +85,10 @@ impl PeerRequest {
             Self::FollowReports => inventory(FOLLOW_REPORTS),
             Self::ImportDetails { id } => {
                 let body = [&[INVENTORY_FORMAT, IMPORT_DETAILS][..], &id.to_be_bytes()].concat();
+                Request::Inventory { body: body.into() }
+            }
+            Self::Extent { key } => {
+                let body = [&[INVENTORY_FORMAT, EXTENT][..], &index::block_key(&key)].concat();
                 Request::Inventory { body: body.into() }
             }
             Self::DistributeFragments { key, owner, block } => {

@@ -14,6 +14,7 @@
 //! - [`Findings`] combines the results from all replicas into repairs, and a [`Plan`] prioritises
 //!   them.
 //! - Each repair becomes a [`Restore`] job in the work queue, throttled by a [`Budget`].
+//! - The target of a large block also fetches what it lacks of that block's [`Extent`].
 //!
 //! [`may_drop`] decides when a surplus partition can be deleted, and [`ScrubSchedule`] schedules the
 //! verification of stored blocks. The metadata decides which block owners are dead. See
@@ -23,6 +24,7 @@ mod absence;
 mod budget;
 mod comparison;
 mod desired;
+mod extent;
 mod findings;
 mod foreground;
 mod message;
@@ -44,6 +46,7 @@ pub use absence::Absences;
 pub use budget::{Budget, BudgetSettings};
 pub use comparison::{Comparison, ResponseAction, Step, View, answer, check, differing};
 pub use desired::{Absence, ReplicaAssignment, Scope};
+pub use extent::{EXTENT_BLOCKS_MAX, EXTENT_BYTES, Extent, ExtentBlock};
 pub use findings::{Findings, Repair};
 pub use foreground::{ClientLatency, Tally, square_of};
 pub use message::{InventoryRequest, InventoryResponse, Page, RepairFormatError};

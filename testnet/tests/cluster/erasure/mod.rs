@@ -2,6 +2,7 @@
 
 mod conversion;
 mod direct;
+mod disk_order;
 mod healing;
 mod reads;
 mod repair;

@@ -157,6 +157,7 @@ impl<E: Env> InventoryTask<E> {
         age: SummaryAge,
     ) -> Result<InventorySnapshot, Fault> {
         let assignment = self.assignment(scope).await?;
+        self.context.pulls.set_assignment(self.class, &assignment);
         let summary = self.summary(age).await?;
         let own = self.context.peers.view().own();
         Ok(InventorySnapshot {

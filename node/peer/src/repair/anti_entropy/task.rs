@@ -30,6 +30,7 @@ use super::round::{RoundParams, RoundReport, round};
 use super::server::ResponseGate;
 use super::{HealInbox, HealMetrics, HealSettings, server, single_copies};
 use crate::repair::RepairContext;
+use crate::repair::jobs::reserve_for_target;
 
 /// How often peer liveness is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -356,6 +357,7 @@ impl<E: Env> AntiEntropyTask<E> {
             if !view.is_same_zone(view.own(), restore.target) {
                 spec.holder = crate::objects::source_in_zone(&view, &row.cid, &restore);
             }
+            reserve_for_target(&mut spec);
             let work = self.context.work.clone();
             let job: BoxFuture<'static, _> =
                 Box::pin(async move { (id, work.submit_and_wait(spec).await) });
@@ -386,12 +388,17 @@ impl<E: Env> AntiEntropyTask<E> {
     fn status(&self) -> RepairStatus {
         let is_open = self.is_cut || self.next.is_due() || !self.rounds.is_empty();
         let now = self.context.env.now();
-        let status = status_without(
+        let mut status = status_without(
             &self.plan,
             &self.uncommitted,
             self.meter.bytes_per_second(now),
             is_open || self.needs_verification,
         );
+        // A plan that holds only part of the missing blocks does not count the neighbours that are copied with them.
+        if self.is_cut {
+            let pulled = self.context.pulls.bytes_per_second(self.eviction.inventory.class(), now);
+            status.rate_bytes_per_s = status.rate_bytes_per_s.max(pulled);
+        }
         RepairStatus { peers_away: self.tracker.scope().absent.len() as u64, ..status }
     }
 }

@@ -19,7 +19,7 @@ use protocol_blocks::work::{JobKind, JobSpec};
 use tracing::warn;
 
 use crate::objects::replica::unexpected_reply;
-use crate::repair::jobs::restore;
+use crate::repair::jobs::{reserve_for_target, restore};
 use crate::repair::recovered;
 use crate::repair::{RepairContext, gc};
 
@@ -255,7 +255,9 @@ async fn claim<E: Env>(
         // If the local replica is corrupt, other holders supply the block.
         let sources = sources(context, &cid, length.is_some());
         let restore = Restore { owner, target: peer, sources };
-        restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), ASSUMED_COPIES)
+        let mut spec = restore.job(JobKind::Rebalance, cid, length.unwrap_or(0), ASSUMED_COPIES);
+        reserve_for_target(&mut spec);
+        spec
     };
     Ok(missing.into_iter().zip(lengths).map(job).collect())
 }

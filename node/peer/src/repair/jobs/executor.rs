@@ -3,6 +3,7 @@
 //! Background jobs wait for one shared I/O budget, because clients notice disk and network load
 //! whatever its cause. Among the waiting jobs, the most urgent runs first.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -20,14 +21,11 @@ use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::batch::restore_batch;
+use super::pull::{Puller, is_pulled};
 use super::restore::restore;
-use super::{BACKGROUND_SLOTS, IDLE_BACKGROUND_SLOTS};
+use super::{BACKGROUND_SLOTS, BLOCK_JOB_TIMEOUT, IDLE_BACKGROUND_SLOTS};
 use crate::objects::{ReplicaWrite, Root, block};
 use crate::repair::{HealMetrics, RepairContext, gc};
-
-/// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
-/// disk would hold the job forever, because the lease is renewed while this peer runs.
-const BLOCK_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How often client load is sampled.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -39,6 +37,9 @@ const FAST_BYTES_PER_POLL: u64 = 2 << 20;
 /// While a peer serves clients, a job that computes a fragment is charged this many times its bytes.
 /// It also hashes and codes its block, and a conversion is followed by compaction.
 const FRAGMENT_WEIGHT: u64 = 3;
+
+/// Bytes per step of a pull while this peer serves clients, whose writes wait for that of the step.
+const BUSY_STEP_BYTES: u64 = 4 << 20;
 
 /// Jobs left over from a batch that are retried concurrently.
 const RETRIES_MAX: usize = 16;
@@ -59,6 +60,8 @@ pub(crate) async fn run_executor<E: Env>(
         metrics,
         budget,
         waiting: Vec::new(),
+        pulls: VecDeque::new(),
+        puller: Some(Puller::default()),
         running,
         moved: 0,
         slots: BACKGROUND_SLOTS,
@@ -73,12 +76,11 @@ pub(crate) async fn run_executor<E: Env>(
         let wake = background.begin(now).map_or(next_poll, |at| at.min(next_poll));
         tokio::select! {
             biased; // settle finished jobs, then accept new ones, then the timer
-            Some((charged, moved)) = background.running.next(), if !background.running.is_empty() => {
-                background.budget.settle(env.now(), charged, moved);
-                background.moved += moved;
+            Some(finished) = background.running.next(), if !background.running.is_empty() => {
+                background.finish(env.now(), finished);
             }
             batch = tasks.recv() => match batch {
-                Some(batch) if batch.iter().all(|task| task.job.spec.kind.is_background()) => background.waiting.push(batch),
+                Some(batch) if batch.iter().all(|task| task.job.spec.kind.is_background()) => background.accept(batch),
                 Some(batch) => {
                     for task in batch {
                         let context = background.context.clone();
@@ -103,15 +105,46 @@ struct BackgroundJobs<E: Env> {
     budget: Budget,
     /// Batches waiting for budget, bounded by the queue's slots. A large block is a batch of one.
     waiting: Vec<Vec<Task>>,
-    /// Running batches. Each yields its estimated and actual bytes.
-    running: FuturesUnordered<BoxFuture<'static, (u64, u64)>>,
+    /// The jobs that join `waiting` after their pull. A pull in progress is for the first.
+    pulls: VecDeque<Task>,
+    /// `None` while a step of a pull runs.
+    puller: Option<Puller>,
+    running: FuturesUnordered<BoxFuture<'static, Finished>>,
     /// Bytes moved since the last poll.
     moved: u64,
     /// The number of background slots that the queue was last given.
     slots: usize,
 }
 
+/// The end of a batch or of a step of a pull.
+struct Finished {
+    /// The estimated bytes.
+    charged: u64,
+    moved: u64,
+    puller: Option<Puller>,
+}
+
 impl<E: Env> BackgroundJobs<E> {
+    fn accept(&mut self, batch: Vec<Task>) {
+        let own = self.context.peers.view().own();
+        match &batch[..] {
+            [task] if is_pulled(&self.context.store, own, &task.job.spec) => {
+                self.pulls.extend(batch)
+            }
+            _ => self.waiting.push(batch),
+        }
+    }
+
+    fn finish(&mut self, now: Instant, Finished { charged, moved, puller }: Finished) {
+        self.budget.settle(now, charged, moved);
+        self.moved += moved;
+        let Some(puller) = puller else { return };
+        if puller.is_done() {
+            self.waiting.extend(self.pulls.pop_front().map(|task| vec![task]));
+        }
+        self.puller = Some(puller);
+    }
+
     fn sample_load(&mut self, now: Instant) {
         self.budget.foreground(now, &self.context.foreground());
         let is_fast = std::mem::take(&mut self.moved) >= FAST_BYTES_PER_POLL;
@@ -127,24 +160,71 @@ impl<E: Env> BackgroundJobs<E> {
     fn begin(&mut self, now: Instant) -> Option<Instant> {
         loop {
             let priorities = self.waiting.iter().map(|batch| priority(batch));
-            let (priority, at) = priorities.zip(0usize..).min()?;
-            let batch = &self.waiting[at];
-            let is_urgent = priority == Priority::Urgent;
-            let yields = !is_urgent && !self.budget.is_peer_idle(now);
-            let codes = batch.iter().any(|task| coding(&task.job.spec).is_some());
-            let weight = if yields && codes { FRAGMENT_WEIGHT } else { 1 };
-            let costs = batch.iter().map(|task| cost(&task.job.spec, task.job.spec.bytes));
-            let bytes = weight * costs.sum::<u64>();
-            if let Err(later) = self.budget.start_batch(now, batch.len() as u64, bytes, is_urgent) {
+            let batch = priorities.zip(0usize..).min();
+            // A pull in progress inherits the priority of the jobs that wait for it.
+            let priorities = self.pulls.iter().map(|task| task.job.spec.priority);
+            let pull = priorities.zip(0usize..).min().filter(|_| self.puller.is_some());
+            let started = match (batch, pull) {
+                (Some((priority, at)), _) if pull.is_none_or(|(other, _)| priority <= other) => {
+                    self.begin_batch(now, at, priority == Priority::Urgent)
+                }
+                (_, Some((priority, at))) => self.begin_pull(now, at, priority == Priority::Urgent),
+                (_, None) => return None,
+            };
+            if let Err(later) = started {
                 return Some(later);
             }
-            let batch = self.waiting.remove(at);
-            let context = self.context.clone();
-            let metrics = self.metrics.clone();
-            self.running.push(Box::pin(async move {
-                (bytes, weight * run_batch(&context, &metrics, batch).await)
-            }));
         }
+    }
+
+    /// Returns how many times the bytes of a job are charged.
+    fn weight(&self, now: Instant, is_urgent: bool, codes: bool) -> u64 {
+        let yields = !is_urgent && !self.budget.is_peer_idle(now);
+        if yields && codes { FRAGMENT_WEIGHT } else { 1 }
+    }
+
+    /// Starts a waiting batch, or returns when the budget allows that.
+    fn begin_batch(&mut self, now: Instant, at: usize, is_urgent: bool) -> Result<(), Instant> {
+        let batch = &self.waiting[at];
+        let codes = batch.iter().any(|task| coding(&task.job.spec).is_some());
+        let weight = self.weight(now, is_urgent, codes);
+        let costs = batch.iter().map(|task| cost(&task.job.spec, task.job.spec.bytes));
+        let charged = weight * costs.sum::<u64>();
+        self.budget.start_batch(now, batch.len() as u64, charged, is_urgent)?;
+        let batch = self.waiting.remove(at);
+        let (context, metrics) = (self.context.clone(), self.metrics.clone());
+        self.running.push(Box::pin(async move {
+            let moved = weight * run_batch(&context, &metrics, batch).await;
+            Finished { charged, moved, puller: None }
+        }));
+        Ok(())
+    }
+
+    /// Like [`Self::begin_batch`] for the next step of the pull in progress, or else for a new pull.
+    fn begin_pull(&mut self, now: Instant, at: usize, is_urgent: bool) -> Result<(), Instant> {
+        let mut bytes_max = self.budget.bytes_per_second();
+        if !self.budget.is_peer_idle(now) {
+            bytes_max = bytes_max.min(BUSY_STEP_BYTES);
+        }
+        let (count, bytes) = self.puller.as_ref().map_or((0, 0), |it| it.next_step(bytes_max));
+        let weight = self.weight(now, is_urgent, coding(&self.pulls[0].job.spec).is_some());
+        let charged = weight * bytes;
+        self.budget.start_batch(now, count as u64, charged, is_urgent)?;
+        let mut puller = self.puller.take().unwrap_or_default();
+        let new = puller.is_done().then(|| {
+            self.pulls.swap(0, at);
+            self.pulls[0].job.spec.clone()
+        });
+        let (context, metrics) = (self.context.clone(), self.metrics.clone());
+        self.running.push(Box::pin(async move {
+            let mut moved = 0;
+            match new {
+                Some(spec) => puller.start(&context, &spec).await,
+                None => moved = weight * puller.step(&context, &metrics, bytes_max).await,
+            }
+            Finished { charged, moved, puller: Some(puller) }
+        }));
+        Ok(())
     }
 }
 

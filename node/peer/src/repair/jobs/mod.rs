@@ -1,11 +1,14 @@
 //! Connects the job queue to the rest of the peer: liveness, job affinity and execution.
 //!
 //! `executor` runs local and stolen jobs, `restore` writes one replica or fragment, `source` reads
-//! the block for it, and `batch` copies several small ones.
+//! the block for it, `batch` copies several small ones, and `pull` copies large ones in disk order.
 //! Scheduling decisions are in `protocol_blocks::work`.
 
 mod batch;
 mod executor;
+mod file_order;
+mod neighbours;
+mod pull;
 mod restore;
 mod source;
 
@@ -27,6 +30,8 @@ use super::RepairContext;
 use crate::objects::source_in_zone;
 
 pub(crate) use executor::run_executor;
+pub(crate) use pull::PullState;
+pub(super) use pull::reserve_for_target;
 pub(super) use restore::{RestoreOutcome, restore};
 pub(crate) use source::read_block;
 
@@ -37,6 +42,9 @@ const BACKGROUND_SLOTS: usize = 4;
 /// Concurrent background jobs on a fast peer without clients. Transfers then continue while the
 /// targets sync.
 const IDLE_BACKGROUND_SLOTS: usize = 8;
+/// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
+/// disk would hold the job forever, because the lease is renewed while this peer runs.
+const BLOCK_JOB_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often the feature level is checked until it allows batches.
 const LEVEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the queue's peer list is updated.
@@ -59,8 +67,15 @@ impl Default for WorkSettings {
 
 /// Runs the job queue. Without `steals`, it takes only those remote jobs that are addressed to it.
 pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, steals: bool) {
-    let peers = context.peers.clone();
-    let suitability: SuitabilityFn = Arc::new(move |peer, spec| affinity(&peers, peer, spec));
+    let (peers, store) = (context.peers.clone(), context.store.clone());
+    let suitability: SuitabilityFn = Arc::new(move |peer, spec| {
+        let own = peers.view().own();
+        if pull::is_pulled(&store, own, spec) {
+            Affinity::Not
+        } else {
+            affinity(&peers, peer, spec)
+        }
+    });
     let mut policy =
         Policy { slots: FOREGROUND_SLOTS, background_slots: BACKGROUND_SLOTS, ..Policy::default() };
     if !steals {

@@ -48,7 +48,9 @@ pub(crate) async fn restore<E: Env>(
         if replica::has(&context.objects, cid, *target, Class::Background).await? {
             return Ok((RestoreOutcome::Unwanted, 0));
         }
-    } else if !gc::dead_owners(context, vec![*owner]).await?.is_empty() {
+    } else if !gc::dead_owners(context, vec![*owner]).await?.is_empty()
+        || is_complete_here(context, cid, job).await?
+    {
         return Ok((RestoreOutcome::Unwanted, 0));
     } else {
         match copy().claim(*target).await {
@@ -101,6 +103,18 @@ pub(crate) async fn restore<E: Env>(
         Kind::Full,
         format!("peer {target} has no room for a replica of block {cid}; free space or add a peer"),
     ))
+}
+
+/// Returns whether this peer is the target, and has both the block and the reference, as it does after a pull.
+async fn is_complete_here<E: Env>(
+    context: &RepairContext<E>,
+    cid: Cid,
+    job: &Restore,
+) -> Result<bool, Fault> {
+    let own = context.peers.view().own();
+    Ok(job.target == own
+        && context.store.has(vec![cid]).await? == [true]
+        && context.store.referenced(vec![cid], vec![job.owner]).await? == [true])
 }
 
 /// Returns whether `upload` has written fragments directly and is not committed.
