@@ -138,6 +138,7 @@ const DECODERS: &[Decoder] = &[
         valid: values::alert_ledgers,
         check: values::check_alert_ledger,
     },
+    Decoder { name: "extent", valid: samples::extents, check: check_extent },
 ];
 
 /// Returns an input: random bytes, or a valid input with up to eight edits.

@@ -488,6 +488,12 @@ pub(super) fn settings() -> Vec<Vec<u8>> {
     texts(&["1.5 TiB", "500GB", "QmbFMke1KXqnYyBBWxB74N4c5SBnJMVAiMNRcGu6x1AwQH"])
 }
 
+pub(super) fn extents() -> Vec<Vec<u8>> {
+    let (cid, owner) = (Cid::of(Codec::Raw, b"x"), OwnerId::from_bytes([1; 16]));
+    let blocks = vec![repair::ExtentBlock { cid, owner, bytes: 1 << 20 }; 2];
+    vec![repair::Extent { blocks }.encode().unwrap().to_vec()]
+}
+
 pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
     let settings = repair::ScrubSettings::default();
     let (now, wall) = (protocol_base::Instant::ZERO, WallTime::default());
