@@ -110,6 +110,20 @@ impl Change<'_> {
         read(self.before) != read(self.after)
     }
 
+    /// A publication that ends with its folder's last file does not count.
+    fn changes_published_folders(&self, bucket: &BucketName) -> bool {
+        let [old, new] =
+            [self.before, self.after].map(|it| query::public_folders(&it.map, bucket).unwrap());
+        let has_files = |world: &World, folder: &str| {
+            names()
+                .filter(|name| name.bucket == *bucket && name.key.as_str().starts_with(folder))
+                .any(|name| world.versions(&name).first().is_some_and(|it| it.content.is_some()))
+        };
+        let is_vacated = |it: &str| has_files(self.before, it) && !has_files(self.after, it);
+        new.iter().any(|folder| !old.contains(folder))
+            || old.iter().any(|folder| !new.contains(folder) && !is_vacated(folder))
+    }
+
     fn check_permissions(&self) {
         let Self { before, actor, op, .. } = self;
         for name in names().filter(|name| self.changes(|world| versions(world, name))) {
@@ -130,16 +144,13 @@ impl Change<'_> {
                     query::grants_on(map, &name),
                     group_grants(map, &name),
                     query::is_bucket_public(map, &name),
-                    query::public_folders(map, &name),
                 );
                 let policy = (access_settings(map, &name), s3::query::website(map, &name));
                 let period = trash::own_period(map, &name);
                 (kept, period, s3, s3::query::bucket_tags(map, &name), access, policy)
             };
-            assert!(
-                !self.changes(settings) || self.has(&name, Access::Manage),
-                "{actor:?}: {op:?}"
-            );
+            let is_managed = self.changes(settings) || self.changes_published_folders(&name);
+            assert!(!is_managed || self.has(&name, Access::Manage), "{actor:?}: {op:?}");
         }
         let users = |world: &World| {
             let principals = USERS.map(|name| Principal::named(&world.map, &user(name)).unwrap());
