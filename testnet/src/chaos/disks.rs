@@ -14,7 +14,7 @@ use super::client::{shoal, shoald};
 use super::context::{Ctx, TestCluster};
 use super::dataset;
 use super::ext4::Ext4;
-use super::segments::records;
+use super::segments::{Record, records};
 use super::tmpfs::Tmpfs;
 use super::wait::eventually;
 use super::workload::{Clients, Workload};
@@ -107,7 +107,7 @@ async fn fail_and_fill(
     filling: &Tmpfs,
     dirs: &[PathBuf],
 ) -> anyhow::Result<BTreeSet<Cid>> {
-    let lost = blocks_on(&dirs[0])?;
+    let (lost, earlier) = (blocks_on(&dirs[0])?, records(&dirs[2])?);
     filling.fill(0)?;
     failing.fail()?;
     peer.upload_until(|states| states == [Failed, Full, Online]).await?;
@@ -119,7 +119,11 @@ async fn fail_and_fill(
     .await?;
     let (on_full, on_steady) = (records(&dirs[1])?, records(&dirs[2])?);
     let kept = || on_full.iter().chain(&on_steady);
-    let refilled: BTreeSet<Cid> = kept().filter(|(_, it)| it.is_copy()).map(|it| *it.0).collect();
+    // A block that is fetched with its neighbours looks like an upload's, so only an earlier record shows the copy.
+    let is_refilled = |(cid, record): &(&Cid, &Record)| {
+        record.is_copy() || lost.contains(cid) || earlier.get(cid).is_some_and(|it| it != *record)
+    };
+    let refilled: BTreeSet<Cid> = kept().filter(is_refilled).map(|it| *it.0).collect();
     let is_kept = |cid: &Cid| on_full.contains_key(cid) || on_steady.contains_key(cid);
     ensure!(lost.iter().all(is_kept), "a block of the failed disk was not refilled");
     ensure!(!refilled.is_empty(), "nothing was refilled");

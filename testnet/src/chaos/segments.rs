@@ -21,7 +21,7 @@ pub(super) enum Damage {
 }
 
 /// The location of a block in a segment file.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Record {
     path: PathBuf,
     offset: u64,
