@@ -153,7 +153,9 @@ impl Site {
         self.start().await?;
         let mut activities = vec![self.read_plain_file().await?];
         self.upload(size, class).await?;
-        activities.push(self.scrub().await?);
+        // Only the first pass checks each fragment against those of the other peers.
+        activities.push(self.scrub("first scrub").await?);
+        activities.push(self.scrub("later scrub").await?);
         activities.extend(self.replace().await?);
         activities.push(self.read("read after repair", PEERS - 1).await?);
         activities.push(self.read("read after upload", 0).await?);
@@ -234,7 +236,7 @@ impl Site {
         eventually_within(TIMEOUT, is_filled).await
     }
 
-    async fn scrub(&self) -> anyhow::Result<Activity> {
+    async fn scrub(&self, name: &'static str) -> anyhow::Result<Activity> {
         let machine = &self.machines[0];
         let url = machine.peer.url();
         let passes = async || {
@@ -250,7 +252,7 @@ impl Site {
             Ok(())
         };
         eventually_within(TIMEOUT, has_ended).await?;
-        Ok(Activity::reading("scrub", self.size() / self.needed, vec![machine.cable.take_work()]))
+        Ok(Activity::reading(name, self.size() / self.needed, vec![machine.cable.take_work()]))
     }
 
     /// Replaces the last machine with an empty one.
