@@ -20,6 +20,7 @@ SUITES = {
     "off-site": "clients.off_site",
     "two-way": "two_way.suite",
     "machines": "machines.suite",
+    "arm64": "machines.arm64",
     "oidc-leaver": "measure.oidc_leaver",
     "sync-speed": "measure.sync_speed",
     "text-recall": "measure.text_recall",
