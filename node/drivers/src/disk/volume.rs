@@ -7,7 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use node_runtime::env::{DiskError, Space, Volume};
@@ -46,14 +46,20 @@ pub(super) struct VolumeDir {
     marker: Option<(PathBuf, String)>,
     sharers: u64,
     presence: DevicePresence,
+    /// The marker file as it was when its contents were last right.
+    verified: Arc<Mutex<Option<FileStamp>>>,
 }
+
+/// The device, inode and length of a file, and the time of its last change.
+type FileStamp = (u64, u64, u64, i64, i64);
 
 impl VolumeDir {
     /// Returns a volume that shares the fate of the databases.
     pub(super) fn only(dir: PathBuf, health: Health) -> Self {
         let mut volume = Volume::default();
         volume.path = dir.parent().unwrap_or(&dir).display().to_string();
-        Self { volume, health, dir, marker: None, sharers: 1, presence: DevicePresence::default() }
+        let (presence, verified) = Default::default();
+        Self { volume, health, dir, marker: None, sharers: 1, presence, verified }
     }
 
     /// Returns a separate volume. It never creates the directory.
@@ -64,8 +70,8 @@ impl VolumeDir {
         if let Some(reason) = &volume.missing {
             health.fail(reason.clone());
         }
-        let presence = DevicePresence::default();
-        Self { volume, health, dir: segments_dir, marker: Some((marker, id)), sharers, presence }
+        let (marker, (presence, verified)) = (Some((marker, id)), Default::default());
+        Self { volume, health, dir: segments_dir, marker, sharers, presence, verified }
     }
 
     /// Runs `call` on one of this volume's pools.
@@ -161,9 +167,22 @@ impl VolumeDir {
         Some(format!("cannot write to {}: {error}", self.dir.display()))
     }
 
-    /// Like [`Self::check_marker`], from the page cache, so that an idle device can sleep.
+    /// Like [`Self::check_marker`], but reads the marker only if it has changed. Once the kernel had evicted its page,
+    /// a read would wake an idle device.
     fn check_mounted(&self) -> Result<(), DiskError> {
-        self.check_marker(|file| read_part(file, 0, MARKER_BYTES_MAX))
+        let Some((_, id)) = &self.marker else { return Ok(()) };
+        let verified = || self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stamp = None;
+        self.check_marker(|file| {
+            let it = file.metadata()?;
+            stamp = Some((it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec()));
+            if stamp == *verified() {
+                return Ok(id.clone().into());
+            }
+            read_part(file, 0, MARKER_BYTES_MAX)
+        })?;
+        *verified() = stamp;
+        Ok(())
     }
 
     pub(super) fn open(&self, name: String, create: bool) -> Result<File, DiskError> {
@@ -309,6 +328,18 @@ mod tests {
         disk.write(batch, Durability::Synced).await.unwrap();
         disk.metadata_space().await.unwrap();
         disk.close().await;
+    }
+
+    #[test]
+    fn a_marker_is_read_again_only_after_a_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut volume = VolumeDir::separate(&options(dir.path()));
+        volume.space().unwrap();
+        // A read would notice that the contents differ from this.
+        volume.marker = Some((dir.path().join("id"), "new".into()));
+        volume.space().unwrap();
+        fs::write(dir.path().join("id"), "other\n").unwrap();
+        assert!(matches!(volume.space(), Err(DiskError::Failed { .. })));
     }
 
     #[tokio::test(start_paused = true)]
