@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol_base::limits::{REQUESTS_IN_FLIGHT_MAX, REQUESTS_SERVED_MAX};
 use protocol_base::wire::{Class, Message, Notice, Reply, Request};
 use protocol_base::{Fault, Kind, PeerId};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tracing::debug;
 
 use super::latency::RequestLatency;
@@ -22,6 +22,9 @@ const REFUSALS_IN_FLIGHT_MAX: usize = 64;
 
 /// The retry delay in a `busy` response: an estimate of the time to serve a full queue.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+/// How long a background read waits for the one before it, whose disk may hang.
+const TURN_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Serves requests from other peers.
 pub trait Handler: Clone + Send + Sync + 'static {
@@ -105,6 +108,31 @@ impl Admission {
     }
 }
 
+/// Serves each peer's background reads one at a time, in the order of their arrival. Repair requests blocks in disk
+/// order, and concurrent tasks would shuffle them.
+#[derive(Default)]
+struct ReadOrder {
+    /// For each peer, the channel that closes when its last read ends.
+    last: BTreeMap<PeerId, oneshot::Receiver<()>>,
+}
+
+/// A request's place in the [`ReadOrder`]. Dropping it lets the next read begin.
+#[derive(Default)]
+struct Turn {
+    before: Option<oneshot::Receiver<()>>,
+    _own: Option<oneshot::Sender<()>>,
+}
+
+impl ReadOrder {
+    fn enter(&mut self, from: PeerId, class: Class, request: &Request) -> Turn {
+        if class != Class::Background || !matches!(request, Request::GetBlock { .. }) {
+            return Turn::default();
+        }
+        let (own, end) = oneshot::channel();
+        Turn { before: self.last.insert(from, end), _own: Some(own) }
+    }
+}
+
 /// Routes the frames of one class until the network stops. Responses go to their callers and gossip
 /// goes to `notices`. Each request runs `handler` in its own task, within per-peer and global
 /// limits.
@@ -120,6 +148,7 @@ pub async fn dispatch<E: Env>(
     notices: mpsc::Sender<(PeerId, Notice)>,
 ) {
     let mut admission = Admission::new(class);
+    let mut reads = ReadOrder::default();
     let refuse = |to, id, fault, slot: OwnedSemaphorePermit| {
         let sender = env.clone();
         env.spawn("rpc.refuse", async move {
@@ -141,9 +170,14 @@ pub async fn dispatch<E: Env>(
                         let env = env.clone();
                         let handler = handler.clone();
                         let served = foreground_counters(rpc.metrics(), class, &request);
+                        let mut turn = reads.enter(from, class, &request);
                         env.clone().spawn("rpc.serve", async move {
                             let started = env.now();
+                            if let Some(before) = turn.before.take() {
+                                env.within(TURN_TIMEOUT, before).await;
+                            }
                             let outcome = handler.handle(from, request).await;
+                            drop(turn);
                             let took = env.now().since(started);
                             if let Some(served) = served {
                                 served.note(took);
@@ -213,14 +247,28 @@ async fn respond<E: Env>(
 
 #[cfg(test)]
 mod tests {
-    use protocol_base::PeerId;
     use protocol_base::limits::{REQUESTS_IN_FLIGHT_MAX, REQUESTS_SERVED_MAX};
-    use protocol_base::wire::Class;
+    use protocol_base::wire::{Class, Request};
+    use protocol_base::{Cid, Codec, PeerId};
+    use tokio::sync::oneshot::error::TryRecvError;
 
-    use super::{Admission, Admitted, REFUSALS_IN_FLIGHT_MAX};
+    use super::{Admission, Admitted, REFUSALS_IN_FLIGHT_MAX, ReadOrder};
 
     fn peer(number: usize) -> PeerId {
         PeerId::from_public_key([u8::try_from(number).unwrap(); 32])
+    }
+
+    #[test]
+    fn only_the_background_reads_of_one_peer_wait_for_each_other() {
+        let read = Request::GetBlock { cid: Cid::of(Codec::Raw, b"block") };
+        let mut reads = ReadOrder::default();
+        let first = reads.enter(peer(1), Class::Background, &read);
+        assert!(reads.enter(peer(1), Class::Bulk, &read).before.is_none());
+        assert!(reads.enter(peer(2), Class::Background, &read).before.is_none());
+        let mut before = reads.enter(peer(1), Class::Background, &read).before.unwrap();
+        assert_eq!(before.try_recv(), Err(TryRecvError::Empty));
+        drop(first);
+        assert_eq!(before.try_recv(), Err(TryRecvError::Closed));
     }
 
     #[test]

@@ -91,6 +91,7 @@ impl<E: Env> Store<E> {
         let room = Arc::clone(&self.room).acquire_many_owned(size).await;
         let mut rest = room.map_err(|_| StoreError::Stopped)?;
         let (mut puts, mut responses) = (Vec::new(), Vec::new());
+        let count = blocks.len();
         for OwnedBlock { cid, owner, bytes } in blocks {
             let room = rest.split(bytes.len()).ok_or(StoreError::Stopped)?;
             let payload = self.pack(cid, bytes.clone()).await;
@@ -102,6 +103,7 @@ impl<E: Env> Store<E> {
                 owner,
                 root: false,
                 is_verified: true,
+                has_follower: puts.len() + 1 < count,
                 reply,
                 room,
             });

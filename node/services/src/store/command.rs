@@ -40,6 +40,8 @@ pub(super) struct Put {
     pub(super) root: bool,
     /// Whether this peer hashed `bytes` and they matched `cid`.
     pub(super) is_verified: bool,
+    /// Whether the next put was queued with this one, and should share its sync even if the group is full.
+    pub(super) has_follower: bool,
     pub(super) reply: ReplyTo<BlockOutcome>,
     pub(super) room: OwnedSemaphorePermit,
 }

@@ -240,7 +240,10 @@ impl<E: Env> Store<E> {
         let room = room.map_err(|_| StoreError::Stopped)?;
         let payload = self.pack(cid, bytes.clone()).await;
         self.call_writer(|reply| {
-            Command::Put(Put { cid, bytes, payload, owner, root, is_verified, reply, room })
+            let has_follower = false;
+            let put =
+                Put { cid, bytes, payload, owner, root, is_verified, has_follower, reply, room };
+            Command::Put(put)
         })
         .await
     }

@@ -165,11 +165,16 @@ impl<E: Env> Writer<E> {
         first: GroupWrite,
         queue: &mut mpsc::Receiver<Command>,
     ) -> Option<Command> {
-        let bytes_max = self.settings.segment_bytes.min(STORE_GROUP_BYTES_MAX.into());
+        let has_room = |group: &[GroupWrite], bytes: u64| {
+            let continues = matches!(group.last(), Some(GroupWrite::Put(put)) if put.has_follower);
+            group.len() < STORE_QUEUE_COMMANDS_MAX
+                && bytes < self.settings.segment_bytes
+                && (continues || bytes < STORE_GROUP_BYTES_MAX.into())
+        };
         let mut bytes = first.block_bytes();
         let mut group = vec![first];
         let mut next = None;
-        while group.len() < STORE_QUEUE_COMMANDS_MAX && bytes < bytes_max {
+        while has_room(&group, bytes) {
             let member = match queue.try_recv() {
                 Ok(Command::Put(put)) => GroupWrite::Put(put),
                 Ok(Command::Claim(claim)) => GroupWrite::Claim(claim),

@@ -31,6 +31,8 @@ const PEERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(1_800);
 /// Longer than the store takes to become idle.
 const QUIET_TIME: Duration = Duration::from_secs(3);
+/// Within this time of a mount, ext4 has read its bitmaps, which takes a seek for each 2 GiB.
+const MOUNT_TIME: Duration = Duration::from_secs(7);
 
 /// What the disks did during one activity.
 #[derive(Clone, Debug, Serialize)]
@@ -177,6 +179,7 @@ impl Site {
     async fn add_machine(&mut self) -> anyhow::Result<()> {
         let mut disk = self.pool.add_disk(FileSystem::Ext4, DISK_BYTES)?;
         let cable = disk.insert_cable().await?;
+        pause(MOUNT_TIME).await;
         let data_dir = self.folder.path().join(disk.path().file_name().context("no disk name")?);
         let mut machine = Machine { peer: Peer::new(data_dir)?, disk, cable };
         let mut entry = "--grace=1s".to_owned();
@@ -282,6 +285,7 @@ impl Site {
         machine.peer.kill().await?;
         machine.disk.unmount().await?;
         machine.disk.mount()?;
+        pause(MOUNT_TIME).await;
         machine.start(&self.http, &[]).await?;
         machine.work().await;
         Ok(())

@@ -19,7 +19,7 @@ use node_services::meta::Freshness;
 use node_services::store::Store;
 use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{
-    REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_GROUP_BYTES_MAX, UPLOAD_WINDOW_BYTES,
+    REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_QUEUE_BYTES_MAX, UPLOAD_WINDOW_BYTES,
 };
 use protocol_base::wire::{BlockOutcome, OwnedBlock};
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
@@ -41,8 +41,8 @@ const PULL_TIME_MAX: Duration = Duration::from_secs(30);
 /// from its place a block can be.
 const REORDER_BYTES: u64 = UPLOAD_WINDOW_BYTES as u64;
 
-/// Bytes per write, which shares one sync.
-const GROUP_BYTES: u64 = STORE_GROUP_BYTES_MAX as u64;
+/// Bytes per write, which shares one sync. A hard disk takes a quarter of the write's time for that sync.
+const GROUP_BYTES: u64 = STORE_QUEUE_BYTES_MAX as u64;
 
 /// Reserves a copy job for its target, if its block is large enough to be in a segment.
 pub(in crate::repair) fn reserve_for_target(spec: &mut JobSpec) {
@@ -120,10 +120,11 @@ impl Puller {
         if self.fetched_bytes() > REORDER_BYTES + GROUP_BYTES {
             return (count, read);
         }
+        let written_max = GROUP_BYTES + REORDER_BYTES.saturating_sub(self.fetched_bytes());
         for Neighbour { block, .. } in self.wanted.iter().take(REPAIR_BATCH_BLOCKS_MAX) {
             let more = bytes_read(&block.cid, block.bytes.into());
             written += u64::from(block.bytes);
-            if count > 0 && (read + more > bytes_max || written > GROUP_BYTES) {
+            if count > 0 && (read + more > bytes_max || written > written_max) {
                 break;
             }
             (count, read) = (count + 1, read + more);
@@ -134,12 +135,14 @@ impl Puller {
     /// Removes the blocks that the next step writes. Only the last can exceed `bytes_max`.
     fn next_group(&mut self, bytes_max: u64) -> Vec<OwnedBlock> {
         let kept = if self.wanted.is_empty() { 0 } else { REORDER_BYTES };
-        let due = self.fetched_bytes().saturating_sub(kept).min(bytes_max).min(GROUP_BYTES);
+        let due = self.fetched_bytes().saturating_sub(kept).min(bytes_max);
         let (mut group, mut bytes) = (Vec::new(), 0);
         while bytes < due
             && group.len() < REPAIR_BATCH_BLOCKS_MAX
-            && let Some((_, block)) = self.fetched.pop_first()
+            && let Some(next) = self.fetched.first_entry()
+            && bytes + next.get().bytes.len() as u64 <= GROUP_BYTES
         {
+            let block = next.remove();
             bytes += block.bytes.len() as u64;
             group.push(block);
         }
