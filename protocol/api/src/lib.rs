@@ -116,8 +116,8 @@ pub use object::{
 };
 pub use peer_details::{PeerDetails, PeerReport};
 pub use permissions::{
-    AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, Grants, OBJECT_HEADER, SetGrant,
-    VERSION_HEADER,
+    AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, Grants, MOUNT_HEADER, OBJECT_HEADER,
+    SetGrant, VERSION_HEADER,
 };
 pub use photos::{Photo, PhotoList, PhotoMonth, PhotoMonths};
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};

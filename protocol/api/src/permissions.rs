@@ -11,6 +11,9 @@ pub const OBJECT_HEADER: &str = "x-shoal-object";
 /// The header of a block or part upload that names the bucket for which the content is meant.
 pub const BUCKET_HEADER: &str = "x-shoal-bucket";
 
+/// The header that marks a change to an object as coming from a mounted folder, where it may be a step of an editor's save.
+pub const MOUNT_HEADER: &str = "x-shoal-mount";
+
 /// The header that carries an object's version.
 pub const VERSION_HEADER: &str = "x-shoal-version";
 

@@ -83,6 +83,13 @@ impl Caller {
         Self { principal: self.principal.with_context(context), token: self.token }
     }
 
+    /// Marks the caller's commands as possible steps of an editor's save.
+    pub(crate) fn on_drive(self) -> Self {
+        let mut context = RequestContext::clone(self.principal.context());
+        context.mark_from_drive();
+        self.with_context(Arc::new(context))
+    }
+
     /// Returns the id of the token, session or password.
     pub(crate) const fn credential_id(&self) -> u64 {
         self.token

@@ -8,7 +8,6 @@ use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, DavUrl, IfHeader};
 use protocol_base::{Kind, WallTime};
-use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{Op, Outcome, Source};
 
 use super::error::{DavError, Result};
@@ -137,9 +136,7 @@ impl Call {
         // MKCOL is left out, so that a new folder does not get the links of a deleted one.
         if ["PUT", "LOCK", "COPY", "MOVE", "DELETE"].contains(&method.as_str()) {
             let caller = &mut Arc::make_mut(&mut self.request).caller;
-            let mut context = RequestContext::clone(caller.principal.context());
-            context.mark_from_drive();
-            *caller = caller.clone().with_context(Arc::new(context));
+            *caller = caller.clone().on_drive();
         }
         Ok(self)
     }

@@ -1,4 +1,4 @@
-//! `/api/v1/locks`: exclusive locks, granted in FIFO order.
+//! `/api/v1/locks` and `/api/v1/file-locks`: exclusive locks, granted in FIFO order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,13 +6,16 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
-use node_peer::objects::{Acquire, acquire_lock, lock_name};
-use protocol_api::dav::is_lock_name;
+use node_peer::objects::{Acquire, acquire_lock, lock_name, propose};
+use node_services::meta::Freshness;
+use protocol_api::dav::{self, is_lock_name};
 use protocol_api::{self as api, LockAnswer, LockOp, LockState};
-use protocol_base::Fault;
-use protocol_metadata::metadata::{Access, Lock, LockName, Op, Outcome, Source, query};
+use protocol_base::{Cid, Codec, Fault};
+use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::{Access, Actor, Lock, LockName, Op, Outcome, Source, query};
 
-use super::{documents, limit_of, proposed};
+use super::objects::name_of;
+use super::{access, documents, limit_of, request_id};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
@@ -25,6 +28,9 @@ const TTL_DEFAULT: Duration = Duration::from_secs(30);
 const TTL_MIN: Duration = Duration::from_millis(500);
 /// The longest lease time, so that a crashed holder cannot block a lock forever.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// The same for a file's lock, which nothing else ends when its user loses the right to the file.
+const FILE_TTL_MAX: Duration = Duration::from_secs(300);
 
 /// How long one request may wait, because proxies time out longer ones. Repeating the request keeps
 /// the position in the queue.
@@ -43,37 +49,83 @@ pub(super) async fn change(
     headers: HeaderMap,
     Json(request): Json<api::LockRequest>,
 ) -> Result<(StatusCode, Json<LockAnswer>), Failure> {
-    let name = usable_name(&caller, &name)?;
-    let owner = lock_name(&request.owner)?;
+    let (name, owner) = (usable_name(&caller, &name)?, lock_name(&request.owner)?);
+    let claim = Claim { actor: caller.actor(), name, owner, ttl_max: TTL_MAX };
+    apply(&api, &caller, &headers, claim, &request).await
+}
+
+/// Acquires, renews or releases the advisory lock of a file.
+///
+/// Requires the right to write the file, which need not exist. The lock excludes only other such locks and WebDAV's.
+#[utoipa::path(post, path = "/api/v1/file-locks/{bucket}/{*key}", request_body = api::LockRequest,
+    responses((status = 200, body = LockAnswer), (status = 202, body = LockAnswer),
+        (status = 409, body = api::Problem)))]
+pub(super) async fn change_for_file(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path((bucket, key)): Path<(String, String)>,
+    headers: HeaderMap,
+    Json(request): Json<api::LockRequest>,
+) -> Result<(StatusCode, Json<LockAnswer>), Failure> {
+    let file = name_of(&bucket, &key)?;
+    let may_write = move |_: &dyn Source, rights: &Rights| {
+        access::check(rights, &Operation::on_object(Action::PutObject, &key))
+    };
+    access::in_bucket(&api, &caller, &file.bucket, Freshness::Latest, may_write).await?;
+    // The state machine knows no right to a single lock, so the peer proposes. The owner therefore includes the user.
+    let owner = format!("{} {}", caller.user().name, lock_name(&request.owner)?);
+    let owner = lock_name(&Cid::of(Codec::Raw, owner.as_bytes()).to_string())?;
+    let name = dav::lock_name(&file)?;
+    let claim = Claim { actor: Actor::System, name, owner, ttl_max: FILE_TTL_MAX };
+    apply(&api, &caller, &headers, claim, &request).await
+}
+
+/// Who asks for which lock.
+struct Claim {
+    actor: Actor,
+    name: LockName,
+    owner: LockName,
+    ttl_max: Duration,
+}
+
+async fn apply(
+    api: &Api,
+    caller: &Caller,
+    headers: &HeaderMap,
+    Claim { actor, name, owner, ttl_max }: Claim,
+    request: &api::LockRequest,
+) -> Result<(StatusCode, Json<LockAnswer>), Failure> {
     let ttl = request.ttl_ms.map_or(TTL_DEFAULT, Duration::from_millis);
-    if !(TTL_MIN..=TTL_MAX).contains(&ttl) {
+    if !(TTL_MIN..=ttl_max).contains(&ttl) {
         return Err(Failure::invalid(format!(
             "ttl_ms={} must be between {} and {}",
             ttl.as_millis(),
             TTL_MIN.as_millis(),
-            TTL_MAX.as_millis()
+            ttl_max.as_millis()
         )));
     }
     let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
     let outcome = match request.op {
         LockOp::Acquire => {
             let wait = request.wait_ms.map_or(Duration::ZERO, Duration::from_millis).min(WAIT_MAX);
-            let wanted = Acquire { actor: caller.actor(), name, owner, ttl, wait };
+            let wanted = Acquire { actor, name, owner, ttl, wait };
             acquire_lock(api.node.objects(), wanted).await?
         }
         LockOp::Renew => {
             let fence = request.fence.ok_or_else(|| {
                 Failure::invalid("renew requires fence, the fencing token of the grant")
             })?;
-            proposed(&api, &caller, &headers, Op::LockRenew { name, owner, fence, ttl_ms }).await?
+            let op = Op::LockRenew { name, owner, fence, ttl_ms };
+            propose(&caller.meta(api), request_id(api, headers)?, op, actor).await?
         }
-        LockOp::Release => match request.fence {
-            Some(fence) => {
-                proposed(&api, &caller, &headers, Op::LockRelease { name, owner, fence }).await?
-            }
-            // A waiter has no fencing token.
-            None => proposed(&api, &caller, &headers, Op::LockWithdraw { name, owner }).await?,
-        },
+        LockOp::Release => {
+            let op = match request.fence {
+                Some(fence) => Op::LockRelease { name, owner, fence },
+                // A waiter has no fencing token.
+                None => Op::LockWithdraw { name, owner },
+            };
+            propose(&caller.meta(api), request_id(api, headers)?, op, actor).await?
+        }
     };
     let mut response =
         LockAnswer { state: LockState::Granted, fence: None, expires_in_ms: None, position: None };

@@ -230,6 +230,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(exposure::show))
         .routes(routes!(locks::list))
         .routes(routes!(locks::show, locks::change))
+        .routes(routes!(locks::change_for_file))
         .routes(routes!(cluster::set, cluster::remove))
         .routes(routes!(cluster::drain))
         .routes(routes!(cluster::admin_token))

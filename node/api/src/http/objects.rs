@@ -9,7 +9,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use node_peer::objects::{
-    self, Change, Description, EditAt, edit_object, new_request, put_body, refer_with_base,
+    self, Change, Description, EditAt, edit_with_metadata, new_request, put_body, refer_with_base,
     within_quota,
 };
 use node_services::meta::Freshness;
@@ -50,6 +50,11 @@ pub(super) fn version_of(text: &str) -> Result<u64, Failure> {
     })
 }
 
+/// Applies the header of a mounted folder.
+fn mark_mount(caller: Caller, headers: &HeaderMap) -> Caller {
+    if headers.contains_key(api::MOUNT_HEADER) { caller.on_drive() } else { caller }
+}
+
 /// Collects the actor, request id and precondition of a write.
 fn change_of(
     api: &Api,
@@ -83,6 +88,7 @@ pub(super) async fn put(
 ) -> Result<Response, Failure> {
     // Wrap the body first, so that it is drained even if the request is rejected early.
     let pieces = body::pieces(api.node.env().clone(), body);
+    let caller = mark_mount(caller, &headers);
     let mut params = Params::new(query);
     let options = content::options(&mut params)?;
     let expected = params.parse("cid", "a CID")?;
@@ -111,7 +117,8 @@ pub(super) async fn put(
 /// Creates a new version that shares all unchanged blocks.
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
-        ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query)),
+        ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
+        ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
     responses((status = 200, body = api::ObjectSchema), (status = 412, body = api::Problem)))]
 pub(super) async fn patch(
     State(api): State<Arc<Api>>,
@@ -134,7 +141,9 @@ pub(super) async fn patch(
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
-    let written = edit_object(&caller.objects(&api), change, at, pieces, options).await;
+    let metadata = user_metadata::of_edit(&mut params)?;
+    let context = caller.objects(&api);
+    let written = edit_with_metadata(&context, change, at, metadata, pieces, options).await;
     let written =
         missing::check_bucket(&api, &caller, &name.bucket, written.map_err(Failure)).await?;
     object_at(&api, &caller, name, written, &Description::default(), true).await
@@ -206,6 +215,7 @@ pub(super) async fn delete(
     Query(query): Query<Vec<(String, String)>>,
     headers: HeaderMap,
 ) -> Result<Json<api::Deleted>, Failure> {
+    let caller = mark_mount(caller, &headers);
     let name = name_of(&bucket, &key)?;
     let mut params = Params::new(query);
     let version = params.take("version")?.map(|text| version_of(&text)).transpose()?;
@@ -246,6 +256,7 @@ pub(super) async fn act(
     headers: HeaderMap,
     Json(api::ObjectRequest { op, metadata }): Json<api::ObjectRequest>,
 ) -> Result<Response, Failure> {
+    let caller = mark_mount(caller, &headers);
     let name = name_of(&bucket, &key)?;
     let precondition = params::precondition(&headers)?;
     disclosure::check_precondition(&api, &caller, &name, &precondition).await?;

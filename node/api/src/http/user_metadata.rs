@@ -31,6 +31,11 @@ pub(super) async fn of_upload(
     Ok(UserMetadata::new(with_date(api, headers, stated).await?)?)
 }
 
+/// Takes the `metadata=NAME=VALUE` parameters of an edit.
+pub(super) fn of_edit(params: &mut Params) -> Result<UserMetadata, Failure> {
+    Ok(UserMetadata::new(params::pairs("metadata", params.take_all("metadata"))?)?)
+}
+
 /// Returns the command that also stores `metadata`, if there is any.
 pub(super) fn attach(op: Op, metadata: Option<BTreeMap<String, String>>) -> Result<Op, Failure> {
     let Some(metadata) = metadata.map(UserMetadata::new).transpose()? else { return Ok(op) };

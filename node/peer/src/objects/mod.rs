@@ -34,7 +34,7 @@ mod write;
 
 pub use context::ObjectContext;
 pub use download::{Download, block, download};
-pub use edit::{EditAt, edit_object};
+pub use edit::{EditAt, edit_object, edit_with_metadata};
 pub use locks::{Acquire, LockWaits, acquire as acquire_lock, lock_name};
 pub use metrics::ObjectMetrics;
 pub use multipart::{begin_upload, end_upload, put_block, refer, refer_with_base, upload_part};

@@ -118,7 +118,7 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST block-lookup" => vec![json!({ "cids": ["$root", "$leaf", "$pin"] })],
         "POST uploads/{id}/join" => vec![json!({ "parts": [{ "cid": "$root", "size": 1 }] })],
         "PATCH content/{cid}" => vec![json!({ "public": true })],
-        "POST locks/{name}" => ["acquire", "renew", "release"]
+        "POST locks/{name}" | "POST file-locks/{bucket}/{key}" => ["acquire", "renew", "release"]
             .map(|op| json!({ "op": op, "owner": "me", "fence": 1 }))
             .into(),
         "PUT grants/{bucket}/{user}" => vec![json!({ "access": "read" })],

@@ -259,6 +259,10 @@ fn native(row: &Row) -> Template {
             Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
         }
         "room" => Some(request.query("size=1")),
+        // A lease that ended during the test would look like a change by a denied request.
+        "file-locks" => Some(
+            send(row.operation).json(&json!({ "op": "acquire", "owner": "me", "ttl_ms": 300_000 })),
+        ),
         "indexing" => Some(request.query("bucket={searchable}").shows("\"indexed\":1")),
         "text-failures" if row.variant == "one file" => {
             Some(request.query("bucket={unreadable}&key={unreadable.key}").shows("damaged"))

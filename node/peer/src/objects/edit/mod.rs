@@ -18,6 +18,7 @@ use node_services::meta::Freshness;
 use protocol_base::dag::ByteRange;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::s3::UserMetadata;
 use protocol_metadata::metadata::{
     Content, ObjectName, Precondition, Refusal, RequestId, RequestParams, SettingRefusal, Source,
     SourceError, Tag, Written, check, s3,
@@ -72,13 +73,29 @@ pub async fn edit_object<E: Env>(
     source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
     options: UploadOptions,
 ) -> Result<Written, Fault> {
+    edit_with_metadata(context, change, at, UserMetadata::default(), source, options).await
+}
+
+/// Like [`edit_object`], and commits user metadata with the new version.
+pub async fn edit_with_metadata<E: Env>(
+    context: &ObjectContext<E>,
+    mut change: Change,
+    at: EditAt,
+    metadata: UserMetadata,
+    source: impl Stream<Item = Result<Bytes, Fault>> + Send + Unpin + 'static,
+    options: UploadOptions,
+) -> Result<Written, Fault> {
+    if !metadata.is_empty() {
+        let params = RequestParams::Metadata(&metadata);
+        change.request = request_of(change.request, &change.actor, &params)?;
+    }
     let attempts = attempts_of(&change, at)?;
     // Join the queue only after the body is stored, so that a slow client blocks no other.
     let mut guard = None;
     let mut body: Body = Box::pin(source);
     let mut previous: Option<LostRace> = None;
     let result = loop {
-        let lost = match attempt(context, &change, at, &attempts, body, options).await {
+        let lost = match attempt(context, &change, at, &metadata, &attempts, body, options).await {
             Ok(Attempt::Done(written)) => break Ok(written),
             Ok(Attempt::LostRace(lost)) => lost,
             Err(fault) => break Err(fault),
@@ -147,6 +164,7 @@ async fn attempt<E: Env>(
     context: &ObjectContext<E>,
     change: &Change,
     at: EditAt,
+    metadata: &UserMetadata,
     attempts: &[RequestId],
     body: Body,
     options: UploadOptions,
@@ -211,6 +229,7 @@ async fn attempt<E: Env>(
     let name = change.name.clone();
     let op =
         put_op(name.clone(), Precondition::is(Tag::Version(old.version)), description, &staged);
+    let op = op.with_metadata(metadata.clone());
     // `Staged::commit` would release the bytes that the next attempt is built from.
     let committed =
         submit(&context.meta, request, op, change.actor.clone()).await.and_then(written);

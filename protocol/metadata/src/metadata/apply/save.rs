@@ -5,7 +5,7 @@
 //! steps of the save left: a delete marker, an empty placeholder, or the same content. No removed
 //! version is therefore the last copy of any byte.
 //!
-//! A *drive* is a WebDAV mount.
+//! A *drive* is a WebDAV drive or a mounted folder.
 
 use protocol_base::limits::{HELD_PURGE_DELAY_MS, SAVE_GAP_MS, SAVE_MS_MAX, SAVE_VERSIONS_MAX};
 
@@ -37,7 +37,7 @@ pub(super) struct SaveEffects {
 }
 
 impl Step<'_> {
-    /// Returns the acting user, if the command came from a mounted WebDAV drive.
+    /// Returns the acting user, if the command came from a drive.
     pub(super) fn drive_user(&self) -> Option<&UserName> {
         self.user().filter(|_| self.client.is_from_drive())
     }
