@@ -48,8 +48,7 @@ fn main() -> ExitCode {
     for warning in parse::misspelled_variables(&variables.collect::<Vec<_>>()) {
         output::warning(&warning);
     }
-    let is_lock =
-        matches!(&cli.action, Action::Remote(command) if matches!(**command, Command::Lock(_)));
+    let handles_signals = matches!(&cli.action, Action::Remote(command) if matches!(**command, Command::Lock(_) | Command::Mount(_)));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREADS)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
@@ -67,8 +66,8 @@ fn main() -> ExitCode {
             biased; // a finished command beats a simultaneous Ctrl-C
             result = commands::run(&mut cli) => Some(result),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
-            // handles the signal itself and forwards it to its child.
-            _ = tokio::signal::ctrl_c(), if !is_lock => None,
+            // forwards the signal to its child, and `shoal mount` first sends its changes.
+            _ = tokio::signal::ctrl_c(), if !handles_signals => None,
         }
     });
     // Do not wait for a thread that is blocked on standard input.

@@ -13,9 +13,9 @@ obstacle() {
         *systemctl* | *journalctl*) echo 'needs systemd' ;;
         *'sudo -u shoal-sync '* | *'chown -R shoal:'* | *'--data-dir /var/lib/shoal '*) echo "needs the package's users" ;;
         installation:*docker* | kubernetes:*) echo 'needs Docker or Kubernetes' ;;
-        *'mount -t davfs '* | *'rclone mount '*) echo 'needs FUSE' ;;
+        *'mount -t davfs '* | *'shoal mount'* | *fusermount3*) echo 'needs FUSE; see the mount suite' ;;
         *'shoal oidc '@(configure|relink|unlink|remove)*) echo 'needs a provider; see the oidc suite' ;;
-        off-site-copy:*@(restic |rclone |restored/)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
+        off-site-copy:*@(restic |rclone |restored/|mount|set -e|trap |AWS_)*) echo 'needs an SFTP server; the off-site suite uses a directory instead' ;;
         *'shoal cluster replace '*) echo 'waits for new hardware' ;;
         *': mc '*) command -v mc >/dev/null || echo 'mc is not installed; the s3-applications suite runs it' ;;
     esac

@@ -6,7 +6,10 @@ use super::Cli;
 
 /// Each heading with its commands, in the order in which they are shown.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Everyday", &["login", "ls", "upload", "download", "search", "share", "folder", "sync"]),
+    (
+        "Everyday",
+        &["login", "ls", "upload", "download", "search", "share", "folder", "sync", "mount"],
+    ),
     (
         "Manage files",
         &[

@@ -9,6 +9,7 @@ pub(crate) mod changes;
 pub(crate) mod folder;
 pub(crate) mod friend;
 mod help;
+pub(crate) mod mount;
 mod object;
 pub(crate) mod oidc;
 pub(crate) mod parse;
@@ -189,6 +190,12 @@ pub(crate) enum Command {
                       no longer mounted, or that is empty and is not the one that was synced last time."
     )]
     Sync(sync::SyncArgs),
+    /// Show a remote folder as a local one, fetching files when they are read (Linux)
+    #[command(after_help = "Examples:\n  shoal mount shoal://photos ~/Photos --read-only\n  \
+                      shoal mount \"shoal://$(shoal home)\" ~/Shoal --keep Documents\n\n\
+                      The command runs until it is interrupted or the folder is unmounted. A successful close or \
+                      fsync means that the cluster has the file. Changes that could not be sent are kept and retried.")]
+    Mount(mount::MountArgs),
     /// Write a file to standard output, verifying every block
     #[command(
         after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text papers/lease.pdf"

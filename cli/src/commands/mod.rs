@@ -33,6 +33,7 @@ mod lock;
 mod login;
 mod lost;
 mod member_removal;
+mod mount;
 mod object;
 mod oidc;
 mod patch;
@@ -75,9 +76,12 @@ pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
             if let Command::Sync(args) = &**command {
                 return Box::pin(sync::run(options, args)).await;
             }
-            let endpoints = &profile::endpoints(&options.connection())?;
-            shared_paths::resolve(endpoints, command).await?;
-            remote(endpoints, command, options.json).await
+            let endpoints = profile::endpoints(&options.connection())?;
+            if let Command::Mount(args) = &**command {
+                return Box::pin(mount::run(endpoints, args)).await;
+            }
+            shared_paths::resolve(&endpoints, command).await?;
+            remote(&endpoints, command, options.json).await
         }
         Action::Local(LocalCommand::Folder(command)) => {
             Box::pin(folder::run(options, command)).await
@@ -105,6 +109,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
         Command::Sync(_) => unreachable!("a sync chooses the endpoints of each side"),
+        Command::Mount(_) => unreachable!("a mount owns its endpoints"),
         Command::Cat(args) if args.text => contents::cat(endpoints, &args.target, json).await,
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,

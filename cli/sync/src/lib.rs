@@ -10,5 +10,5 @@ mod snapshot;
 pub mod two_way;
 mod watch;
 
-pub use self::remote::Side;
+pub use self::remote::{Side, replacing};
 pub use self::watch::termination;

@@ -17,6 +17,7 @@ class Relay:
         stack.callback(self.server.shutdown, socket.SHUT_RDWR)
         self.url = f"http://127.0.0.1:{self.server.getsockname()[1]}"
         self.bytes = 0
+        self.requests = 0
         self.limit: int | None = None
         # The first of these sequences in each packet gets a flipped bit.
         self.corrupts = b""
@@ -46,6 +47,7 @@ class Relay:
             while data := source.recv(1 << 16):
                 with self.changed:
                     self.bytes += len(data)
+                    self.requests += data.count(b" HTTP/1.1\r\n")
                     self.tokens.update(token.decode() for token in re.findall(rb"Bearer ([!-~]+)\r\n", data))
                     self.changed.wait_for(lambda: not self.is_stalled())
                 if self.corrupts:

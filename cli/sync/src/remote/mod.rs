@@ -50,7 +50,7 @@ pub(crate) fn deletion(side: Side<'_>, key: &str, version: &str) -> Result<ApiRe
 }
 
 /// Returns the precondition for replacing `version`, or for creating the object.
-pub(crate) fn replacing(version: Option<&str>) -> Preconditions {
+pub fn replacing(version: Option<&str>) -> Preconditions {
     Preconditions {
         if_match: version.map(Match::version),
         if_none_match: "*".parse().ok().filter(|_| version.is_none()),

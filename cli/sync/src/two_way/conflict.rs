@@ -1,5 +1,6 @@
 //! Names conflict copies: `NAME (conflict HOST DATE).EXT`.
 
+use cli_base::platform::host_name;
 use cli_base::target::parents;
 use cli_plan::two_way::groups::database_of;
 
@@ -12,8 +13,13 @@ const SIDE_ENDING_BYTES: usize = "-journal".len();
 const EXTENSION_BYTES_MAX: usize = 16;
 const HOST_CHARS_MAX: usize = 24;
 
+/// Returns the label of a conflict copy that this computer makes today.
+pub fn current_label() -> String {
+    label(&host_name(), &chrono::Local::now().format("%Y-%m-%d").to_string())
+}
+
 /// Returns `HOST DATE`, with only characters that every system allows.
-pub(super) fn label(host: &str, date: &str) -> String {
+fn label(host: &str, date: &str) -> String {
     let letters = host.chars().take_while(|letter| *letter != '.');
     let host: String = letters
         .filter(|it| it.is_ascii_alphanumeric() || *it == '-')
@@ -24,7 +30,7 @@ pub(super) fn label(host: &str, date: &str) -> String {
 
 /// Returns the path of a file's conflict copy. `number` counts from 1. The name is shortened to keep
 /// the path within `path_bytes_max`.
-pub(super) fn copy_path(path: &str, label: &str, number: u32, path_bytes_max: usize) -> String {
+pub fn copy_path(path: &str, label: &str, number: u32, path_bytes_max: usize) -> String {
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
     let dot = name.rfind('.').filter(|dot| *dot > 0 && name.len() - dot <= EXTENSION_BYTES_MAX);
     let (stem, extension) = name.split_at(dot.unwrap_or(name.len()));

@@ -358,10 +358,7 @@ impl LocalSide for Directory<'_> {
     }
 
     fn conflict_label(&self) -> String {
-        conflict::label(
-            &platform::host_name(),
-            &chrono::Local::now().format("%Y-%m-%d").to_string(),
-        )
+        conflict::current_label()
     }
 }
 

@@ -4,7 +4,7 @@
 //! `directory` and `bucket` implement those, `session` connects them, and `continuous` repeats the rounds.
 
 mod bucket;
-mod conflict;
+pub mod conflict;
 mod continuous;
 pub mod decision;
 mod directory;

@@ -25,8 +25,12 @@ pub async fn send_checked<T>(
             sent => return sent,
         }
     }
-    let digest = BASE64_STANDARD.encode(sha256().await?);
-    send(request.header("content-digest", format!("sha-256=:{digest}:"))).await
+    send(with_digest(request, sha256().await?)).await
+}
+
+/// Adds the SHA-256 that the body must have.
+pub fn with_digest(request: ApiRequest, sha256: Digest) -> ApiRequest {
+    request.header("content-digest", format!("sha-256=:{}:", BASE64_STANDARD.encode(sha256)))
 }
 
 /// The message of every release has these words.

@@ -1,0 +1,187 @@
+//! The changes to a file that the cluster has not committed yet.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use protocol_base::Cid;
+use protocol_base::dag::Leaf;
+use protocol_base::limits::CHUNK_BYTES;
+use serde::{Deserialize, Serialize};
+
+use super::{Attributes, Entry};
+
+/// Changes to a version of a file, its *base*. The journal holds the written bytes at their offsets.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Draft {
+    /// Names the draft in the journal.
+    pub(crate) id: u64,
+    pub(crate) size: u64,
+    pub(crate) attributes: Attributes,
+    /// The length of the base that no truncation has removed.
+    kept: u64,
+    /// The start and end of each written range. No two of them touch.
+    written: BTreeMap<u64, u64>,
+    /// Whether the journal has a record of it, from which a later mount would send it.
+    pub(crate) is_saved: bool,
+    /// Whether it must not replace its file, because a part of its content is missing.
+    pub(crate) is_partial: bool,
+}
+
+/// A draft with everything that its commit needs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Unsent {
+    pub(crate) path: String,
+    /// `None` for a new file.
+    pub(crate) base: Option<Entry>,
+    pub(crate) draft: Draft,
+}
+
+/// Where a part of a draft's content is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Base,
+    Journal,
+    Zeros,
+}
+
+impl Draft {
+    pub(crate) const fn new(id: u64, base_size: u64, attributes: Attributes) -> Self {
+        let (size, kept) = (base_size, base_size);
+        Self {
+            id,
+            size,
+            attributes,
+            kept,
+            written: BTreeMap::new(),
+            is_saved: false,
+            is_partial: false,
+        }
+    }
+
+    pub(crate) fn write(&mut self, Range { mut start, mut end }: Range<u64>) {
+        while let Some((&from, &to)) = self.written.range(..=end).next_back()
+            && to >= start
+        {
+            self.written.remove(&from);
+            (start, end) = (start.min(from), end.max(to));
+        }
+        self.written.insert(start, end);
+        self.size = self.size.max(end);
+    }
+
+    pub(crate) fn truncate(&mut self, size: u64) {
+        self.written.split_off(&size);
+        if let Some(end) = self.written.values_mut().next_back() {
+            *end = size.min(*end);
+        }
+        (self.size, self.kept) = (size, self.kept.min(size));
+    }
+
+    /// Divides a range of the content by source.
+    pub(crate) fn pieces(&self, Range { start, end }: Range<u64>) -> Vec<(Range<u64>, Source)> {
+        let first = self.written.range(..=start).next_back().map_or(start, |(from, _)| *from);
+        let written = self.written.range(first..end.max(first)).map(|(from, to)| (*from, *to));
+        let (mut pieces, mut at) = (Vec::new(), start);
+        for (from, to) in written.chain([(end, end)]) {
+            let ends =
+                [(from.min(self.kept), Source::Base), (from, Source::Zeros), (to, Source::Journal)];
+            for (until, source) in ends.map(|(until, source)| (until.min(end), source)) {
+                if at < until {
+                    pieces.push((at..until, source));
+                    at = until;
+                }
+            }
+        }
+        pieces
+    }
+
+    /// Replaces the bytes of the base with zeros.
+    pub(crate) const fn lose_base(&mut self) {
+        (self.kept, self.is_partial) = (0, true);
+    }
+
+    pub(crate) const fn uses_base(&self) -> bool {
+        self.kept > 0
+    }
+
+    pub(crate) fn is_only(&self, source: Source, range: Range<u64>) -> bool {
+        self.pieces(range).iter().all(|(_, found)| *found == source)
+    }
+
+    /// Divides the content into leaves. Those of `base` that have not changed come with their CID.
+    pub(crate) fn leaves(
+        &self,
+        base: impl Iterator<Item = Leaf>,
+    ) -> Vec<(Range<u64>, Option<Cid>)> {
+        let chunks = |Range { start, end }: Range<u64>| {
+            let starts = (start..end).step_by(CHUNK_BYTES as usize);
+            starts.map(move |at| (at..end.min(at + u64::from(CHUNK_BYTES)), None))
+        };
+        let (mut leaves, mut at) = (Vec::new(), 0);
+        for leaf in base.take_while(|leaf| leaf.end() <= self.kept) {
+            let grows =
+                leaf.end() == self.kept && leaf.end() < self.size && leaf.bytes_len < CHUNK_BYTES;
+            if leaf.cid.is_some() && !grows && self.is_only(Source::Base, leaf.start..leaf.end()) {
+                leaves.extend(chunks(at..leaf.start));
+                leaves.push((leaf.start..leaf.end(), leaf.cid));
+                at = leaf.end();
+            }
+        }
+        leaves.extend(chunks(at..self.size));
+        leaves
+    }
+}
+
+impl Unsent {
+    /// Returns whether it is a new file that has no content to lose.
+    pub(crate) const fn is_blank(&self) -> bool {
+        self.base.is_none() && self.draft.size == 0
+    }
+
+    /// Returns whether the draft has removed content of its base.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.base.is_some_and(|base| self.draft.kept < base.size)
+    }
+
+    /// Returns the one range that has to be written over the base, unless the draft has cut the base short.
+    pub(crate) fn edit(&self) -> Option<Range<u64>> {
+        let Draft { size, kept, written, .. } = &self.draft;
+        self.base.filter(|base| base.size == *kept)?;
+        let start = written.keys().next().map_or(*kept, |first| *first.min(kept));
+        let end = if size > kept { *size } else { *written.values().next_back()? };
+        Some(start..end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_base::dag::Leaf;
+    use protocol_base::{Cid, Codec};
+
+    use super::{Attributes, CHUNK_BYTES, Draft};
+
+    #[test]
+    fn only_touched_leaves_and_a_short_last_one_that_grows_are_sent() {
+        let (leaf, cid) = (u64::from(CHUNK_BYTES), Some(Cid::of(Codec::Raw, b"leaf")));
+        let base = [(0, CHUNK_BYTES), (leaf, CHUNK_BYTES), (2 * leaf, 9)];
+        let sent = |change: &dyn Fn(&mut Draft)| {
+            let mut draft = Draft::new(1, 2 * leaf + 9, Attributes::default_for("file", 0));
+            change(&mut draft);
+            let leaves = draft
+                .leaves(base.map(|(start, bytes_len)| Leaf { start, bytes_len, cid }).into_iter());
+            let end = leaves
+                .iter()
+                .try_fold(0, |at, (range, _)| (range.start == at).then_some(range.end));
+            assert_eq!(end, Some(draft.size));
+            let new = leaves.into_iter().filter(|(_, reused)| reused.is_none());
+            Vec::from_iter(new.map(|(range, _)| (range.start, range.end)))
+        };
+        assert_eq!(sent(&|draft| draft.write(leaf..leaf + 1)), [(leaf, 2 * leaf)]);
+        assert_eq!(sent(&|draft| draft.truncate(leaf + 5)), [(leaf, leaf + 5)]);
+        assert_eq!(sent(&|draft| draft.truncate(2 * leaf)), []);
+        assert_eq!(
+            sent(&|draft| draft.write(3 * leaf..3 * leaf + 1)),
+            [(2 * leaf, 3 * leaf), (3 * leaf, 3 * leaf + 1)]
+        );
+    }
+}

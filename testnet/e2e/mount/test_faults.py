@@ -1,0 +1,155 @@
+"""Outages, refusals, full disks and kills."""
+
+import errno
+import os
+import signal
+from pathlib import Path
+
+from harness.files import MIB, random_bytes
+from harness.processes import eventually, run, wait_until
+
+from mount.mounts import failing_with, mount
+
+
+def test_offline(fixture):
+    """Kept files stay readable, also after a restart. Nothing else looks empty or deleted."""
+    fixture.use_own_cluster()
+    fixture.use_restricted_user()
+    kept = random_bytes("kept", 3 * MIB)
+    fixture.put("kept/file", kept)
+    fixture.put("other", b"not cached")
+    laptop = mount(fixture, "laptop", "--keep", "kept", "--cache-size", "0")
+    laptop.process.wait_until("keep the file", lambda: "kept for reading" in laptop.process.log.read_text())
+    fixture.cluster.kill()
+    laptop.restart()
+    assert laptop.names() == ["kept", "other"] and (laptop.path / "kept/file").read_bytes() == kept
+    with failing_with(errno.EHOSTDOWN):
+        (laptop.path / "other").read_bytes()
+    with failing_with(errno.EROFS):
+        (laptop.path / "new").touch()
+    fixture.cluster.start()
+    eventually((laptop.path / "new").touch)
+    assert (laptop.path / "other").read_bytes() == b"not cached"
+
+
+def test_quota(fixture):
+    """A refused file is reported by `close`, survives a kill, and is sent once it fits."""
+    laptop, content = mount(fixture, "laptop"), random_bytes("quota", 3 * MIB)
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1MiB")
+    with failing_with(errno.EDQUOT):
+        (laptop.path / "large").write_bytes(content)
+    laptop.kill()
+    laptop.start()
+    assert (laptop.path / "large").read_bytes() == content and not fixture.objects()
+    laptop.process.process.terminate()
+    assert laptop.process.wait() != 0 and "are not sent" in laptop.process.log.read_text()
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1GiB")
+    laptop.start()
+    wait_until("the upload", fixture.objects)
+    assert fixture.get("large") == content
+
+
+def test_full_disk(fixture):
+    """The cache makes room for changes. When they do not fit, what was synced is intact, also after a kill."""
+    disk = fixture.scope.directory / "small"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=6m", "tmpfs", disk)
+    fixture.scope.stack.callback(run, "umount", "--lazy", disk)
+    laptop, large = mount(fixture, "laptop", "--cache-dir", str(disk)), random_bytes("large", 9 * MIB)
+    fixture.put("large", large)
+    assert (laptop.path / "large").read_bytes() == large
+    descriptor = os.open(laptop.path / "new", os.O_WRONLY | os.O_CREAT)
+    assert os.write(descriptor, large[: 4 * MIB]) == 4 * MIB
+    os.fsync(descriptor)
+    with failing_with(errno.ENOSPC):
+        for _ in range(9):
+            os.write(descriptor, bytes(MIB))
+    laptop.process.kill()
+    with failing_with(errno.ENOTCONN):
+        os.close(descriptor)
+    assert "fusermount3 -uz" in laptop.computer.shoal("mount", laptop.computer.remote, laptop.path, status=4).stderr
+    run("fusermount3", "-uz", laptop.path)
+    laptop.start()
+    assert (laptop.path / "new").read_bytes() == large[: 4 * MIB]
+
+
+def test_interrupted_move(fixture):
+    laptop = mount(fixture, "laptop", relayed=True)
+    for number in range(60):
+        fixture.put(f"old/{number}", b"text")
+    eventually(lambda: run("sh", "-c", "test $(ls old | wc -l) = 60", cwd=laptop.path))
+    with fixture.relay.stalling_after(20_000):
+        fixture.scope.start("mv", "mv", laptop.path / "old", laptop.path / "new")
+        wait_until("a part of the move", fixture.relay.is_stalled)
+        laptop.kill()
+    assert {name.split("/")[0] for name in fixture.objects()} == {"old", "new"}
+    laptop.start()
+    wait_until("the rest", lambda: set(fixture.objects()) == {f"new/{number}" for number in range(60)})
+
+
+def test_failover(fixture):
+    """No call fails while each peer is killed in turn."""
+    fixture.use_own_cluster(3)
+    laptop = mount(fixture, "laptop", "--cache-size", "0")
+    for peer in fixture.cluster.peers:
+        content = random_bytes(peer.name, 3 * MIB)
+        with (laptop.path / peer.name).open("wb") as file:
+            file.write(content)
+            peer.daemon.kill()
+        assert fixture.get(peer.name) == (laptop.path / peer.name).read_bytes() == content
+        peer.start()
+
+
+def test_refused_for_good(fixture):
+    """Changes that the cluster never accepts can be copied out, also after a restart, and then discarded."""
+    user = fixture.use_restricted_user()
+    laptop = mount(fixture, "laptop")
+    fixture.put("file", b"committed")
+    with failing_with(errno.EACCES), (laptop.path / "file").open("w") as file:
+        file.write("refused")
+        fixture.cluster.api("DELETE", f"grants/{fixture.bucket}/{user}")
+        fixture.cluster.shoal("grant", fixture.bucket, "--user", user, "--read")
+    fixture.cluster.api("DELETE", f"grants/{fixture.bucket}/{user}")
+    laptop.kill()
+    laptop.start()
+    assert (laptop.path / "file").read_text() == "refused"
+    laptop.kill()
+    fixture.cluster.shoal("grant", fixture.bucket, "--user", user, "--write")
+    laptop.flags = ("--discard-unsent",)
+    laptop.start()
+    assert (laptop.path / "file").read_text() == "committed"
+
+
+def test_unfinished_writes(fixture):
+    """Neither a redirection nor a hangup replaces a file with a part of its new content."""
+    laptop = mount(fixture, "laptop")
+    fixture.put("file", b"old")
+    script = f"exec > '{laptop.path}/file'; echo part; exec 9> started; kill -STOP $$"
+    fixture.scope.start("shell", "sh", "-c", script)
+    wait_until("the first part", (fixture.scope.directory / "started").exists)
+    assert fixture.get("file") == b"old"
+    laptop.process.process.send_signal(signal.SIGHUP)
+    assert laptop.process.wait() == 0
+    assert fixture.get("file") == b"old" and sorted(map(fixture.get, fixture.objects())) == [b"old", b"part\n"]
+
+
+def test_lost_base(fixture):
+    """An edit of a version that no longer exists fails, keeps its bytes, and does not hide the file."""
+    laptop = mount(fixture, "laptop")
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--keep-versions", "1")
+    fixture.put("file", random_bytes("base", 2 * MIB))
+    with failing_with(errno.ESTALE), (laptop.path / "file").open("r+b") as file:
+        file.write(b"edit")
+        fixture.put("file", b"other")
+    assert (laptop.path / "file").read_bytes() == b"other"
+    assert sorted(map(fixture.get, fixture.objects())) == [b"edit".ljust(2 * MIB, b"\0"), b"other"]
+
+
+def test_killed_program(fixture):
+    """A program that waits for a silent peer can be killed."""
+    laptop = mount(fixture, "laptop", relayed=True)
+    with fixture.relay.stalling_after(0):
+        program = fixture.scope.start("cat", "cat", laptop.path / "missing")
+        wait_until("its request", lambda: "request_wait" in Path(f"/proc/{program.process.pid}/wchan").read_text())
+        program.kill()
+    assert "out of date" not in laptop.process.log.read_text()
