@@ -1,15 +1,18 @@
 """Tests `shoal sync` between real clusters, and runs the commands of the manual's page on off-site copies.
 
-A local directory stands in for the friend's SFTP server. Needs rclone and restic, and the boto3 module.
+A local directory stands in for the friend's SFTP server. Needs rclone, restic and the boto3 module, and FUSE for restic.
 """
 
 import json
+import os
+import shutil
 from pathlib import Path
 from typing import Any
+from unittest import SkipTest
 
 from harness import manual
 from harness.cluster import Cluster
-from harness.files import MIB, random_bytes
+from harness.files import MIB, files_in, random_bytes
 from harness.processes import Scope, run
 from harness.relay import Relay
 from harness.suite import Suite
@@ -271,10 +274,13 @@ def test_profiles(a: Site, b: Site) -> None:
 
 def follow(heading: str, *replacements: tuple[str, str]) -> str:
     """Runs the commands of one section of the manual in one shell, and returns their output."""
-    script = "".join(manual.code_blocks(PAGE, heading, "sh"))
+    return run_script("".join(manual.code_blocks(PAGE, heading, "sh")), *replacements)
+
+
+def run_script(script: str, *replacements: tuple[str, str]) -> str:
     for pattern, text in replacements:
         script = manual.replace(script, pattern, lambda _, text=text: text)
-    assert "example.net" not in script, f"{heading} has an address that the test does not replace"
+    assert "example.net" not in script, f"the test does not replace an address in: {script}"
     return run("bash", "--norc", "-euxo", "pipefail", "-c", script).stdout
 
 
@@ -292,19 +298,50 @@ def test_manual(scope: Scope) -> None:
 
     friend = Path("friend-disk").resolve()
     friend.mkdir()
-    output = follow("An untrusted machine with restic", (r"sftp:ann@friend\.example\.net:", f"{friend}/"))
-    assert output.endswith(in_step)
     for cluster in (home, spare):
         keys = [f"access_key_id={cluster.s3_key[0]}", f"secret_access_key={cluster.s3_key[1]}"]
         endpoint = f"endpoint={cluster.peer.s3_url}"
         run("rclone", "config", "create", cluster.name, "s3", "provider=Other", endpoint, *keys)
     follow("An untrusted machine with rclone crypt", (r"sftp host=friend\.example\.net.*", f"alias remote={friend}"))
 
-    for bucket in ["photos", "from-restic", "from-crypt"]:
+    for bucket in ["photos", "from-crypt"]:
         assert {key: spare.get(f"{bucket}/{key}") for key in spare.objects(bucket)} == files, bucket
     stored = [path for path in friend.rglob("*") if path.is_file()]
-    assert {path.relative_to(friend).parts[0] for path in stored} == {"shoal-restic", "shoal-crypt"}
+    assert {path.relative_to(friend).parts[0] for path in stored} == {"shoal-crypt"}
     assert not any("note.txt" in path.name or b"a private note" in path.read_bytes() for path in stored)
+
+
+def test_restic(scope: Scope) -> None:
+    """A second backup reads no content, and restic alone restores every byte after the cluster is destroyed."""
+    if not os.access("/dev/fuse", os.W_OK):
+        raise SkipTest("the recipe mounts the bucket, which needs /dev/fuse")
+    home, offsite, spare = (Site(scope, name) for name in ["home", "offsite", "spare"])
+    run("shoal", "login", home.relay.url, "--profile", "home", stdin=home.token)
+    files = {"empty": b"", "2024/note.txt": b"a private note", "2024/film": random_bytes("film", 3 * MIB + 1)}
+    for key, content in files.items():
+        home.put(f"photos/{key}?tag=place=Oslo", content)
+    init, backup, drill = manual.code_blocks(PAGE, "An untrusted machine with restic", "sh")
+    invite, connect = manual.code_blocks(PAGE, "A friend's bucket with restic", "sh")
+    friend = scope.directory / "friend-disk"
+    init = manual.replace(init, r"sftp:ann@friend\.example\.net:", lambda _: f"{friend}/")
+    assert run_script(init + backup + drill).endswith("3 unchanged, 0 skipped, 0 failed, 0 deleted\n")
+    assert {key: spare.get(f"from-restic/{key}") for key in spare.objects("from-restic")} == files
+    assert not any(b"a private note" in path.read_bytes() for path in friend.rglob("*") if path.is_file())
+
+    access_key, secret_key = (line.partition("=")[2] for line in run_script(invite).splitlines()[-2:])
+    settings = [(r"=ACCESS_KEY", f"={access_key}"), (r"=SECRET_KEY", f"={secret_key}"), (r" --cacert \S+", "")]
+    settings += [(r"https://192\.168\.1\.10:4781", offsite.peer.s3_url)]
+    run_script(connect + backup, *settings)
+    connect = connect.removesuffix("restic init\n")
+    shutil.rmtree(".cache/shoal/mounts")
+    with home.relay.traffic_below(32 << 10):
+        assert "3 unmodified" in run_script(connect + backup, *settings)
+
+    home.kill()
+    shutil.rmtree(home.peer.data)
+    run_script(connect + "restic restore latest --target rescued", *settings)
+    assert {key: path.read_bytes() for key, path in files_in(Path("rescued/mounted")).items()} == files
+    assert "Oslo" in Path("rescued/photos.json").read_text()
 
 
 def main(suite: Suite) -> None:
@@ -315,4 +352,4 @@ def main(suite: Suite) -> None:
     run("shoal", "login", b.relay.url, "--profile", "b-relay", stdin=b.token)
     for name, test in suite.tests.items():
         with suite.case(name) as scope:
-            test(*([scope] if test is test_manual else [a, b]))
+            test(*([scope] if test in (test_manual, test_restic) else [a, b]))
