@@ -39,7 +39,7 @@ struct EnvShared {
     origin: std::time::Instant,
     runtime: Handle,
     compute: Semaphore,
-    hash_queue: Option<Arc<HashQueue>>,
+    hash_queue: Option<HashQueue>,
     seeds: Mutex<Prng>,
     failed: CancellationToken,
     webhooks: Arc<dyn WebhookClient>,
@@ -56,7 +56,7 @@ impl RealEnv {
             origin: std::time::Instant::now(),
             runtime,
             compute: Semaphore::new(COMPUTE_MAX),
-            hash_queue: HashQueue::new(),
+            hash_queue: (sha256::lanes() > 1).then(HashQueue::start).flatten(),
             seeds: Mutex::new(Prng::new(u64::from_le_bytes(seed))),
             failed,
             webhooks: Arc::new(HttpWebhooks::default()),
@@ -151,9 +151,7 @@ impl Env for RealEnv {
 
     async fn sha256(&self, bytes: Bytes) -> Digest {
         match &self.shared.hash_queue {
-            Some(queue) if bytes.len() > INLINE_HASH_BYTES_MAX => {
-                queue.digest(&self.shared.runtime, bytes).await
-            }
+            Some(queue) if bytes.len() > INLINE_HASH_BYTES_MAX => queue.digest(bytes).await,
             Some(_) | None => self.hash(bytes.len(), move || sha256::digest(&bytes)).await,
         }
     }
