@@ -21,6 +21,7 @@ use protocol_base::{Cid, Codec, Fault, Kind};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use super::resumable::RESUMABLE_BYTES_MIN;
 use crate::{blocking, preserve};
 
 /// Bytes per read. This equals the fixed chunk size, so the fixed chunker does not have to copy.
@@ -29,6 +30,10 @@ const PIECE_BYTES: usize = 1 << 20;
 const BLOCKS_AHEAD: usize = 2;
 /// The most chunks to hold so that they can share vector lanes.
 const BATCH_CHUNKS_MAX: usize = 8;
+
+fn batch_chunks() -> usize {
+    sha256::lanes().min(BATCH_CHUNKS_MAX)
+}
 
 /// An open input.
 #[derive(Clone, Debug)]
@@ -145,8 +150,7 @@ impl Source {
     }
 
     fn root_with(&self, chunker: Chunker) -> Result<Root, Fault> {
-        let batch = sha256::lanes().min(BATCH_CHUNKS_MAX);
-        Ok(self.build(chunker, batch, |_| true)?.expect("every block was accepted"))
+        Ok(self.build(chunker, batch_chunks(), |_| true)?.expect("every block was accepted"))
     }
 
     /// Returns the size of a regular file.
@@ -209,8 +213,11 @@ impl Source {
         let (sender, blocks) = mpsc::channel(BLOCKS_AHEAD);
         let failed = Arc::new(OnceLock::new());
         let (source, failure) = (self.clone(), Arc::clone(&failed));
+        // A smaller file has been hashed before it is sent, and a pipe may deliver slowly.
+        let batch = if self.bytes() >= Some(RESUMABLE_BYTES_MIN) { batch_chunks() } else { 1 };
         let root = tokio::task::spawn_blocking(move || {
-            let built = source.build(chunker, 1, |block| sender.blocking_send(Ok(block)).is_ok());
+            let built =
+                source.build(chunker, batch, |block| sender.blocking_send(Ok(block)).is_ok());
             built.unwrap_or_else(|fault| {
                 drop(sender.blocking_send(Err(failure.get_or_init(|| fault).clone())));
                 None
