@@ -204,6 +204,30 @@ fn space_is_that_of_the_blocks_disk_and_an_idle_peer_leaves_it_unchanged() {
     assert_eq!(state(), before);
 }
 
+#[test]
+#[ignore = "long"]
+fn renewals_reach_the_blocks_disk_only_when_the_peer_stops() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), other_disk());
+    let flags = ["--blocks-dir", disk.path().to_str().unwrap(), "--snapshot-interval", "1s"];
+    let daemon = Daemon::start(dir.path(), "true", &flags);
+    let lock = |fields: &str| {
+        let body = format!(r#"{{"owner": "me", "ttl_ms": 600000, {fields}}}"#);
+        serde_json::from_str::<serde_json::Value>(&daemon.retry("POST /api/v1/locks/held", &body))
+    };
+    let renew =
+        format!(r#""op": "renew", "fence": {}"#, lock(r#""op": "acquire""#).unwrap()["fence"]);
+    let changed = || disk.path().join("rescue").metadata().and_then(|it| it.modified()).ok();
+    let (mut last, mut unchanged) = (None, 0);
+    daemon.wait_until("a hundred renewals without a write", || {
+        lock(&renew).unwrap();
+        let earlier = std::mem::replace(&mut last, changed());
+        unchanged = if earlier.is_some() && earlier == last { unchanged + 1 } else { 0 };
+        unchanged == 100
+    });
+    stop(daemon);
+    assert_ne!(changed(), last);
+}
+
 /// Returns a peer whose segments were copied from `hdd` to `empty` by a move that did not commit.
 fn peer_with_interrupted_move() -> TempDir {
     let dir = peer_with_objects(ON_HDD);

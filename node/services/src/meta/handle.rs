@@ -310,6 +310,13 @@ impl<E: Env> Meta<E> {
         self.inner.machine.applied()
     }
 
+    /// Returns a log position from which the applied entries have only renewed leases and recorded the time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn idle_from(&self) -> u64 {
+        self.inner.machine.idle_from()
+    }
+
     #[must_use]
     pub fn metrics(&self) -> &MetaMetrics {
         &self.inner.metrics

@@ -9,7 +9,7 @@
 
 use std::fmt;
 use std::io;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -19,8 +19,10 @@ use openraft::OptionalSend;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, SnapshotMeta,
 };
+use protocol_metadata::metadata::accounts::LoginOp;
+use protocol_metadata::metadata::accounts::oidc::OidcOp;
 use protocol_metadata::metadata::{
-    Draft, Effect, Source, StampedCommand, encode_answer, feed, query,
+    Draft, Effect, Op, Source, StampedCommand, encode_answer, feed, query,
 };
 use protocol_metadata::raft::{Content, Progress, Record, StoredConfiguration, encode};
 
@@ -51,6 +53,7 @@ type Snapshot<E> = openraft::Snapshot<LeaderId, u64, RaftNode, Contents<E>>;
 #[derive(Clone, Debug)]
 pub(super) struct MachineView {
     applied: FairReceiver<u64>,
+    idle_from: Arc<AtomicU64>,
     generations: Arc<AtomicU32>,
     publisher: EffectPublisher,
     feed: ChangeFeed,
@@ -76,6 +79,10 @@ impl MachineView {
     /// Returns the number of applied entries.
     pub(super) fn applied(&self) -> u64 {
         *self.applied.value()
+    }
+
+    pub(super) fn idle_from(&self) -> u64 {
+        self.idle_from.load(Ordering::Relaxed)
     }
 
     /// Returns a generation number that has not been used since this peer started.
@@ -135,6 +142,8 @@ struct AppliedBatch {
     results: Vec<Applied>,
     effects: Vec<Effect>,
     records: Vec<feed::Record>,
+    /// Whether the batch only renewed leases and recorded the time.
+    is_idle: bool,
 }
 
 impl<E: Env> Machine<E> {
@@ -159,6 +168,7 @@ impl<E: Env> Machine<E> {
         let (sender, applied) = channel(count);
         let view = MachineView {
             applied,
+            idle_from: Arc::new(AtomicU64::new(count)),
             generations: Arc::new(AtomicU32::new(progress.generation.saturating_add(1))),
             publisher: EffectPublisher::default(),
             feed: ChangeFeed::new(count),
@@ -238,6 +248,9 @@ impl<E: Env> Machine<E> {
         let applied = progress.applied.map_or(0, |id| id.index + 1);
         *self.progress() = progress;
         self.metrics.entries_applied.inc_by(entries.len() as u64);
+        if !step.is_idle {
+            self.view.idle_from.store(applied, Ordering::Relaxed);
+        }
         // Publish the effects first, so that a reader of the applied index finds all effects up to
         // it queued.
         self.view.publisher.publish(&step.effects);
@@ -284,6 +297,7 @@ impl<E: Env> Machine<E> {
         self.observer.installed(applied);
         *self.progress() = progress;
         self.metrics.snapshots_installed.inc();
+        self.view.idle_from.store(applied, Ordering::Relaxed);
         self.view.publisher.publish_missed();
         self.view.feed.lock().skip_to(applied);
         self.applied.modify(|slot| {
@@ -326,6 +340,7 @@ fn apply_all(
     let mut results = Vec::with_capacity(entries.len());
     let mut effects = Vec::new();
     let mut records = Vec::new();
+    let mut is_idle = true;
     for entry in entries {
         let Record { at, content } = convert::record(entry);
         let result = match content {
@@ -334,6 +349,7 @@ fn apply_all(
                 let stop = |error: String| format!("cannot apply log entry {}: {error}", at.index);
                 let command =
                     StampedCommand::decode(&bytes).map_err(|error| stop(error.to_string()))?;
+                is_idle &= is_periodic(&command.command.op);
                 let outcome = feed::apply_recording(&mut draft, at.index, &command, &mut records);
                 let result = outcome.map_err(|error| stop(error.to_string()))?;
                 effects.append(&mut draft.take_effects());
@@ -345,7 +361,21 @@ fn apply_all(
             timer.note_progress();
         }
     }
-    Ok(AppliedBatch { changes: draft.into_changes(), results, effects, records })
+    // A renewal that disables a user or changes their groups is audited.
+    is_idle &= !draft.has_audit_entry();
+    Ok(AppliedBatch { changes: draft.into_changes(), results, effects, records, is_idle })
+}
+
+/// Returns whether a cluster goes on committing `op` while no user changes anything.
+fn is_periodic(op: &Op) -> bool {
+    matches!(op, Op::Purge { entries } if entries.is_empty())
+        || matches!(
+            op,
+            Op::RenewSession { .. }
+                | Op::RenewUpload { .. }
+                | Op::LockRenew { .. }
+                | Op::Login(LoginOp::Oidc(OidcOp::StartRenewal { .. } | OidcOp::FinishRenewal(_)))
+        )
 }
 
 impl<E: Env> RaftStateMachine<Types> for Machine<E> {

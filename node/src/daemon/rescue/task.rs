@@ -99,7 +99,8 @@ impl RescueCopies {
         timeout(CATCH_UP_TIMEOUT, self.node.meta().read(Freshness::Latest, query::level))
             .await
             .ok();
-        if timeout(FINISH_TIMEOUT, join_all(self.disks.iter().map(run_pass))).await.is_err() {
+        let passes = self.disks.iter().map(|copy| run_pass(copy, u64::MAX));
+        if timeout(FINISH_TIMEOUT, join_all(passes)).await.is_err() {
             warn!("the rescue copy on a blocks disk is incomplete; the next start continues it");
         }
     }
@@ -109,7 +110,9 @@ async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
     let node = copy.lock().await.node.clone();
     loop {
         let (started, mut most_blocks) = (Instant::now(), node.usage().blocks);
-        let pause = if run_pass(&copy).await { interval } else { interval.min(SHORT_INTERVAL) };
+        // Renewals alone must not keep the disk awake.
+        let is_current = run_pass(&copy, node.meta().idle_from()).await;
+        let pause = if is_current { interval } else { interval.min(SHORT_INTERVAL) };
         let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
         while Instant::now() < due {
             tokio::time::sleep_until(due.min(Instant::now() + SHORT_INTERVAL)).await;
@@ -123,15 +126,15 @@ async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
     }
 }
 
-/// Returns whether the copy is up to date.
-async fn run_pass(copy: &Arc<Mutex<RescueCopy>>) -> bool {
+/// Returns whether the copy is up to date. Log entries from `idle_from` on are no reason to write the names.
+async fn run_pass(copy: &Arc<Mutex<RescueCopy>>, idle_from: u64) -> bool {
     let mut copy = Arc::clone(copy).lock_owned().await;
     let state = copy.disk_state().await;
     if state.is_absent() || state == DiskState::ReadOnly {
         return false;
     }
     let pass = move || {
-        let outcome = copy.update();
+        let outcome = copy.update(idle_from);
         let failure = outcome.as_ref().err().map(|error| format!("{error:#}"));
         if failure.is_some() && failure != copy.last_error {
             error!(
@@ -175,7 +178,7 @@ impl RescueCopy {
     }
 
     /// Blocks. Returns `false` if the peer may not write a copy yet.
-    fn update(&mut self) -> anyhow::Result<bool> {
+    fn update(&mut self, idle_from: u64) -> anyhow::Result<bool> {
         let (runtime, node) = (Handle::current(), self.node.clone());
         let position = runtime.block_on(snapshots::last_change(&node));
         let raft_id = node.meta().raft_id().0;
@@ -191,7 +194,7 @@ impl RescueCopy {
         if self.purge_at.take_if(|at| *at <= now()).is_some() {
             self.store_version = None;
         }
-        let has_new_names = self.names_position != Some(position);
+        let has_new_names = self.names_position < Some(position.min(idle_from));
         if !has_new_names && self.changes().1.is_empty() {
             return Ok(true);
         }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::effect::Effect;
+use super::keys::table::AUDIT;
 
 /// The disk failed or holds corrupt data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -115,6 +116,13 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
     /// Returns what follows `prefix` in each changed key that starts with it.
     pub(super) fn changed_under(&self, prefix: &[u8]) -> impl Iterator<Item = &[u8]> {
         rows(&self.changes, prefix, None).map_while(move |(key, _)| key.strip_prefix(prefix))
+    }
+
+    /// Returns whether a command has added to the audit log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_audit_entry(&self) -> bool {
+        self.changed_under(&[AUDIT]).next().is_some()
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {
