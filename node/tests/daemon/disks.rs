@@ -66,6 +66,26 @@ fn an_unmounted_disk_is_never_written_and_its_blocks_return_with_it() {
 }
 
 #[test]
+#[ignore = "long"]
+fn scrub_waits_for_a_disk_that_mounts_late() {
+    let dir = peer_with_objects(BOTH);
+    let dir = dir.path();
+    let is_used = |name: &&str| fs::read_dir(dir.join(name).join("segments")).unwrap().count() > 0;
+    let used = dir.join(["hdd", "empty"].into_iter().find(is_used).unwrap());
+    fs::rename(&used, dir.join("unmounted")).unwrap();
+    fs::create_dir(&used).unwrap();
+
+    let daemon = Daemon::start(dir, "true", &[BOTH, &["--scrub-within", "100s"]].concat());
+    let status = || daemon.retry("GET /api/v1/repair?own=true", "");
+    let scrub = || serde_json::from_str::<serde_json::Value>(&status()).unwrap()["scrub"].take();
+    daemon.wait_until("a burst", || scrub()["rate_bytes_per_s"].as_u64().unwrap() > 0);
+    (0..20).for_each(|_| assert_eq!(scrub()["done_millionths"], 0));
+    fs::rename(dir.join("unmounted"), &used).unwrap();
+    daemon.wait_until("a verified block", || daemon.metric("shoal_scrub_blocks_total") > 0);
+    stop(daemon);
+}
+
+#[test]
 fn a_lost_disk_is_given_up_only_on_request() {
     let dir = peer_with_objects(BOTH);
     let dir = dir.path();

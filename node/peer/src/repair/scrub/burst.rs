@@ -10,7 +10,7 @@ use futures::future::join;
 use node_runtime::env::Env;
 use node_services::store::{ScrubBlock, ScrubRun, StoreError, UncheckedFragment};
 use protocol_base::erasure::Fragment;
-use protocol_base::{Cid, Fault};
+use protocol_base::{Cid, Fault, Instant};
 use protocol_blocks::repair::{Budget, BudgetSettings, ScrubSchedule, ScrubSettings, ScrubStage};
 use protocol_blocks::transfer::LatencyTracker;
 use tracing::{debug, info};
@@ -31,6 +31,10 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often the clocks are read between bursts.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How long after the peer's start a burst waits for an absent disk. A peer that is often off would otherwise skip a
+/// disk that mounts late in every pass.
+const DISK_WAIT_MAX: Duration = Duration::from_secs(600);
+
 /// Retry delay after a store error.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -48,6 +52,7 @@ pub(super) struct Scrubber<E: Env> {
     pub(super) context: RepairContext<E>,
     pub(super) metrics: ScrubMetrics,
     fragment_metrics: FragmentCheckMetrics,
+    waits_for_disks_until: Instant,
     /// Only the scrub task takes these locks, and never across an `await`.
     schedule: Mutex<ScrubSchedule>,
     budget: Mutex<Budget>,
@@ -65,7 +70,15 @@ impl<E: Env> Scrubber<E> {
         let (now, wall) = (context.env.now(), context.env.wall());
         let schedule = Mutex::new(ScrubSchedule::resume(now, wall, settings, &saved));
         let budget = Budget::new(now, BudgetSettings::at_most(settings.bytes_per_second_max));
-        Self { context, metrics, fragment_metrics, schedule, budget: Mutex::new(budget) }
+        let waits_for_disks_until = now.after(DISK_WAIT_MAX.min(settings.pass));
+        Self {
+            context,
+            metrics,
+            fragment_metrics,
+            waits_for_disks_until,
+            schedule,
+            budget: Mutex::new(budget),
+        }
     }
 
     pub(super) fn schedule(&self) -> MutexGuard<'_, ScrubSchedule> {
@@ -83,6 +96,7 @@ impl<E: Env> Scrubber<E> {
         loop {
             if self.tick() {
                 self.context.store.probe_disks().await;
+                self.wait_for_disks().await;
             }
             if let Err(error) = self.burst(&mut pace).await {
                 debug!(err = %Fault::from(error), "scrub paused");
@@ -98,6 +112,13 @@ impl<E: Env> Scrubber<E> {
     fn tick(&self) -> bool {
         let RepairContext { env, store, .. } = &self.context;
         self.schedule().tick(env.now(), env.wall(), store.usage().used_bytes)
+    }
+
+    async fn wait_for_disks(&self) {
+        let RepairContext { env, store, .. } = &self.context;
+        while env.now() < self.waits_for_disks_until && !store.absent_segments().is_empty() {
+            self.sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn sleep(&self, time: Duration) {
