@@ -218,7 +218,7 @@ impl Programs {
     async fn check_sandbox(&self) {
         let problem = trial::confinement(&self.memory).await.err().map(|cause| {
             format!(
-                "allow user namespaces in the kernel and the service, or use a kernel with Landlock and seccomp ({cause})"
+                "allow user namespaces: set the sysctl user.max_user_namespaces above 0 and run `shoald setup` again; or use a kernel with Landlock and seccomp ({cause})"
             )
         });
         let previous = std::mem::replace(&mut *self.sandbox_problem(), problem.clone());
