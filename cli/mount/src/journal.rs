@@ -26,6 +26,7 @@ use crate::state::Entry;
 use crate::volume::sides::{Computer, Record};
 
 const LISTING_FILE: &str = "listing";
+const CLUSTER_FILE: &str = "cluster";
 const OPEN_FILES_MAX: NonZeroUsize = NonZeroUsize::new(64).expect("it is not zero");
 /// A warning is not repeated while it is among this many.
 const WARNINGS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero");
@@ -93,6 +94,15 @@ impl Journal {
 
     pub(crate) fn save_listing(&self, entries: &BTreeMap<String, Entry>) -> Result<()> {
         self.replace(&self.directory.join(LISTING_FILE), entries)
+    }
+
+    /// Returns the id of the cluster that the records are meant for.
+    pub(crate) fn load_cluster(&self) -> Option<String> {
+        load(&self.directory.join(CLUSTER_FILE)).ok()
+    }
+
+    pub(crate) fn save_cluster(&self, id: &str) -> Result<()> {
+        self.replace(&self.directory.join(CLUSTER_FILE), &id)
     }
 
     fn path(&self, id: u64, extension: &str) -> PathBuf {

@@ -23,6 +23,10 @@ const FILES_AT_ONCE: usize = 4;
 
 /// Follows the listing for as long as the mount runs. Each path is a file or a folder without its slash, or is empty.
 pub(crate) async fn run(mount: &Mount, paths: &[String]) {
+    // Blocks that an earlier mount has kept are released only when they could be fetched again.
+    while mount.volume.is_offline() {
+        sleep(POLL_INTERVAL).await;
+    }
     if paths.is_empty() {
         return mount.volume.cluster.blocks.cache.keep_only(&[].into());
     }

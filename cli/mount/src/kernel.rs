@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 
 use crate::error::{Error, Result};
 use crate::locks::Claim;
-use crate::process::{has_open, is_dying, program_of};
+use crate::process::{has_open, is_dying, parent_of, program_of};
 use crate::session::Mount;
 use crate::state::{Ino, NAME_BYTES_MAX};
 use crate::volume::sides::Computer as _;
@@ -488,12 +488,14 @@ impl Filesystem for Kernel {
         let thread = request.pid();
         let flush = async move |Mount { volume, directory, .. }: &Mount| {
             // For `command > file`, a shell closes a duplicate before the command runs. The old content stays until then.
-            if volume.is_only_emptied(ino.0)
-                && has_open(thread, &directory.join(volume.path_of(ino.0)?))
+            if let Some(opener) = volume.emptied_by(ino.0)
+                && let file = directory.join(volume.path_of(ino.0)?)
+                && [thread, opener].into_iter().any(|it| has_open(it, &file))
             {
                 return Ok(());
             }
-            volume.commit(ino.0).await
+            // Every process that has inherited the descriptor closes it, so only `release` ends the write.
+            volume.sync(ino.0).await
         };
         self.serve(reply, flush, send_ok);
     }
@@ -550,6 +552,11 @@ impl Filesystem for Kernel {
         let lock = async move |mount: &Mount| {
             if mount.lock(ino.0, claim).await? {
                 mount.invalidate(ino.0).await;
+            }
+            // A shell locks its own descriptor through one child, and reads through others.
+            let file = mount.directory.join(mount.volume.last_path_of(ino.0)?);
+            if let Some(shell) = parent_of(claim.program).filter(|it| has_open(*it, &file)) {
+                mount.volume.forget_reads(shell);
             }
             Ok(())
         };

@@ -180,9 +180,10 @@ impl Mount {
     pub(crate) async fn unlock(&self, ino: Ino, holder: u64) -> Result<()> {
         let locks = &self.locks;
         let Some((path, _)) = locks.of_holder(holder) else { return Ok(()) };
+        // The holder may have exited already, so the next `flock` must wait for this release instead of failing.
+        let _turn = locks.turns.take(&[&path]).await;
         // The program may have written through another descriptor.
         let committed = Box::pin(self.volume.commit_path(&self.volume.last_path_of(ino)?)).await;
-        let _turn = locks.turns.take(&[&path]).await;
         let ended = {
             let mut held = locks.held.borrow_mut();
             let is_last = held

@@ -21,6 +21,10 @@ pub(crate) fn program_of(thread: u32) -> Program {
     status_field(&thread.to_string(), "Tgid:").and_then(|id| id.parse().ok()).unwrap_or(thread)
 }
 
+pub(crate) fn parent_of(program: Program) -> Option<Program> {
+    status_field(&program.to_string(), "PPid:")?.parse().ok()
+}
+
 /// The kernel turns every fatal signal into a pending SIGKILL.
 pub(crate) fn is_dying(thread: u32) -> bool {
     has_signal(&thread.to_string(), "SigPnd:", Signal::KILL)

@@ -265,7 +265,11 @@ impl Mount {
         let Volume { cluster, computer, .. } = &self.volume;
         // The user must be able to copy out changes that the cluster refuses.
         let has_unsent = !self.volume.save_drafts().is_empty();
-        match self.volume.refresh().await {
+        let refreshed = self.volume.refresh().await;
+        if self.may_send && !self.volume.is_offline() {
+            self.check_cluster(has_unsent).await?;
+        }
+        match refreshed {
             Err(error) if error.is_outage() || has_unsent => {
                 let saved = computer.load_listing().or(has_unsent.then(BTreeMap::new));
                 self.volume.restore_listing(saved.ok_or(error)?);
@@ -285,6 +289,22 @@ impl Mount {
             || cluster.check_room(PROBE_NAME, 0).await.is_err_and(|it| it.is(Kind::Denied)))
     }
 
+    /// Refuses to send an earlier mount's changes to another cluster, to which the profile now leads.
+    async fn check_cluster(&self, has_unsent: bool) -> Result<(), Fault> {
+        let Volume { cluster, computer, .. } = &self.volume;
+        // A cluster that refuses this request refuses the changes too.
+        let Ok(id) = cluster.cluster_id().await else { return Ok(()) };
+        match computer.load_cluster() {
+            Some(earlier) if earlier == id => {}
+            Some(_) if has_unsent => {
+                let detail = "this mount has unsent changes for another cluster; log in to that cluster again, or copy them out with --read-only and then add --discard-unsent";
+                return Err(Fault::new(Kind::Conflict, detail));
+            }
+            _ => computer.save_cluster(&id).unwrap_or_else(|it| computer.warn(it.to_string())),
+        }
+        Ok(())
+    }
+
     /// Keeps the listing current, and reports when that fails and works again.
     async fn follow(&self) {
         let mut has_failed = false;
@@ -293,7 +313,10 @@ impl Mount {
             match &refreshed {
                 Ok(()) if has_failed => output::warning("the mount is up to date again"),
                 Err(error) if !has_failed => {
-                    output::warning(&format!("the mount is out of date: {error}"))
+                    let is_denied = error.is(Kind::Denied);
+                    let advice =
+                        if is_denied { "; after a new login, restart the mount" } else { "" };
+                    output::warning(&format!("the mount is out of date: {error}{advice}"))
                 }
                 Ok(()) | Err(_) => {}
             }

@@ -192,7 +192,7 @@ pub(crate) enum Command {
     Sync(sync::SyncArgs),
     /// Show a remote folder as a local one, fetching files when they are read (Linux)
     #[command(after_help = "Examples:\n  shoal mount shoal://photos ~/Photos --read-only\n  \
-                      shoal mount \"shoal://$(shoal home)\" ~/Shoal --keep Documents\n\n\
+                      shoal mount shoal://home-ann ~/Shoal --keep Documents\n\n\
                       The command runs until it is interrupted or the folder is unmounted. A successful close or \
                       fsync means that the cluster has the file. Changes that could not be sent are kept and retried.")]
     Mount(mount::MountArgs),

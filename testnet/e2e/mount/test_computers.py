@@ -55,6 +55,29 @@ def test_conflicts(fixture):
     assert fixture.get("file") == b"saved" and contents(fixture) == [b"saved", b"unseen"]
 
 
+def test_saves_in_place(fixture):
+    """A descriptor that can also read counts as a read only once the program uses it for one."""
+    laptop, desktop = (mount(fixture, name).path for name in ("laptop", "desktop"))
+    for first_step, kept in [("truncate", [b"other"]), ("tell", [b"other"]), ("read", [])]:
+        (laptop / "file").write_bytes(b"first")
+        run("sh", "-c", "printf other > file", cwd=desktop)
+        run("cat", laptop / "file")
+        with (laptop / "file").open("r+b", buffering=0) as file:
+            getattr(file, first_step)()
+            os.pwrite(file.fileno(), b"saved", 0)
+        assert contents(fixture) == [*kept, b"saved"], first_step
+        run("sh", "-c", "rm file*", cwd=laptop)
+
+
+def test_shell_locks(fixture):
+    laptop, desktop = (mount(fixture, name).path for name in ("laptop", "desktop"))
+    fixture.put("count", b"0")
+    step = "{ flock 9; echo $(($(cat $f/count) + 1)) > $f/count; } 9> $f/lock"
+    run("sh", "-ec", f'for f in "$@" "$@"; do {step}; done', "sh", laptop, desktop)
+    assert contents(fixture) == [b"", b"4\n"]
+    run("sh", "-ec", "for f in a a b b c c; do flock --nonblock $f true; done", cwd=laptop)
+
+
 def count_under_locks(folders, name, rounds=10):
     def count(folder):
         for _ in range(rounds):

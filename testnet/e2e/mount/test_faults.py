@@ -27,6 +27,9 @@ def test_offline(fixture):
         (laptop.path / "other").read_bytes()
     with failing_with(errno.EROFS):
         (laptop.path / "new").touch()
+    laptop.flags = ()
+    laptop.restart()
+    assert (laptop.path / "kept/file").read_bytes() == kept
     fixture.cluster.start()
     eventually((laptop.path / "new").touch)
     assert (laptop.path / "other").read_bytes() == b"not cached"
@@ -50,7 +53,7 @@ def test_quota(fixture):
 
 
 def test_full_disk(fixture):
-    """The cache makes room for changes. When they do not fit, what was synced is intact, also after a kill."""
+    """The cache makes room for changes. A new file need not fit. If an edit does not, what was synced is intact."""
     disk = fixture.scope.directory / "small"
     disk.mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=6m", "tmpfs", disk)
@@ -58,9 +61,13 @@ def test_full_disk(fixture):
     laptop, large = mount(fixture, "laptop", "--cache-dir", str(disk)), random_bytes("large", 9 * MIB)
     fixture.put("large", large)
     assert (laptop.path / "large").read_bytes() == large
+    with failing_with(errno.ENOSPC):
+        (laptop.path / "large").write_bytes(bytes(9 * MIB))
+    assert fixture.get("large") == large
     descriptor = os.open(laptop.path / "new", os.O_WRONLY | os.O_CREAT)
-    assert os.write(descriptor, large[: 4 * MIB]) == 4 * MIB
+    assert os.write(descriptor, large) == len(large)
     os.fsync(descriptor)
+    os.lseek(descriptor, 0, os.SEEK_SET)
     with failing_with(errno.ENOSPC):
         for _ in range(9):
             os.write(descriptor, bytes(MIB))
@@ -70,7 +77,7 @@ def test_full_disk(fixture):
     assert "fusermount3 -uz" in laptop.computer.shoal("mount", laptop.computer.remote, laptop.path, status=4).stderr
     run("fusermount3", "-uz", laptop.path)
     laptop.start()
-    assert (laptop.path / "new").read_bytes() == large[: 4 * MIB]
+    assert (laptop.path / "new").read_bytes() == large
 
 
 def test_interrupted_move(fixture):
@@ -131,6 +138,39 @@ def test_unfinished_writes(fixture):
     laptop.process.process.send_signal(signal.SIGHUP)
     assert laptop.process.wait() == 0
     assert fixture.get("file") == b"old" and sorted(map(fixture.get, fixture.objects())) == [b"old", b"part\n"]
+
+
+def test_killed_with_open_files(fixture):
+    """A log keeps its earlier lines, and a rewrite of refused content replaces nothing."""
+    laptop = mount(fixture, "laptop")
+    fixture.put("file", b"old")
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1000")
+    with failing_with(errno.EDQUOT):
+        (laptop.path / "file").write_bytes(bytes(5000))
+    script = f"exec 3> '{laptop.path}/file' >> '{laptop.path}/log'; echo line; kill -STOP $$"
+    fixture.scope.start("shell", "sh", "-c", script)
+    wait_until("a checkpoint", lambda: len(list(laptop.computer.home.glob("state/shoal/mounts/*/*.json"))) == 2)
+    laptop.kill()
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1GiB")
+    laptop.start()
+    laptop.process.stop()
+    assert {name: fixture.get(name) for name in fixture.objects()} == {"file": b"old", "log": b"line\n"}
+
+
+def test_other_cluster(fixture):
+    """Unsent changes do not follow the profile to another cluster."""
+    laptop = mount(fixture, "laptop")
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1")
+    with failing_with(errno.EDQUOT):
+        (laptop.path / "diary").write_text("private")
+    laptop.kill()
+    fixture.use_own_cluster()
+    fixture.use_restricted_user()
+    computer = laptop.computer
+    computer.shoal("logout")
+    computer.shoal("login", *fixture.cluster.urls(), stdin=fixture.token)
+    assert "another cluster" in computer.shoal("mount", computer.remote, laptop.path, status=4).stderr
+    assert not fixture.objects()
 
 
 def test_lost_base(fixture):

@@ -61,6 +61,9 @@ def test_names(fixture):
     laptop.restart()
     assert laptop.names() == ["empty"] and not fixture.objects()
     assert (laptop.path / "empty").stat().st_mode == stat.S_IFDIR | 0o700
+    before = (laptop.path / "empty").stat().st_mtime
+    (laptop.path / "empty/new").touch()
+    assert (laptop.path / "empty").stat().st_mtime > before
 
 
 def test_unsupported(fixture):
@@ -107,6 +110,7 @@ def test_editors(fixture):
     vim = ["vim", "-u", "NONE", "-N", "-n", "-es", "-c", "normal Ax", "-c"]
     saves = [[*vim, f"set writebackup backupskip= backupcopy={mode} | wq", path] for mode in ("no", "yes")]
     saves += [["sed", "-i", "s/one/two/", path], ["sh", "-c", f"echo three > '{path}'"]]
+    saves += [["sh", "-c", f"for line in '' 2 3; do env printf %s $line; done > '{path}'"]]
     for number, save in enumerate(saves):
         before = fixture.history("notes.txt")
         run(*save)
@@ -120,6 +124,20 @@ def test_editors(fixture):
             os.fsync(file.fileno())
     assert len(fixture.history("notes.txt")) == len(saves) + 2
     assert set(fixture.objects()) == {"notes.txt"}
+
+
+def test_reused_names(fixture):
+    """A save keeps a publication. A file that another program puts in place of a deleted one does not get its link."""
+    folder, name = mount(fixture, "laptop").path, f"{fixture.remote}/notes.txt"
+    (folder / "notes.txt").write_text("shared")
+    fixture.cluster.shoal("publish", name)
+    run("sed", "-i", "s/shared/edited/", folder / "notes.txt")
+    assert fixture.cluster.query("stat", name)["public"]
+    for command in ["echo secret > notes.txt", "echo other > other; mv other notes.txt"]:
+        link = fixture.cluster.shoal("share", "create", name).strip()
+        run("sh", "-ec", f"rm notes.txt; {command}", cwd=folder)
+        run("curl", "-sSf", f"{link}?download", status=22)
+        assert not fixture.cluster.query("stat", name)["public"]
 
 
 def test_programs(fixture):

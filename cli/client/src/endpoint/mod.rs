@@ -218,6 +218,12 @@ impl Endpoints {
         send_request(peer, "connect", request, REQUEST_TIMEOUT).await.map(drop)
     }
 
+    /// Returns whether any endpoint reports that it is ready.
+    pub async fn is_reachable(&self) -> bool {
+        let probes = self.peers.iter().map(|peer| Box::pin(self.is_ready(peer)));
+        futures::future::select_ok(probes).await.is_ok()
+    }
+
     /// Returns whether `peer` promptly reports that it is ready. This tells a peer that is waiting
     /// for a slow link to its replicas from one that hangs.
     pub async fn is_responsive(&self, peer: &Endpoint) -> bool {

@@ -99,7 +99,7 @@ impl User<'_> {
     }
 
     async fn close(&self, ino: Ino) -> Result<()> {
-        let flushed = self.volume.commit(ino).await;
+        let flushed = self.volume.sync(ino).await;
         drop(self.volume.release(ino, true).await);
         flushed
     }

@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use crate::error::{Error, Result};
 use crate::state::{Attributes, Entry, Unsent};
-use crate::volume::sides::{Cluster, Computer, ReadDraft, Record, Update};
+use crate::volume::sides::{Cluster, Computer, Purpose, ReadDraft, Record, Update};
 
 pub(super) struct World {
     prng: RefCell<Prng>,
@@ -187,6 +187,7 @@ impl Cluster for Link {
         source: &Entry,
         to: &str,
         replaces: Option<&Entry>,
+        _: Purpose,
     ) -> Result<Entry> {
         let serve = |world: &World| {
             world.check(from, Some(source)).and(world.check(to, replaces))?;

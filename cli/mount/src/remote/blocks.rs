@@ -20,7 +20,7 @@ use crate::error::Result;
 use crate::state::Entry;
 use crate::turns::Turns;
 
-/// The leaves that are fetched ahead of a sequential read.
+/// The most leaves that are fetched ahead of a sequential read.
 const READ_AHEAD: usize = 8;
 /// The blocks in memory: those of two sequential reads, and a few more.
 const RECENT_MAX: NonZeroUsize = NonZeroUsize::new(3 * READ_AHEAD).expect("it is not zero");
@@ -43,6 +43,8 @@ pub(super) struct Layout {
     leaves: Vec<(Leaf, Address)>,
     /// The index of the leaf that was read last.
     position: Cell<usize>,
+    /// How many leaves to fetch ahead. It starts at none, because they share a slow link with the one that is needed.
+    ahead: Cell<usize>,
 }
 
 impl Layout {
@@ -156,7 +158,8 @@ impl Blocks {
             let index = layout.leaves.partition_point(|(leaf, _)| leaf.end() <= offset);
             let (leaf, address) = layout.leaves.get(index).ok_or_else(|| mismatch(name))?;
             if layout.position.replace(index) + 1 == index {
-                let following = layout.leaves.iter().skip(index + 1).take(READ_AHEAD);
+                let ahead = layout.ahead.replace((2 * layout.ahead.get()).clamp(1, READ_AHEAD));
+                let following = layout.leaves.iter().skip(index + 1).take(ahead);
                 following.for_each(|(_, address)| self.prefetch(name, entry.version, address));
             }
             let block = self.get(name, entry.version, address).await?;

@@ -46,7 +46,13 @@ impl Link {
         let mut deadline = None;
         loop {
             let began = Instant::now();
-            let result = attempt().await;
+            let mut result = attempt().await;
+            // A captive portal, or another machine at a peer's address, fails the TLS handshake.
+            if let Err(Fault { kind: kind @ Kind::Denied, .. }) = &mut result
+                && !Box::pin(self.endpoints.is_reachable()).await
+            {
+                *kind = Kind::Unavailable;
+            }
             if !result.as_ref().is_err_and(is_transient) {
                 self.retry_deadline.set(None);
                 return Ok(result?);

@@ -29,7 +29,7 @@ use reqwest::Method;
 use crate::cache::Cache;
 use crate::error::{Error, Result};
 use crate::state::{Attributes, Entry, Unsent, is_folder};
-use crate::volume::sides::{Cluster, ReadDraft, Update};
+use crate::volume::sides::{Cluster, Purpose, ReadDraft, Update};
 
 pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
@@ -89,6 +89,19 @@ fn guarded(request: ApiRequest, name: &Name, replaces: Option<&Entry>) -> ApiReq
     if is_folder(&name.key) { request } else { request.header(MOUNT_HEADER, "1") }
 }
 
+/// Like [`guarded`], but a file that only reuses a deleted one's name is no save of it.
+fn placed(
+    request: ApiRequest,
+    name: &Name,
+    replaces: Option<&Entry>,
+    reuses_name: bool,
+) -> ApiRequest {
+    if reuses_name && replaces.is_none() {
+        return request.conditions(&replacing(None));
+    }
+    guarded(request, name, replaces)
+}
+
 impl Remote {
     pub(crate) fn new(link: Link, folder: Folder, cache: Rc<Cache>) -> Self {
         let link = Rc::new(link);
@@ -115,6 +128,11 @@ impl Remote {
         self.folder().listed_name(path)
     }
 
+    pub(crate) async fn cluster_id(&self) -> Result<String> {
+        let request = ApiRequest::get("cluster", "identify the cluster");
+        Ok(self.link.send::<protocol_api::Cluster>(&request).await?.id)
+    }
+
     /// Fails if the user may not write `size` bytes to a path.
     pub(crate) async fn check_room(&self, path: &str, size: u64) -> Result<()> {
         let name = self.name(path);
@@ -131,7 +149,7 @@ impl Remote {
         self.link.with_retries(async || read_object(&self.link.endpoints, name, None).await).await
     }
 
-    /// Gives a renamed file the tags and media type of the `document` that it has replaced, or else the type of its new name.
+    /// Gives a renamed file the tags, visibility and media type of the `document` that it has replaced, or else the type of its new name.
     /// Returns the changed object.
     async fn relabel(
         &self,
@@ -140,16 +158,17 @@ impl Remote {
         document: Option<Object>,
     ) -> Option<Object> {
         let unknown = ContentType::default();
+        let public = document.as_ref().is_some_and(|it| it.public && !moved.public).then_some(true);
         let (tags, old_type) = document.map(|it| (it.tags, it.content_type)).unzip();
         let tags = tags.filter(|tags| !tags.is_empty() && moved.tags.is_empty());
         let guess = mime_guess::from_path(&name.key).first_raw().filter(|_| !is_folder(&name.key));
         let content_type =
             old_type.filter(|it| it != unknown.as_str()).or(guess.map(str::to_owned));
         let content_type = content_type.filter(|_| moved.content_type == unknown.as_str());
-        if tags.is_none() && content_type.is_none() {
+        if tags.is_none() && content_type.is_none() && public.is_none() {
             return None;
         }
-        let op = ObjectOp::Set { tags, content_type, public: None };
+        let op = ObjectOp::Set { tags, content_type, public };
         let request = ApiRequest::on_object(name, &op, format!("keep the tags and type of {name}"));
         let labelled =
             self.link.send(&request.if_match(Some(&Match::version(moved.version.as_ref()?)))).await;
@@ -232,6 +251,7 @@ impl Cluster for Remote {
         source: &Entry,
         to: &str,
         replaces: Option<&Entry>,
+        purpose: Purpose,
     ) -> Result<Entry> {
         let (from, to) = (self.name(from), self.name(to));
         let op = ObjectOp::Move { from: from.source(Some(&source.version.to_string())) };
@@ -240,7 +260,9 @@ impl Cluster for Remote {
             Some(_) => Some(Box::pin(self.object(&to)).await?),
             None => None,
         };
-        let moved = self.link.send(&guarded(request, &to, replaces)).await?;
+        let (is_save, reuses_name) = (purpose == Purpose::Save, purpose == Purpose::Reuse);
+        let document = document.map(|it| Object { public: it.public && is_save, ..it });
+        let moved = self.link.send(&placed(request, &to, replaces, reuses_name)).await?;
         let labelled = Box::pin(self.relabel(&to, &moved, document)).await;
         Ok(entry_of(&to, &labelled.unwrap_or(moved))?)
     }

@@ -24,7 +24,7 @@ use protocol_base::timeouts::transfer_time;
 use protocol_base::{Codec, Fault, Kind};
 use reqwest::Method;
 
-use super::{Remote, guarded, metadata_of};
+use super::{Remote, guarded, metadata_of, placed};
 use crate::error::{Error, Result};
 use crate::state::{Entry, Source, Unsent};
 use crate::volume::sides::ReadDraft;
@@ -129,7 +129,8 @@ impl Remote {
                 request = request.parameter("tag", format!("{tag}={value}"));
             }
         }
-        let entry = self.write(name, &guarded(request, name, replaces)).await?;
+        let request = placed(request, name, replaces, unsent.draft.reuses_name);
+        let entry = self.write(name, &request).await?;
         if !bytes.is_empty() {
             self.blocks.cache.put(cid, &bytes);
         }
@@ -171,7 +172,8 @@ impl Remote {
             let body = ObjectRequest { op, metadata: Some(metadata_of(unsent.draft.attributes)) };
             let request =
                 ApiRequest::write(Method::POST, name.path("objects"), operation).json(&body);
-            let mut request = guarded(request.timeout(commit_timeout(size >> 20)), name, replaces);
+            let request = request.timeout(commit_timeout(size >> 20));
+            let mut request = placed(request, name, replaces, unsent.draft.reuses_name);
             if let Some(base) = unsent.base.filter(|_| reuses) {
                 let version = base.version.to_string();
                 request = Origin::Object(&self.name(&unsent.path), Some(&version)).apply(request);

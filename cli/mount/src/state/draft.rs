@@ -25,6 +25,11 @@ pub(crate) struct Draft {
     pub(crate) is_saved: bool,
     /// Whether it must not replace its file, because a part of its content is missing.
     pub(crate) is_partial: bool,
+    /// Whether another program has deleted a file of its name, whose links it must not inherit.
+    pub(crate) reuses_name: bool,
+    /// The bytes written since the last checkpoint.
+    #[serde(skip)]
+    pub(crate) recent_bytes: u64,
 }
 
 /// A draft with everything that its commit needs.
@@ -55,10 +60,13 @@ impl Draft {
             written: BTreeMap::new(),
             is_saved: false,
             is_partial: false,
+            reuses_name: false,
+            recent_bytes: 0,
         }
     }
 
     pub(crate) fn write(&mut self, Range { mut start, mut end }: Range<u64>) {
+        self.recent_bytes += end - start;
         while let Some((&from, &to)) = self.written.range(..=end).next_back()
             && to >= start
         {
@@ -102,6 +110,11 @@ impl Draft {
 
     pub(crate) const fn uses_base(&self) -> bool {
         self.kept > 0
+    }
+
+    /// Returns whether any of the written bytes replace bytes of the base.
+    pub(crate) fn overwrites_base(&self) -> bool {
+        self.written.keys().next().is_some_and(|first| *first < self.kept)
     }
 
     pub(crate) fn is_only(&self, source: Source, range: Range<u64>) -> bool {

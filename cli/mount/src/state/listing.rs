@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::{Entry, covers};
+use super::{Entry, covers, parent};
 
 /// The longest name that programs expect.
 pub(crate) const NAME_BYTES_MAX: usize = 255;
@@ -17,6 +17,8 @@ pub(crate) struct Listing {
     /// The paths that the mount has worked on during the latest read.
     touched: BTreeSet<String>,
     doubts: BTreeSet<String>,
+    /// For each folder, how often an item has appeared or disappeared since its marker last changed.
+    name_changes: BTreeMap<String, u32>,
     /// Grows with every change.
     pub(crate) generation: u64,
 }
@@ -77,7 +79,21 @@ impl Listing {
             Some(entry) => self.entries.insert(path.to_owned(), entry),
             None => self.entries.remove(path),
         };
-        self.generation += u64::from(before != entry);
+        if before != entry {
+            self.generation += 1;
+            self.name_changes.remove(path);
+        }
+        let folder = parent(path);
+        if self.below(folder).next().is_none() {
+            self.name_changes.remove(folder);
+        } else if before.is_some() != entry.is_some() {
+            let changes = self.name_changes.entry(folder.to_owned()).or_default();
+            *changes = changes.wrapping_add(1);
+        }
+    }
+
+    pub(crate) fn name_changes(&self, folder: &str) -> u32 {
+        self.name_changes.get(folder).copied().unwrap_or(0)
     }
 
     /// Starts a read from the cluster, while the mount is working on the paths `busy`.
@@ -102,12 +118,16 @@ impl Listing {
 
     /// Applies a read of the whole folder.
     pub(crate) fn observe_all(&mut self, entries: BTreeMap<String, Entry>) {
+        let is_first = self.generation == 0;
         let gone = self.entries.keys().filter(|path| !entries.contains_key(*path));
         for path in Vec::from_iter(gone.cloned()) {
             self.observe(&path, None);
         }
         for (path, entry) in entries {
             self.observe(&path, Some(entry));
+        }
+        if is_first {
+            self.name_changes.clear();
         }
     }
 

@@ -30,7 +30,11 @@ pub(crate) struct Node {
     pub(crate) cached: Option<Cid>,
     /// The program that opened it for writing last.
     pub(crate) writer: Program,
-    /// The version that an `fsync` has committed since the last `close`, and when.
+    /// Whether that program has opened a version that is new to it, and has not read from it yet.
+    pub(crate) is_unread: bool,
+    /// Whether a program has cut the file short, and has not closed or synced it since.
+    pub(crate) is_rewriting: bool,
+    /// The version that a program has committed while it keeps the file open, and when.
     pub(crate) interim: Option<(u64, i64)>,
 }
 

@@ -11,7 +11,10 @@ use super::{ATTEMPTS_MAX, Volume};
 use crate::error::{Error, Result};
 use crate::state::{Attributes, Draft, Entry, Ino, Program, Unsent};
 
-/// The version of an `fsync` is removed if its writer replaces it within this many nanoseconds. Frequent calls
+/// A checkpoint skips a file that has grown by more, because syncing it would hold up the mount.
+const CHECKPOINT_BYTES_MAX: u64 = 16 << 20;
+
+/// A version of an open file is removed if its writer replaces it within this many nanoseconds. Frequent commits
 /// would otherwise push out the file's history.
 const INTERIM_NANOS_MAX: i64 = 60_000_000_000;
 
@@ -38,7 +41,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Ok(())
     }
 
-    /// Like [`Self::commit`], for a program that goes on writing.
+    /// Like [`Self::commit`], for a program that may go on writing.
     pub(crate) async fn sync(&self, ino: Ino) -> Result<()> {
         self.commit_as(ino, true).await
     }
@@ -66,6 +69,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
 
     /// Retries the work that has failed, in this mount or an earlier one. An outage ends the attempt.
     pub(crate) async fn retry(&self) -> Result<()> {
+        self.checkpoint();
         let mut result = self.finish_moves().await;
         let nodes = self.nodes.borrow().at("");
         for ino in nodes {
@@ -78,6 +82,23 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         result
     }
 
+    /// Records the drafts of files that stay open, such as logs, so that a kill loses only their last writes. Edits in
+    /// place are left out, because a part of them could damage the file.
+    fn checkpoint(&self) {
+        let is_due = |draft: &mut Draft| {
+            let bytes = draft.recent_bytes;
+            // A skipped file stays due.
+            draft.recent_bytes = (bytes > CHECKPOINT_BYTES_MAX).into();
+            (1..=CHECKPOINT_BYTES_MAX).contains(&bytes) && !draft.overwrites_base()
+        };
+        let nodes = self.nodes.borrow().at("");
+        for ino in nodes {
+            if self.node(ino).is_ok_and(|mut node| node.draft.as_mut().is_some_and(is_due)) {
+                self.save_draft(ino);
+            }
+        }
+    }
+
     /// Leaves every draft to a later mount, and returns their paths.
     pub(crate) fn save_drafts(&self) -> Vec<String> {
         let nodes = self.nodes.borrow().at("");
@@ -88,10 +109,9 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) fn cut_off_writers(&self) {
         let nodes = self.nodes.borrow().at("");
         for mut node in nodes.into_iter().filter_map(|ino| self.node(ino).ok()) {
-            let is_rewritten =
-                node.writers > 0 && node.unsent().is_some_and(|it| it.is_truncated());
-            if let Some(draft) = node.draft.as_mut().filter(|it| is_rewritten && !it.is_saved) {
-                draft.is_partial = true;
+            let is_rewriting = node.is_rewriting;
+            if let Some(draft) = &mut node.draft {
+                draft.is_partial |= is_rewriting;
             }
         }
     }
@@ -100,7 +120,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(super) fn save_draft(&self, ino: Ino) -> Option<String> {
         let mut node = self.node(ino).ok()?;
         node.draft.as_mut()?.is_saved = true;
-        let unsent = node.unsent()?;
+        let mut unsent = node.unsent()?;
+        unsent.draft.is_partial |= node.is_rewriting;
         if let Err(error) = self.computer.save(unsent.draft.id, &Record::Draft(unsent)) {
             let path = &node.path;
             self.computer
@@ -123,6 +144,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let Some(unsent) = self.node(ino).ok().and_then(|node| node.unsent()) else {
             return Ok(());
         };
+        self.node(ino)?.is_rewriting = false;
         let committed = match self.send(&unsent).await {
             Err(Error::Gone) => Box::pin(self.salvage(&unsent)).await,
             committed => committed,
@@ -137,7 +159,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             }
             Committed::AsCopy(copy, entry) => {
                 let reason = if unsent.draft.is_partial {
-                    "was still being written"
+                    "was not written to its end"
                 } else {
                     "was changed elsewhere too"
                 };
@@ -254,6 +276,11 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             }
         }
         Err(Errno::BUSY.into())
+    }
+
+    /// Assumes from now on that a program knows the current version of every file.
+    pub(crate) fn forget_reads(&self, program: Program) {
+        self.seen.borrow_mut().forget(program);
     }
 
     /// Copies the version that a program is about to replace or delete, if it has seen an earlier one instead.

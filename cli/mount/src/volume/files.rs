@@ -85,13 +85,17 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         }
         node.handles += 1;
         node.writers += u32::from(writes);
-        node.writer = if writes { program } else { node.writer };
         let shown = node.cid();
-        if reads {
-            let cid = shown.unwrap_or_else(|| Cid::of(Codec::Raw, &[]));
+        let cid = shown.unwrap_or_else(|| Cid::of(Codec::Raw, &[]));
+        // Some editors save through a descriptor that could also read, so only a read shows that they know this version.
+        let is_unread = writes && self.seen.borrow().has_missed(program, &node.path, cid);
+        if writes {
+            (node.writer, node.is_unread) = (program, is_unread);
+        }
+        if reads && !is_unread {
             self.seen.borrow_mut().note_read(program, &node.path, cid);
         }
-        Ok(std::mem::replace(&mut node.cached, shown) == shown)
+        Ok(std::mem::replace(&mut node.cached, shown) == shown && !is_unread)
     }
 
     /// Creates and opens a file. If another computer has just done the same, the commit finds the conflict.
@@ -106,7 +110,9 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let (_turn, [path]) = self.take_turn(|| Ok([self.new_path(folder, name, "")?])).await?;
         self.seen.borrow_mut().note_read(writer, &path, Cid::of(Codec::Raw, &[]));
         let attributes = Attributes { mode, modified: self.computer.now() };
-        let draft = Some(Draft::new(self.computer.new_id(), 0, attributes));
+        let mut draft = Draft::new(self.computer.new_id(), 0, attributes);
+        draft.reuses_name = self.seen.borrow_mut().take_name(writer, &path);
+        let draft = Some(draft);
         let node =
             Node { path, draft, writer, lookups: 1, handles: 1, writers: 1, ..Node::default() };
         let ino = self.nodes.borrow_mut().add(node);
@@ -145,15 +151,21 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Ok(true)
     }
 
-    /// Returns whether the only unsent change to a file is that it was emptied.
-    pub(crate) fn is_only_emptied(&self, ino: Ino) -> bool {
-        self.node(ino)
-            .is_ok_and(|node| node.size() == 0 && node.unsent().is_some_and(|it| it.is_truncated()))
+    /// Returns the program that has opened a file, if its only unsent change is that it was emptied.
+    pub(crate) fn emptied_by(&self, ino: Ino) -> Option<Program> {
+        let node = self.node(ino).ok().filter(|node| node.size() == 0)?;
+        node.unsent()?.is_truncated().then_some(node.writer)
     }
 
     pub(crate) async fn read(&self, ino: Ino, offset: u64, length: u32) -> Result<Vec<u8>> {
         let (path, base, reading) = {
-            let node = self.node(ino)?;
+            let mut node = self.node(ino)?;
+            if std::mem::take(&mut node.is_unread)
+                && node.writers > 0
+                && let Some(cid) = node.cid()
+            {
+                self.seen.borrow_mut().note_read(node.writer, &node.path, cid);
+            }
             let range = offset..offset.saturating_add(length.into()).min(node.size()).max(offset);
             (node.path.clone(), node.entry, self.begin_read(node.draft.as_ref(), range)?)
         };
@@ -212,14 +224,37 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Writes at `offset`, or else at the end. Returns the offset.
     pub(crate) async fn write(&self, ino: Ino, offset: Option<u64>, bytes: &[u8]) -> Result<u64> {
         let _turn = self.take_turn_of(ino).await?;
+        if offset == Some(0) && self.node(ino)?.is_unread {
+            let program = self.node(ino)?.writer;
+            Box::pin(self.keep_replaced(ino, program)).await?;
+        }
+        let only_grows = |node: RefMut<'_, Node>| {
+            let draft = node.draft.as_ref().filter(|draft| draft.size > 0);
+            !node.is_rewriting && draft.is_some_and(|draft| !draft.overwrites_base())
+        };
+        match self.write_draft(ino, offset, bytes) {
+            // A file that outgrows the local disk is committed in parts.
+            Err(Error::Local(Errno::NOSPC | Errno::DQUOT, _)) if only_grows(self.node(ino)?) => {
+                Box::pin(self.commit_in_turn(ino, true)).await?;
+                self.write_draft(ino, offset, bytes)
+            }
+            written => written,
+        }
+    }
+
+    fn write_draft(&self, ino: Ino, offset: Option<u64>, bytes: &[u8]) -> Result<u64> {
         let mut node = self.node(ino)?;
         let start = offset.unwrap_or(node.size());
         let end = start.checked_add(bytes.len() as u64).filter(|end| *end <= FILE_BYTES_MAX);
         let end = end.ok_or(Errno::FBIG)?;
         let id = node.draft.as_ref().map_or_else(|| self.computer.new_id(), |draft| draft.id);
         let written = self.computer.write(id, start, bytes);
-        if written.is_err() && node.draft.is_none() {
-            self.computer.remove_bytes(id);
+        if written.is_err() {
+            let is_rewriting = node.is_rewriting;
+            match &mut node.draft {
+                Some(draft) => draft.is_partial |= is_rewriting,
+                None => self.computer.remove_bytes(id),
+            }
         }
         written?;
         self.draft_of(&mut node, || id).write(start..end);
@@ -274,15 +309,30 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         if size > FILE_BYTES_MAX {
             return Err(Errno::FBIG.into());
         }
+        if size == 0 {
+            self.keep_replaced(ino, program).await?;
+        }
+        let mut node = self.node(ino)?;
+        node.is_rewriting |= size < node.size();
+        let draft = self.draft_of(&mut node, || self.computer.new_id());
+        draft.truncate(size);
+        // The earlier record would mix its own bytes with those that follow.
+        if draft.is_saved {
+            drop(node);
+            self.save_draft(ino);
+        }
+        Ok(())
+    }
+
+    /// Calls [`Self::keep_unseen`] before a program replaces the content of an open file.
+    async fn keep_replaced(&self, ino: Ino, program: Program) -> Result<()> {
         let shown = self.node(ino)?.cid();
-        if size == 0
-            && let Ok(path) = self.path_of(ino)
+        if let Ok(path) = self.path_of(ino)
             // Otherwise the commit finds the conflict.
             && self.entry(&path).map(|current| current.cid) == shown
         {
             self.keep_unseen(&path, program).await?;
         }
-        self.draft_of(&mut self.node(ino)?, || self.computer.new_id()).truncate(size);
         Ok(())
     }
 

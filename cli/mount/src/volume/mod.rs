@@ -292,7 +292,10 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let node = self.node(ino)?;
         let is_folder = is_folder(&node.path);
         let (size, attributes, changed) = if is_folder {
-            let (attributes, changed) = self.folder_attributes(&node.path);
+            let (mut attributes, changed) = self.folder_attributes(&node.path);
+            // Some programs list a folder again only when its time differs.
+            let nanos = 1_000 * i64::from(self.listing().name_changes(&node.path));
+            attributes.modified = attributes.modified.saturating_add(nanos);
             (0, attributes, changed)
         } else {
             let written = node.entry.filter(|_| node.draft.is_none()).map(|entry| entry.written);

@@ -4,7 +4,7 @@ use futures::{StreamExt as _, stream};
 use protocol_metadata::metadata::files::is_scratch_for;
 use rustix::io::Errno;
 
-use super::sides::{Cluster, Computer, FolderMove, Record};
+use super::sides::{Cluster, Computer, FolderMove, Purpose, Record};
 use super::{ATTEMPTS_MAX, Status, Volume};
 use crate::error::{Error, Result};
 use crate::state::{Attributes, Entry, Ino, Program, is_folder, parent};
@@ -57,19 +57,27 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         self.keep_parent(&self.child_path(folder, name, "")?).await?;
         let (_turn, [path]) = self.take_turn(|| Ok([self.child_path(folder, name, "")?])).await?;
         match self.draft_at(&path) {
-            None => {
-                // Some editors delete the document, and then write it again.
-                self.keep_unseen(&path, program).await?;
-                self.delete(&path, |_| true).await?.then_some(()).ok_or(Errno::NOENT)?;
-            }
+            None if self.entry(&path).is_none() => return Err(Errno::NOENT.into()),
+            None => self.delete_seen(&path, program).await?,
             // A draft can hide another computer's version, which the user has then not chosen to delete.
             Some(ino) => {
                 let base = self.node(ino)?.cid();
                 self.delete(&path, |current| base == Some(current.cid)).await?;
             }
         }
+        self.seen.borrow_mut().note_deletion(program, &path);
         self.unlink_nodes(&path);
         Ok(())
+    }
+
+    /// Deletes a file, but keeps a version that the program has not seen. Some editors save by deleting the document first.
+    async fn delete_seen(&self, path: &str, program: Program) -> Result<()> {
+        for _ in 0..ATTEMPTS_MAX {
+            let Some(checked) = self.entry(path) else { return Ok(()) };
+            self.keep_unseen(path, program).await?;
+            self.delete(path, |current| current.cid == checked.cid).await?;
+        }
+        Err(Errno::BUSY.into())
     }
 
     pub(crate) async fn remove_folder(&self, folder: Ino, name: &str) -> Result<()> {
@@ -160,6 +168,13 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 return Err(Errno::BUSY.into());
             }
         }
+        let purpose = if self.seen.borrow_mut().take_name(program, to) {
+            Purpose::Reuse
+        } else if self.seen.borrow().has_opened(program, from) {
+            Purpose::Save
+        } else {
+            Purpose::Move
+        };
         for _ in 0..ATTEMPTS_MAX {
             let (source, target) = (self.entry(from).ok_or(Errno::NOENT)?, self.entry(to));
             if target.is_some() && !may_replace {
@@ -167,7 +182,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             }
             // Some editors move the document to a backup name, and delete that after the save.
             self.keep_unseen(if is_scratch_for(to, from) { from } else { to }, program).await?;
-            match self.cluster.rename(from, &source, to, target.as_ref()).await {
+            match self.cluster.rename(from, &source, to, target.as_ref(), purpose).await {
                 Err(error) if error.is_race() => self.learn_both(from, to).await?,
                 moved => {
                     let entry = moved?;
@@ -280,7 +295,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 // One marker is as good as another.
                 return self.delete(from, |_| is_folder(from)).await.map(drop);
             }
-            match self.cluster.rename(from, &source, to, None).await {
+            match self.cluster.rename(from, &source, to, None, Purpose::Move).await {
                 Err(error) if error.is_race() => self.learn_both(from, to).await?,
                 moved => return moved.map(|entry| self.note_move(from, to, entry)),
             }

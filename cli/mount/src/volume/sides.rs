@@ -16,6 +16,16 @@ pub(crate) enum Update {
     Everything(BTreeMap<String, Entry>),
 }
 
+/// Why a program renames a file, which decides what the file inherits from the last one of its new name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// The program has opened the file itself. The file also inherits a publication.
+    Save,
+    Move,
+    /// Another program has deleted the last file. This one inherits nothing.
+    Reuse,
+}
+
 /// Returns a range of a draft's content.
 pub(crate) trait ReadDraft: AsyncFn(Range<u64>) -> Result<Vec<u8>> {}
 
@@ -53,6 +63,7 @@ pub(crate) trait Cluster {
         source: &Entry,
         to: &str,
         replaces: Option<&Entry>,
+        purpose: Purpose,
     ) -> Result<Entry>;
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()>;
