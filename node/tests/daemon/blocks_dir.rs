@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::damage::{check_objects, put_objects, stop};
+use super::damage::{check_objects, json, put_objects, stop};
 use super::process::{Daemon, shoald};
 
 pub(super) const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
@@ -212,14 +212,13 @@ fn renewals_reach_the_blocks_disk_only_when_the_peer_stops() {
     let daemon = Daemon::start(dir.path(), "true", &flags);
     let lock = |fields: &str| {
         let body = format!(r#"{{"owner": "me", "ttl_ms": 600000, {fields}}}"#);
-        serde_json::from_str::<serde_json::Value>(&daemon.retry("POST /api/v1/locks/held", &body))
+        json(&daemon.retry("POST /api/v1/locks/held", &body))
     };
-    let renew =
-        format!(r#""op": "renew", "fence": {}"#, lock(r#""op": "acquire""#).unwrap()["fence"]);
+    let renew = format!(r#""op": "renew", "fence": {}"#, lock(r#""op": "acquire""#)["fence"]);
     let changed = || disk.path().join("rescue").metadata().and_then(|it| it.modified()).ok();
     let (mut last, mut unchanged) = (None, 0);
     daemon.wait_until("a hundred renewals without a write", || {
-        lock(&renew).unwrap();
+        lock(&renew);
         let earlier = std::mem::replace(&mut last, changed());
         unchanged = if earlier.is_some() && earlier == last { unchanged + 1 } else { 0 };
         unchanged == 100

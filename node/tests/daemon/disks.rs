@@ -6,7 +6,7 @@ use super::blocks_dir::{
     assert_command_refused, assert_serves_objects, assert_start_refused, offline,
     peer_with_objects, tree,
 };
-use super::damage::{check_objects, put_objects, stop};
+use super::damage::{check_objects, json, put_objects, stop};
 use super::process::Daemon;
 
 const BOTH: &[&str] = &["--blocks-dir", "hdd", "--blocks-dir", "empty"];
@@ -77,7 +77,7 @@ fn scrub_waits_for_a_disk_that_mounts_late() {
 
     let daemon = Daemon::start(dir, "true", &[BOTH, &["--scrub-within", "100s"]].concat());
     let status = || daemon.retry("GET /api/v1/repair?own=true", "");
-    let scrub = || serde_json::from_str::<serde_json::Value>(&status()).unwrap()["scrub"].take();
+    let scrub = || json(&status())["scrub"].take();
     daemon.wait_until("a burst", || scrub()["rate_bytes_per_s"].as_u64().unwrap() > 0);
     (0..20).for_each(|_| assert_eq!(scrub()["done_millionths"], 0));
     fs::rename(dir.join("unmounted"), &used).unwrap();
