@@ -23,7 +23,7 @@ use protocol_federation::text::SkipReason;
 
 use crate::formats::{self, Parsed};
 use crate::images::{self, ColourSpace};
-pub(crate) use namespaces::SIGNAL_STATUS;
+pub(crate) use namespaces::{OUTER_NAME_PREFIX, SIGNAL_STATUS};
 use system_calls::Profile;
 
 /// The first argument of a child process.

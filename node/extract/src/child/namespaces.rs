@@ -4,6 +4,7 @@
 //! no other process. Without seccomp it also has no network. Only a new process can enter a PID
 //! namespace, so the daemon's child starts another and passes on its exit status.
 
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -15,7 +16,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use rustix::process::{chroot, getegid, geteuid, setsid};
-use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities, set_no_new_privs};
+use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities, set_name, set_no_new_privs};
 
 use super::{FLAG, files};
 
@@ -24,6 +25,10 @@ pub(super) const HIDDEN_PARENT: u32 = 0;
 
 /// Added to the number of the signal that killed the inner process, as shells do.
 pub(crate) const SIGNAL_STATUS: i32 = 128;
+
+/// The daemon's child takes this name, followed by the inner process's id, so that the watchdog finds the parser.
+/// Kernels without `CONFIG_PROC_CHILDREN` do not list a process's children. A name has at most 15 bytes.
+pub(crate) const OUTER_NAME_PREFIX: &str = "shoald:";
 
 /// Where the new root is assembled. Every system has this directory, and no parser needs its content.
 const STAGE: &str = "/dev";
@@ -42,11 +47,14 @@ pub(super) fn run_inside(has_seccomp: bool) -> anyhow::Result<u8> {
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("0 {user} 1"))?;
     fs::write("/proc/self/gid_map", format!("0 {group} 1"))?;
-    let status = Command::new("/proc/self/exe")
+    let mut inner = Command::new("/proc/self/exe")
         .arg0("shoald")
         .args([FLAG, &HIDDEN_PARENT.to_string()])
         .args(std::env::args_os().skip(3))
-        .status()?;
+        .spawn()?;
+    // After a failure here, the kernel kills the inner process together with this one.
+    set_name(&CString::new(format!("{OUTER_NAME_PREFIX}{}", inner.id()))?)?;
+    let status = inner.wait()?;
     let code = status.code().or(status.signal().map(|signal| SIGNAL_STATUS + signal));
     code.and_then(|code| u8::try_from(code).ok()).context("the parser has no exit status")
 }

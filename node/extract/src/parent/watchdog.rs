@@ -15,7 +15,7 @@ use protocol_federation::text::SkipReason;
 use tokio::time::{Instant, timeout_at};
 
 use super::Failure;
-use crate::child::THREADS_MAX;
+use crate::child::{OUTER_NAME_PREFIX, THREADS_MAX};
 
 /// A process can fill about 20 MiB in this time.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
@@ -86,8 +86,11 @@ impl Watchdog {
 
     /// Returns the process that does the work, if the child has started one in new namespaces.
     fn inner_process(&self) -> Option<u32> {
-        let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", self.process));
-        children.ok()?.split_whitespace().next()?.parse().ok()
+        let name = fs::read_to_string(format!("/proc/{}/comm", self.process)).ok()?;
+        let inner: u32 = name.trim_end().strip_prefix(OUTER_NAME_PREFIX)?.parse().ok()?;
+        // A parser could give itself such a name, and the id could have been reused.
+        let status = fs::read_to_string(format!("/proc/{inner}/status")).ok()?;
+        status.contains(&format!("\nPPid:\t{}\n", self.process)).then_some(inner)
     }
 
     fn sample(&mut self, process: u32) -> Option<()> {
