@@ -87,7 +87,7 @@ impl Sandbox {
     /// Looks for the system's programs on `PATH`.
     ///
     /// # Errors
-    /// Text recognition is on, but a program, a language or a means of confinement is missing.
+    /// Text recognition is on, but a program or a language is missing.
     pub async fn new(options: SandboxOptions) -> anyhow::Result<Self> {
         let SandboxOptions { ocr, time_limit, private_paths, memory_bytes } = options;
         let programs = Programs::new(ocr.clone(), private_paths, Memory::new(memory_bytes)).await?;

@@ -60,7 +60,8 @@ fn without_any_confinement_no_program_runs_and_the_status_gives_the_cause() {
     }
     without(&[LANDLOCK, SECCOMP, UNSHARE], || {
         let dir = tempfile::tempdir().unwrap();
-        let daemon = Daemon::start(dir.path(), NO_PROGRAMS, &[]);
+        // Text recognition cannot work, but the peer must still store files.
+        let daemon = Daemon::start(dir.path(), FAKE_PDFTOTEXT, &["--ocr=eng"]);
         daemon.retry("PUT /api/v1/objects/docs/ready", "");
         let status = wait_for("the report", || {
             Some(get(&daemon, "status").to_string()).filter(|it| it.contains("the sandbox"))

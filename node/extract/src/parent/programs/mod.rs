@@ -90,7 +90,8 @@ pub(super) struct Programs {
 }
 
 impl Programs {
-    /// Searches `PATH`. Fails if text recognition lacks a program or one of `languages`.
+    /// Searches `PATH`. Fails if text recognition lacks a program or one of `languages`. A kernel that
+    /// cannot confine them is only reported, so that a change of kernel does not stop the peer.
     pub(super) async fn new(
         languages: Option<String>,
         private_paths: Vec<PathBuf>,
@@ -104,11 +105,16 @@ impl Programs {
             sandbox_problem: Arc::default(),
         };
         // A kernel that has Landlock rarely lacks seccomp, so there the check need not delay the start.
-        if !files::has_landlock() {
+        if !files::has_landlock() || programs.languages.is_some() {
             programs.check_sandbox().await;
         }
+        let can_confine = programs.sandbox_problem().is_none();
         if let Some(languages) = &programs.languages {
             for program in Program::FOR_OCR {
+                if !can_confine {
+                    programs.locate(program);
+                    continue;
+                }
                 let (name, package, _) = program.description();
                 let path = programs.find(name)?.with_context(|| {
                     format!("{name} is not on PATH; install the package {package}")
