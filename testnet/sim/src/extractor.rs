@@ -40,6 +40,8 @@ impl FakeExtractor {
     pub const PDF: &str = "%pdf ";
     /// Marks a file of which a peer without [`Tools::CURRENT_PARSERS`] reads only the first line.
     pub const MAIL: &str = "%mail ";
+    /// Starts a file that has no text without [`Tools::AMPLE_MEMORY`].
+    pub const LARGE: &str = "%large ";
     /// Starts a file on which an overloaded parser runs out of time.
     pub const SLOW: &str = "%slow ";
 
@@ -66,6 +68,9 @@ impl FakeExtractor {
             Ok(body) if body.trim().is_empty() => (Err(SkipReason::NoText), Tools::NONE),
             Ok(body) if body.starts_with(Self::SCAN) && !tools.contains(Tools::OCR) => {
                 (Err(SkipReason::NeedsOcr), Tools::OCR)
+            }
+            Ok(body) if body.starts_with(Self::LARGE) && !tools.contains(Tools::AMPLE_MEMORY) => {
+                (Err(SkipReason::OutOfMemory), Tools::AMPLE_MEMORY)
             }
             Ok(body) if body.starts_with(Self::PDF) && !tools.contains(Tools::PDFTOTEXT) => {
                 (text(body.lines().next().unwrap_or(body)), Tools::PDFTOTEXT)

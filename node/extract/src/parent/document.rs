@@ -25,10 +25,11 @@ pub(super) async fn extract(sandbox: &Sandbox, mut input: Input<'_>) -> Result<E
     let ocr = sandbox.ocr.as_ref().filter(|_| tools.contains(Tools::OCR));
     let ocr_time_left = ocr.map_or(Duration::ZERO, |ocr| ocr.time_limit);
     let mut job = Job { sandbox, turn, tools, ocr, time_left: sandbox.time_limit, ocr_time_left };
-    match input.sniff().await? {
-        Some(Format::Mail | Format::Ole) => job.read_container(input).await,
-        format => job.read(format, input).await,
-    }
+    let extraction = match input.sniff().await? {
+        Some(Format::Mail | Format::Ole) => job.read_container(input).await?,
+        format => job.read(format, input).await?,
+    };
+    Ok(output::note_lack_of_memory(extraction, tools))
 }
 
 /// The extraction of one file and its attachments.

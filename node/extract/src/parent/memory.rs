@@ -54,6 +54,16 @@ impl Memory {
         self.share_bytes.saturating_sub(taken).clamp(PARSER_BYTES_MIN, EXTRACT_MEMORY_BYTES_MAX)
     }
 
+    /// Returns whether a job gets a full share, which a small machine cannot give.
+    pub(super) fn is_ample(&self) -> bool {
+        self.share_bytes >= SHARE_BYTES_MIN
+    }
+
+    /// Returns whether held files lower [`Self::parser_bytes`].
+    pub(super) fn holds_files(&self) -> bool {
+        self.held_bytes.load(Ordering::Relaxed) > 0
+    }
+
     pub(super) fn charge(&self) -> Charge {
         Charge { held_bytes: Arc::clone(&self.held_bytes), bytes: 0 }
     }
@@ -107,6 +117,7 @@ mod tests {
             let memory = Memory::new(total << 20);
             assert_eq!(memory.turns.available_permits(), turns);
             assert_eq!(memory.parser_bytes() >> 20, parser);
+            assert_eq!(memory.is_ample(), turns > 1);
         }
     }
 

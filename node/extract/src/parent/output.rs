@@ -65,6 +65,16 @@ pub(super) fn extraction(
     Extraction { outcome, lacked }
 }
 
+/// Lets a larger peer replace a result that a small one could not complete. A page or attachment that ran out of memory
+/// shows only as a truncated text.
+pub(super) fn note_lack_of_memory(mut extraction: Extraction, tools: Tools) -> Extraction {
+    let state = extraction.state();
+    if state.is_truncated || state.skipped == Some(SkipReason::OutOfMemory) {
+        extraction.lacked = extraction.lacked.union(Tools::AMPLE_MEMORY.without(tools));
+    }
+    extraction
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,6 +92,21 @@ mod tests {
         let long = format!("a{}", "\u{20000}".repeat(TEXT_BYTES_MAX / 4));
         let cut = decode(&encoded(&long), false).unwrap();
         assert!(cut.is_truncated && cut.body.len() <= TEXT_BYTES_MAX);
+    }
+
+    #[test]
+    fn only_a_small_peers_incomplete_result_lacks_memory() {
+        let partial = Ok(Text { body: "a".to_owned(), is_truncated: true });
+        for (outcome, lacked) in [
+            (Err(SkipReason::OutOfMemory), Tools::AMPLE_MEMORY),
+            (partial, Tools::AMPLE_MEMORY),
+            (Err(SkipReason::Damaged), Tools::NONE),
+            (text("a"), Tools::NONE),
+        ] {
+            let result = Extraction { outcome, lacked: Tools::NONE };
+            assert_eq!(note_lack_of_memory(result.clone(), Tools::NONE).lacked, lacked);
+            assert_eq!(note_lack_of_memory(result.clone(), Tools::AMPLE_MEMORY), result);
+        }
     }
 
     #[test]

@@ -7,13 +7,18 @@ use std::ops::Range;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use protocol_base::Fault;
+use protocol_base::{Cid, Fault};
 use protocol_federation::text::{Extraction, Tools};
 
 /// A file of which any part can be read.
 pub trait StoredFile: Send + Sync {
     /// Returns the length in bytes.
     fn size(&self) -> u64;
+
+    /// Returns the CID of the content, if it has one.
+    fn root(&self) -> Option<Cid> {
+        None
+    }
 
     /// Streams all of `range`, which must lie within the file, or ends with an error.
     fn read(&self, range: Range<u64>) -> BoxStream<'_, Result<Bytes, Fault>>;

@@ -29,6 +29,9 @@ const FAKE_PDFTOTEXT: &str = concat!(
     "/tests/daemon/extraction/pdftotext.sh' bin/pdftotext && export PATH=\"$PWD/bin\""
 );
 
+/// Leaves the parsers the least memory, on any machine.
+const NO_SPARE_MEMORY: &str = "--memory=4096GiB";
+
 /// Parsers have the lowest priority, so they are slow while other tests run.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -151,7 +154,28 @@ fn a_system_program_cannot_reach_files_sockets_or_other_processes() {
 #[test]
 fn a_parser_gets_only_the_memory_that_the_daemon_leaves() {
     let greedy = subverting("printf -v text %200000000s x; while :; do :; done");
-    assert_fails(extract(FAKE_PDFTOTEXT, &["--memory=4096GiB"], &greedy), "out_of_memory: ");
+    assert_fails(extract(FAKE_PDFTOTEXT, &[NO_SPARE_MEMORY], &greedy), "out_of_memory: ");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_file_that_ran_out_of_memory_is_read_again_once_the_cluster_has_more() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut small = Daemon::start(dir.path(), FAKE_PDFTOTEXT, &[NO_SPARE_MEMORY]);
+    small.retry("PUT /api/v1/buckets/docs", r#"{"index_contents":true}"#);
+    // The loop holds the memory for long enough that the watchdog sees it.
+    let large = "printf -v text %150000000s x; for ((i = 0; i < 300000; i++)); do :; done";
+    put(&small, "large.pdf", &subverting(&format!("{large}; echo herring")));
+    wait_for("the refusal", || {
+        (get(&small, "text-status/docs/large.pdf")["reason"] == "out_of_memory").then_some(())
+    });
+    kill_process(Pid::from_child(&small.child), Signal::TERM).unwrap();
+    small.child.wait().unwrap();
+
+    let daemon = Daemon::start(dir.path(), FAKE_PDFTOTEXT, &[]);
+    daemon.retry("PUT /api/v1/objects/other/ready", "");
+    wait_for("the text", || (get(&daemon, "indexing")["indexed"] == 1).then_some(()));
+    daemon.wait_until("the hit", || get(&daemon, "search?q=herring")["total"] == 1);
 }
 
 #[test]

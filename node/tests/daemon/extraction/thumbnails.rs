@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::net::TcpListener;
 
-use super::{Daemon, NO_PROGRAMS, REAL_PROGRAMS, get, put};
+use super::{Daemon, NO_PROGRAMS, NO_SPARE_MEMORY, REAL_PROGRAMS, get, put, subverting};
 
 const VIDEO: &[u8] = include_bytes!("../../fixtures/images/phone.mp4");
 const HEIC: &[u8] = include_bytes!("../../fixtures/images/phone.heic");
@@ -29,6 +29,23 @@ fn a_missing_program_is_named_in_the_refusal_and_in_the_status() {
         assert!(refusal(&daemon, file, 400).contains(package));
         daemon.wait_until(package, || get(&daemon, "status").to_string().contains(package));
     }
+}
+
+#[test]
+fn a_small_peer_tries_a_file_that_is_too_large_for_it_only_once() {
+    let dir = tempfile::tempdir().unwrap();
+    // The second line of the sample, on which the program must work, is a bare comment.
+    let script = "#!/bin/bash
+        read -r _ && read -r line && [[ $line == % ]] && echo PNG && exit
+        printf -v text %200000000s x; while :; do :; done";
+    fs::write(dir.path().join("script"), script).unwrap();
+    let setup = "install -D script bin/pdftoppm && export PATH=\"$PWD/bin\"";
+    let daemon = Daemon::start(dir.path(), setup, &[NO_SPARE_MEMORY]);
+    let [first, second] = [(); 2].map(|()| {
+        assert!(refusal(&daemon, &subverting("large"), 503).contains("can spare"));
+        daemon.metric("shoal_download_objects_total")
+    });
+    assert_eq!(second - first, 1, "only the daemon reads the file again, to find its format");
 }
 
 #[test]

@@ -8,7 +8,7 @@ pub const EXTRACTOR_VERSION: u8 = 1;
 /// Ends each page of a PDF, including the last. The texts of other formats do not contain it.
 pub const PAGE_BREAK: char = '\x0c';
 
-/// A set of the optional system programs and parsers that extraction uses.
+/// A set of the optional system programs, parsers and resources that extraction uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tools(u8);
 
@@ -20,16 +20,18 @@ impl Tools {
     pub const OCR: Self = Self(2);
     /// A HEIC decoder, together with [`Self::OCR`].
     pub const HEIF: Self = Self(4);
+    /// More memory for a parser than a small machine can spare.
+    pub const AMPLE_MEMORY: Self = Self(8);
     /// The parsers of feature level 5. A result lacks them if an older build made it, or if a user
     /// has asked for another attempt.
     pub const CURRENT_PARSERS: Self = Self(128);
     /// The tools that members know below feature level 5.
     pub const LEVEL_4: Self = Self::PDFTOTEXT.union(Self::OCR);
 
-    /// Orders members by how well they are equipped.
+    /// Orders members by how well they are equipped. Memory counts last, because few files need it.
     #[must_use]
-    pub const fn rank(self) -> (u8, u8) {
-        (self.intersection(Self::LEVEL_4).0, self.0)
+    pub const fn rank(self) -> (u8, u8, u8) {
+        (self.intersection(Self::LEVEL_4).0, self.without(Self::AMPLE_MEMORY).0, self.0)
     }
 
     #[must_use]

@@ -172,6 +172,7 @@ impl Programs {
             works(Program::Pdftotext).then_some(Tools::PDFTOTEXT),
             has_ocr.then_some(Tools::OCR),
             (has_ocr && works(Program::Heif)).then_some(Tools::HEIF),
+            self.memory.is_ample().then_some(Tools::AMPLE_MEMORY),
         ];
         tools.into_iter().flatten().fold(Tools::CURRENT_PARSERS, Tools::union)
     }

@@ -6,13 +6,16 @@
 mod heif;
 mod video;
 
+use std::num::NonZero;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lru::LruCache;
 use node_runtime::env::StoredFile;
 use protocol_base::limits::{EXTRACT_FILE_BYTES_MAX, EXTRACT_MEMORY_BYTES_MAX};
-use protocol_base::{Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
 use protocol_federation::text::SkipReason;
 
 use super::Failure;
@@ -47,6 +50,9 @@ const NICENESS: i32 = 5;
 const STDIN: &str = "/proc/self/fd/0";
 const STDOUT: &str = "/proc/self/fd/1";
 
+/// The thumbnails that a small peer remembers as needing too much memory.
+const OVERSIZED_MAX: NonZero<usize> = NonZero::new(1024).unwrap();
+
 /// Why a file got no thumbnail.
 enum ThumbnailError {
     Refused(String),
@@ -72,11 +78,17 @@ pub(super) struct Thumbnailer {
     programs: Programs,
     /// CPU time for all steps of one thumbnail together.
     time_limit: Duration,
+    /// The refusals, by file and edge, that would recur. Each further attempt would fill the memory and delay other jobs.
+    oversized: Mutex<LruCache<(Cid, usize), Fault>>,
 }
 
 impl Thumbnailer {
     pub(super) fn new(time_limit: Duration, programs: Programs) -> Self {
-        Self { programs, time_limit }
+        Self { programs, time_limit, oversized: Mutex::new(LruCache::new(OVERSIZED_MAX)) }
+    }
+
+    fn oversized(&self) -> MutexGuard<'_, LruCache<(Cid, usize), Fault>> {
+        self.oversized.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn job(&self, edge: usize) -> RenderJob<'_> {
@@ -103,23 +115,33 @@ impl Thumbnailer {
         file: &dyn StoredFile,
         edge: usize,
     ) -> Result<Result<Vec<u8>, String>, Fault> {
-        let _turn = self.programs.memory.turn().await;
+        let key = file.root().map(|root| (root, edge));
+        if let Some(refusal) = key.and_then(|key| self.oversized().get(&key).cloned()) {
+            return Err(refusal);
+        }
+        let memory = &self.programs.memory;
+        let _turn = memory.turn().await;
+        let has_whole_share = !memory.holds_files();
         match Box::pin(self.job(edge).render(file)).await {
             Ok(webp) => Ok(Ok(webp)),
             Err(ThumbnailError::Refused(reason)) => Ok(Err(reason)),
             Err(ThumbnailError::Retry(fault)) => Err(fault),
-            Err(ThumbnailError::OutOfMemory) => match self.programs.memory.parser_bytes() {
+            Err(ThumbnailError::OutOfMemory) => match memory.parser_bytes() {
                 bytes @ EXTRACT_MEMORY_BYTES_MAX => {
                     Ok(Err(format!("decoding the file takes more than {} MiB", bytes >> 20)))
                 }
                 // A fault, because another peer may succeed, or this one once it holds no other files.
-                bytes => Err(Fault::new(
-                    Kind::Unavailable,
-                    format!(
+                bytes => {
+                    let detail = format!(
                         "cannot make a thumbnail: decoding the file takes more than the {} MiB that this peer can spare; ask a peer with more memory, or lower this one's --memory",
                         bytes >> 20
-                    ),
-                )),
+                    );
+                    let refusal = Fault::new(Kind::Unavailable, detail);
+                    if let Some(key) = key.filter(|_| has_whole_share && !memory.holds_files()) {
+                        self.oversized().put(key, refusal.clone());
+                    }
+                    Err(refusal)
+                }
             },
         }
     }

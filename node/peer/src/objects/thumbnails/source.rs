@@ -48,6 +48,10 @@ impl<E: Env> StoredFile for SourceFile<'_, E> {
         self.size
     }
 
+    fn root(&self) -> Option<Cid> {
+        Some(self.root)
+    }
+
     fn read(&self, range: Range<u64>) -> BoxStream<'_, Result<Bytes, Fault>> {
         let read = RangeRead { remaining: range, pieces: None };
         Box::pin(stream::try_unfold(read, move |read| self.advance(read)))

@@ -32,6 +32,7 @@ pub(super) fn content(number: u64) -> Bytes {
         5 => text.repeat(300).into(),
         6 => format!("{}{text}", FakeExtractor::MAIL).into(),
         7 | 8 => format!("{}{text}", FakeExtractor::SLOW).into(),
+        9 => format!("{}{text}", FakeExtractor::LARGE).into(),
         _ => text.into(),
     }
 }
@@ -75,7 +76,8 @@ pub(super) async fn check_safety(cluster: &Cluster, host: &Host) -> Option<Vec<(
             |bits| FakeExtractor::expected(&content(*number), Tools::from_bits(bits)) == *text;
         let has_timed_out = text.outcome == Err(SkipReason::Timeout)
             && content(*number).starts_with(FakeExtractor::SLOW.as_bytes());
-        if !has_timed_out && !(0..4).chain([Tools::CURRENT_PARSERS.bits()]).any(gives_it) {
+        let later_tools = [Tools::CURRENT_PARSERS, Tools::AMPLE_MEMORY].map(Tools::bits);
+        if !has_timed_out && !(0..4).chain(later_tools).any(gives_it) {
             let detail = format!("n{} has a wrong text for content {number}", host.number);
             cluster.oracle.record_violation(Property::Genuine, detail);
         }

@@ -98,7 +98,9 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
 /// Gives a host a parser with random tools, speed and reliability.
 fn equip(world: &World, host: &Host, prng: &mut Prng) {
     let tools = Tools::from_bits([0, 0, 1, 1, 2, 3][prng.index(6).unwrap_or(0)]);
-    let parsers = if prng.chance(3, 4) { Tools::CURRENT_PARSERS } else { Tools::NONE };
+    let small = Tools::CURRENT_PARSERS;
+    let large = small.union(Tools::AMPLE_MEMORY);
+    let parsers = [small, large, large, Tools::NONE][prng.index(4).unwrap_or(0)];
     let extractor = FakeExtractor::new(world, tools.union(parsers));
     extractor.set_overloaded(prng.chance(1, 2));
     extractor.set_delay(Duration::from_millis(2 << prng.below(10)));
