@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::interrupt::Interrupts;
 use super::report::{Table, progress};
 use super::scratch::Scratch;
-use crate::chaos::real_disks::seeks::count_busy_seconds;
+use crate::chaos::real_disks::seeks::find_busy_seconds;
 
 const DISK_BYTES: u64 = 4_000_000_000_000;
 /// Four fifths of the sequential rate of a 7,200 rpm disk.
@@ -62,8 +62,13 @@ pub(super) async fn run(
 ) -> anyhow::Result<Sleep> {
     progress("seeks: idle");
     let window_s = window.as_secs();
-    let counting = Box::pin(count_busy_seconds(scratch.path(), settle, window_s));
-    let busy_s = Interrupts::new()?.guard(counting).await??;
+    let watching = Box::pin(find_busy_seconds(scratch.path(), settle, window_s));
+    let busy = Interrupts::new()?.guard(watching).await??;
+    // A flush alone comes from another program's `sync`, and a read alone from a page that the kernel evicted.
+    for (second, work) in &busy {
+        progress(&format!("seeks: second {second}: {work:?}"));
+    }
+    let busy_s = busy.len() as u64;
     let (scrub_s, asleep_s) = model(window_s.checked_div(busy_s));
     Ok(Sleep {
         window_s,

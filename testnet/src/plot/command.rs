@@ -78,5 +78,10 @@ fn machine(plot: Plot) -> anyhow::Result<String> {
         .split_whitespace()
         .next()
         .map_or(String::new(), |load| format!("; final load average {load}"));
-    Ok(format!("Measured on one machine with {cores} cores{load}."))
+    let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let processor = info
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(':'))
+        .map_or(String::new(), |(_, model)| format!(" ({})", model.trim()));
+    Ok(format!("Measured on one machine with {cores} cores{processor}{load}."))
 }

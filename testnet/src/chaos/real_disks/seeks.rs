@@ -95,13 +95,13 @@ pub(crate) async fn measure(
     measured.with_context(|| site.logs())
 }
 
-/// Stores two files and waits for `settle`. Returns in how many of the next `window_s` seconds the busiest disk
-/// received a request.
-pub(crate) async fn count_busy_seconds(
+/// Stores two files and waits for `settle`. Returns those of the next `window_s` seconds in which the busiest disk
+/// received a request, each with the disk's work.
+pub(crate) async fn find_busy_seconds(
     dir: &Path,
     settle: Duration,
     window_s: u64,
-) -> anyhow::Result<u64> {
+) -> anyhow::Result<Vec<(u64, DiskWork)>> {
     let mut site = Site::new(dir, 1)?;
     let measured = Box::pin(site.idle(settle, window_s)).await;
     measured.with_context(|| site.logs())
@@ -134,21 +134,26 @@ impl Site {
         Ok(())
     }
 
-    async fn idle(&mut self, settle: Duration, window_s: u64) -> anyhow::Result<u64> {
+    async fn idle(
+        &mut self,
+        settle: Duration,
+        window_s: u64,
+    ) -> anyhow::Result<Vec<(u64, DiskWork)>> {
         self.start().await?;
         self.upload(0, "replicated").await?;
         pause(settle).await;
         for machine in &self.machines {
             machine.cable.take_work();
         }
-        let mut busy_s = [0; PEERS];
-        for _ in 0..window_s {
+        let mut busy = vec![Vec::new(); PEERS];
+        for second in 0..window_s {
             pause(Duration::from_secs(1)).await;
-            for (busy_s, machine) in busy_s.iter_mut().zip(&self.machines) {
-                *busy_s += u64::from(machine.cable.take_work().seconds > 0.0);
+            for (busy, machine) in busy.iter_mut().zip(&self.machines) {
+                let work = machine.cable.take_work();
+                busy.extend((work.seconds > 0.0).then_some((second, work)));
             }
         }
-        Ok(busy_s.into_iter().max().unwrap_or(0))
+        Ok(busy.into_iter().max_by_key(Vec::len).unwrap_or_default())
     }
 
     async fn run(&mut self, size: u64, class: &str) -> anyhow::Result<Vec<Activity>> {
