@@ -129,6 +129,9 @@ def test_refused_for_good(fixture):
 
 def test_unfinished_writes(fixture):
     """Neither a redirection nor a hangup replaces a file with a part of its new content."""
+    # Under nohup, the mount would inherit the ignored signal. A handler is not inherited.
+    if signal.getsignal(signal.SIGHUP) == signal.SIG_IGN:
+        signal.signal(signal.SIGHUP, lambda *_: None)
     laptop = mount(fixture, "laptop")
     fixture.put("file", b"old")
     script = f"exec > '{laptop.path}/file'; echo part; exec 9> started; kill -STOP $$"
