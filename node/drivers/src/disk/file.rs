@@ -95,7 +95,7 @@ impl DiskFile for RealFile {
         ) {
             Ok(()) => Ok(true),
             Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::INTR) => Ok(false),
-            Err(error) => Err(health.write_error("free part of a segment file", &error.into())),
+            Err(error) => Err(free_error(health, "free part of a segment file", &error.into())),
         };
         self.opened.write_files(punch).await
     }
@@ -156,6 +156,15 @@ pub(super) fn is_unreadable(error: &io::Error) -> bool {
         Errno::from_io_error(error),
         Some(Errno::IO | Errno::BADMSG | Errno::UCLEAN | Errno::NODATA)
     )
+}
+
+/// Classifies an error of freeing space. Damage to one file's metadata recurs at every attempt, and costs only that
+/// space, so it must not take the disk out of use.
+pub(super) fn free_error(health: &Health, what: &str, error: &io::Error) -> DiskError {
+    if is_unreadable(error) {
+        return DiskError::Corrupt { detail: format!("cannot {what}: {error}") };
+    }
+    health.write_error(what, error)
 }
 
 /// Classifies a read error.

@@ -1,13 +1,16 @@
-//! Direct and buffered I/O must leave and return the same bytes.
+//! Tests that direct and buffered I/O leave and return the same bytes, and which errors are fatal.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 
 use bytes::Bytes;
+use node_runtime::env::DiskError;
 use protocol_base::Prng;
+use rustix::io::Errno;
 
 use super::direct::DirectFile;
-use super::file::{read_part, read_uncached, write_parts};
+use super::file::{free_error, read_part, read_uncached, write_parts};
+use super::thread_pool::Health;
 
 fn random(prng: &mut Prng, length: u64) -> Bytes {
     let words = (0..length.div_ceil(8)).flat_map(|_| prng.next_u64().to_le_bytes());
@@ -67,4 +70,15 @@ fn direct_writes_and_unaligned_direct_reads_need_no_fallback() {
         let read = direct.read(offset as u64, len).unwrap();
         assert!(read == Some(bytes.slice(offset..offset + len)), "{len} bytes at {offset}");
     }
+}
+
+#[test]
+fn a_damaged_file_that_cannot_be_freed_does_not_fail_its_disk() {
+    let health = Health::default();
+    for errno in [Errno::BADMSG, Errno::UCLEAN, Errno::IO] {
+        assert!(matches!(free_error(&health, "free", &errno.into()), DiskError::Corrupt { .. }));
+    }
+    assert!(health.check().is_ok());
+    assert!(matches!(free_error(&health, "free", &Errno::ROFS.into()), DiskError::Failed { .. }));
+    assert!(health.check().is_err());
 }

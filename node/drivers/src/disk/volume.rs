@@ -14,7 +14,7 @@ use node_runtime::env::{DiskError, Space, Volume};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 use super::direct::DirectFile;
-use super::file::{is_unreadable, read_part, read_uncached, space_at};
+use super::file::{free_error, is_unreadable, read_part, read_uncached, space_at};
 use super::options::VolumeOptions;
 use super::presence::{BLOCK_DEVICES, DevicePresence};
 use super::thread_pool::{Health, ThreadPool, is_full};
@@ -203,7 +203,7 @@ impl VolumeDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(DiskError::Missing { name })
             }
-            Err(error) => Err(self.health.write_error(&format!("remove {name}"), &error)),
+            Err(error) => Err(free_error(&self.health, &format!("remove {name}"), &error)),
         })
     }
 

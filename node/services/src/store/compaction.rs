@@ -332,6 +332,11 @@ impl<E: Env> Writer<E> {
         if let Some(volume) = self.shared.volumes.home(number) {
             match self.shared.env.disk().volume(volume).remove(&segment::name_of(number)).await {
                 Ok(()) | Err(DiskError::Missing { .. }) => self.shared.volumes.forget(number),
+                Err(error @ DiskError::Corrupt { .. }) => {
+                    // The row remains, so the next start or return of the volume repeats the deletion.
+                    self.warn_unfreed(volume, &error);
+                    return Ok(());
+                }
                 Err(error) => return Err(self.file_error(volume, error)),
             }
         } else if self.shared.volumes.first_failed().is_some() {

@@ -50,7 +50,9 @@ impl<E: Env> Writer<E> {
         self.commit(IndexUpdate::new(&self.table).finish(), Durability::Synced).await?;
         let freed = match self.punch_between(number, needed).await {
             Ok(Some(freed)) => freed,
-            Ok(None) | Err(DiskError::Corrupt { .. } | DiskError::Missing { .. }) => {
+            Ok(None) | Err(DiskError::Missing { .. }) => return Ok(false),
+            Err(error @ DiskError::Corrupt { .. }) => {
+                self.warn_unfreed(volume, &error);
                 return Ok(false);
             }
             Err(error) => return Err(self.file_error(volume, error)),
@@ -60,6 +62,15 @@ impl<E: Env> Writer<E> {
         self.room = None;
         self.publish_usage();
         Ok(true)
+    }
+
+    /// Reports garbage that stays because its file is damaged. The rest of the volume remains in use.
+    pub(super) fn warn_unfreed(&self, volume: usize, error: &DiskError) {
+        tracing::warn!(
+            path = &self.shared.volumes.list[volume].path,
+            err = %error,
+            "cannot free the space of deleted blocks; if this repeats, stop the peer and check the disk's file system"
+        );
     }
 
     /// Returns the total size of the holes, or `None` if the file system cannot punch any.

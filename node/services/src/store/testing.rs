@@ -190,6 +190,8 @@ pub(crate) struct MemoryVolume {
     /// Every operation fails.
     pub(crate) is_broken: bool,
     pub(crate) sync_fails: bool,
+    /// Its files can neither be removed nor get holes.
+    pub(crate) has_damaged_metadata: bool,
     /// Writes find it full, although it reports free space.
     pub(crate) is_over_quota: bool,
     /// It is no longer configured.
@@ -244,6 +246,13 @@ impl MemoryDisk {
         } else {
             Ok(volume)
         }
+    }
+
+    fn check_can_free(&self) -> Result<(), DiskError> {
+        if self.own_volume()?.has_damaged_metadata {
+            return Err(DiskError::Corrupt { detail: "bad message".into() });
+        }
+        Ok(())
     }
 
     fn key(&self, name: &str) -> String {
@@ -444,7 +453,7 @@ impl Disk for MemoryDisk {
 
     async fn remove(&self, name: &str) -> Result<(), DiskError> {
         tokio::task::yield_now().await;
-        self.own_volume()?;
+        self.check_can_free()?;
         let removed = self.lock().files.remove(&self.key(name));
         removed.map(|_| ()).ok_or_else(|| DiskError::Missing { name: name.to_owned() })
     }
@@ -511,6 +520,7 @@ impl DiskFile for MemoryFile {
     }
 
     async fn punch_hole(&self, range: Range<u64>) -> Result<bool, DiskError> {
+        self.disk.check_can_free()?;
         self.disk.lock().file(self.id).zero(range);
         Ok(true)
     }

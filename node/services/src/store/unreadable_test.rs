@@ -119,6 +119,30 @@ async fn a_segment_with_a_bad_sector_frees_its_garbage_and_goes_with_its_last_bl
 }
 
 #[tokio::test]
+async fn a_disk_stays_in_use_while_a_damaged_file_cannot_be_freed() {
+    // With a bad sector, compaction punches holes instead of removing the file.
+    for bad_sector in [None, Some((Misread::Error, 13_000..13_001))] {
+        let (fixture, mut store, kept) = filled().await;
+        fixture.disk.change_volume(0, |it| it.has_damaged_metadata = true);
+        fixture.disk.misread(bad_sector);
+        store.release(B).await.unwrap();
+        for seed in [20, 21] {
+            retry_all(&store).await;
+            assert_all_intact(&store, &[kept[0].clone(), kept[2].clone()]).await;
+            put(&store, &block(seed, 4000), A).await.unwrap();
+            assert!(fixture.disk.open(FIRST, false).await.is_ok());
+            store = fixture.restart().await;
+        }
+        fixture.disk.change_volume(0, |it| it.has_damaged_metadata = false);
+        fixture.disk.misread(None);
+        store = fixture.restart().await;
+        retry_all(&store).await;
+        assert_all_intact(&store, &kept).await;
+        assert!(fixture.disk.open(FIRST, false).await.is_err(), "the garbage stays for good");
+    }
+}
+
+#[tokio::test]
 async fn a_suspect_block_gets_restored_references_and_a_query_or_read_reinstates_it() {
     let (fixture, store, kept) = filled().await;
     let cid = kept[0].0;
