@@ -13,6 +13,8 @@ use lru::LruCache;
 use protocol_base::sha256::{self, Digest};
 use protocol_base::{Cid, Codec};
 
+use crate::hash_queue::HashQueue;
+
 /// Shorter chunks cost little to hash again, and would displace longer ones.
 const REMEMBERED_BYTES_MIN: usize = 32 << 10;
 /// This covers 64 GiB of files in about 6 MiB.
@@ -25,15 +27,33 @@ pub fn cid(codec: Codec, bytes: &[u8]) -> Cid {
     Cid::from_digest(codec, digests(&[bytes])[0])
 }
 
+/// Like [`cid`], for blocks that arrive on several threads at once. They share vector lanes, if the processor has any.
+pub fn concurrent_cid(codec: Codec, bytes: &(impl AsRef<[u8]> + Clone + Send + 'static)) -> Cid {
+    static QUEUE: LazyLock<Option<HashQueue>> =
+        LazyLock::new(|| (sha256::lanes() > 1).then(HashQueue::start).flatten());
+    let hash = |new: &[&[u8]]| match (new, QUEUE.as_ref()) {
+        ([chunk], Some(queue)) if chunk.len() >= REMEMBERED_BYTES_MIN => {
+            vec![queue.digest(bytes.clone())]
+        }
+        _ => sha256::digest_each(new),
+    };
+    Cid::from_digest(codec, recall_or_hash(&[bytes.as_ref()], hash)[0])
+}
+
 /// Returns the SHA-256 of each chunk.
 pub fn digests(chunks: &[&[u8]]) -> Vec<Digest> {
+    recall_or_hash(chunks, sha256::digest_each)
+}
+
+/// `hash` receives the chunks whose digests are not remembered.
+fn recall_or_hash(chunks: &[&[u8]], hash: impl FnOnce(&[&[u8]]) -> Vec<Digest>) -> Vec<Digest> {
     let fingerprints: Vec<_> = chunks.iter().map(|chunk| fingerprint(chunk)).collect();
     let recall =
         |fingerprint: &Option<Fingerprint>| remembered().get(fingerprint.as_ref()?).copied();
     let recalled: Vec<_> = fingerprints.iter().map(recall).collect();
     let new = chunks.iter().zip(&recalled).filter(|(_, digest)| digest.is_none());
     let new: Vec<_> = new.map(|(chunk, _)| *chunk).collect();
-    let mut computed = sha256::digest_each(&new).into_iter();
+    let mut computed = hash(&new).into_iter();
     let complete = |(fingerprint, digest): (Option<Fingerprint>, Option<Digest>)| {
         let digest = digest.or_else(|| computed.next()).expect("each new chunk was hashed");
         if let Some(fingerprint) = fingerprint {
@@ -70,7 +90,7 @@ fn fingerprint(chunk: &[u8]) -> Option<Fingerprint> {
 
 #[cfg(test)]
 mod tests {
-    use super::{REMEMBERED_BYTES_MIN, digests, sha256};
+    use super::{Cid, Codec, REMEMBERED_BYTES_MIN, concurrent_cid, digests, sha256};
 
     #[test]
     fn remembered_and_new_chunks_get_their_own_digests() {
@@ -81,6 +101,14 @@ mod tests {
         for count in [1, 3, 6, 6] {
             let expected: Vec<_> = chunks[..count].iter().map(|it| sha256::digest(it)).collect();
             assert_eq!(digests(&chunks[..count]), expected);
+        }
+    }
+
+    #[test]
+    fn a_queued_block_keeps_its_cid() {
+        for length in [0, REMEMBERED_BYTES_MIN - 1, REMEMBERED_BYTES_MIN, 1 << 20, 1 << 20] {
+            let block = vec![7; length];
+            assert_eq!(concurrent_cid(Codec::Raw, &block), Cid::of(Codec::Raw, &block));
         }
     }
 }

@@ -8,6 +8,7 @@
 pub mod address;
 pub mod chunk_hash;
 pub mod failure;
+mod hash_queue;
 pub mod moment;
 pub mod output;
 pub mod pattern;

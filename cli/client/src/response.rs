@@ -204,9 +204,8 @@ pub(crate) async fn verify_block(
     cid: Cid,
     bytes: Bytes,
 ) -> Result<Bytes, EndpointError> {
-    let hashed =
-        tokio::task::spawn_blocking(move || (chunk_hash::cid(cid.codec(), &bytes), bytes)).await;
-    let (found, bytes) = hashed.map_err(|error| {
+    let hash = move || (chunk_hash::concurrent_cid(cid.codec(), &bytes), bytes);
+    let (found, bytes) = tokio::task::spawn_blocking(hash).await.map_err(|error| {
         EndpointError::Final(Fault::new(
             Kind::Internal,
             format!("cannot verify block {cid}: {error}"),
