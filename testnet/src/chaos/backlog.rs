@@ -161,7 +161,9 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     }
     ensure_rewritten_once(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
     let given = queue(&ctx.http, &url).await?.given;
-    let is_alone = given.iter().all(|moved| moved.jobs == 0);
+    // Rewrites have no known size. Other jobs are copies that anti-entropy reserves for their targets, even without
+    // stealing, as after an upload that was retried.
+    let is_alone = given.iter().all(|moved| moved.jobs * BYTES == moved.bytes);
     ensure!(is_alone == (run == Run::Alone), "{run:?}, but the peer handed out {given:?}");
     Ok(took)
 }
