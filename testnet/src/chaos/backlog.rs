@@ -153,14 +153,16 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     })
     .await?;
     let took = watch.elapsed();
+    let given = queue(&ctx.http, &url).await?.given;
 
+    // Compaction would delete segments while they are read.
+    cluster.net().stop(VICTIM)?;
     let now = records(&cluster.node(VICTIM)?.data_dir)?;
     for cid in damaged.keys() {
         let record = now.get(cid).with_context(|| format!("{VICTIM} has no {cid}"))?;
         ensure!(record.is_intact(cid)?, "{cid} is damaged");
     }
     ensure_rewritten_once(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
-    let given = queue(&ctx.http, &url).await?.given;
     // Rewrites have no known size. Other jobs are copies that anti-entropy reserves for their targets, even without
     // stealing, as after an upload that was retried.
     let is_alone = given.iter().all(|moved| moved.jobs * BYTES == moved.bytes);
