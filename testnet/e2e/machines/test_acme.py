@@ -28,13 +28,17 @@ def test_renewal(suite):
     cluster.stop()
     with pebble.paused():
         cluster.start(*pebble.flags)
-        leader = cluster.leader()
-        follower = next(peer for peer in cluster.peers if peer is not leader)
-        pebble.point_domain_at(follower.address)
+        # Another peer orders if the leader is still starting.
+        wait_until("the first order", lambda: any(map(orders, cluster.peers)), 0.1)
+        answering = next(peer for peer in cluster.peers if not orders(peer))
+        pebble.point_domain_at(answering.address)
     first = shared_certificate(cluster.peers)
-    assert "stored a new ACME certificate" not in follower.daemon.log.read_text()
-    print(f"{leader.name} led, and {follower.name} answered the challenge")
+    assert "stored a new ACME certificate" not in answering.daemon.log.read_text()
+    print(f"{answering.name} answered the challenge for another peer's order")
 
+    leader = cluster.leader()
+    # The challenge of the renewal must reach a survivor.
+    pebble.point_domain_at(next(peer for peer in cluster.peers if peer is not leader).address)
     survivors = [peer for peer in cluster.peers if peer is not leader]
     with never_failing(lambda: cluster.assert_files(survivors, host=DOMAIN, root=ACME_ROOT)):
         with pebble.paused():
