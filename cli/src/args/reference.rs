@@ -6,7 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/using/cli.md");
+const PAGE: &str = "../docs/using/cli.md";
 const MARKER: &str = "<!-- The rest is generated from cli/src/args. Run the tests with SHOAL_UPDATE_DOCS=1 to update it. -->\n";
 
 fn reference() -> String {

@@ -20,8 +20,7 @@ const RED_AND_BLUE: [[u8; 3]; 2] = [[220, 60, 40], [40, 90, 220]];
 const TOLERANCE: u8 = 12;
 
 fn sample(name: &str) -> Vec<u8> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/images");
-    std::fs::read(directory.join(name)).unwrap()
+    std::fs::read(Path::new("tests/fixtures/images").join(name)).unwrap()
 }
 
 async fn put(daemon: &Daemon, key: &str, file: &[u8], status: u16) -> Reply {

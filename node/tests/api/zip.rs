@@ -157,7 +157,7 @@ async fn full_only_java_reads_an_archive_without_seeking() {
     let archive = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&archive, bytes).unwrap();
     let mut java = tokio::process::Command::new("java");
-    java.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/api/StreamZip.java"));
+    java.arg("tests/api/StreamZip.java");
     let output = java.stdin(archive.reopen().unwrap()).output().await.unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
 }

@@ -6,12 +6,12 @@ use std::process::{Command, Output};
 
 use super::process::Daemon;
 
-const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/docker");
+const DEPLOY: &str = "deploy/docker";
 
 fn entrypoint(dir: &Path) -> Command {
     let bin = Path::new(env!("CARGO_BIN_EXE_shoald")).parent().unwrap();
     let mut command = Command::new("/bin/sh");
-    command.arg(format!("{DEPLOY}/entrypoint")).current_dir(dir);
+    command.arg(fs::canonicalize(DEPLOY).unwrap().join("entrypoint")).current_dir(dir);
     command.env("PATH", format!("{}:{}", bin.display(), std::env::var("PATH").unwrap()));
     command
 }

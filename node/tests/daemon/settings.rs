@@ -142,9 +142,9 @@ fn printed_settings_read_back_even_after_saving_on_windows() {
 
 #[test]
 fn the_configuration_reference_is_current() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operating/configuration.md");
+    let path = Path::new("../docs/operating/configuration.md");
     if std::env::var("SHOAL_UPDATE_DOCS").is_ok_and(|value| value == "1") {
-        fs::write(&path, reference()).unwrap();
+        fs::write(path, reference()).unwrap();
     }
     assert!(
         fs::read_to_string(path).is_ok_and(|page| page == reference()),

@@ -4,7 +4,6 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
 
 use protocol_metadata::backup::{BackupDecoder, BackupEncoder, COMPRESSED_MEDIA_TYPE};
 use protocol_metadata::metadata::FeatureLevel;
@@ -22,8 +21,7 @@ pub(super) fn snapshot_has(snapshot: &[u8], object_key: &str) -> bool {
 
 /// Returns the shell commands that install a directory that a released build wrote.
 pub(super) fn released_directory(format: u32) -> String {
-    let fixture =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/format-{format}"));
+    let fixture = fs::canonicalize(format!("tests/fixtures/format-{format}")).unwrap();
     format!(
         "cp -r '{}' data && printf %032d 1 >data/key && echo fixture >data/admin-token",
         fixture.display()
@@ -181,8 +179,13 @@ fn the_login_and_the_folder_of_a_format_4_client_keep_working() {
     let dir = tempfile::tempdir().unwrap();
     let laptop = Laptop::new();
     let home = laptop.home.path();
-    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/format-4-client/.");
-    let setup = format!("{} && cp -r '{fixture}' '{}'", released_directory(4), home.display());
+    let fixture = fs::canonicalize("tests/fixtures/format-4-client").unwrap();
+    let setup = format!(
+        "{} && cp -r '{}/.' '{}'",
+        released_directory(4),
+        fixture.display(),
+        home.display()
+    );
     let daemon = Daemon::start(dir.path(), &setup, &["--tls", "auto"]);
     let config = home.join(".config/shoal");
     let read = |name: &str| fs::read_to_string(config.join(name)).unwrap();

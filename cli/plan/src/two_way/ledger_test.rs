@@ -119,7 +119,7 @@ fn a_folder_keeps_its_identity_until_its_base_is_removed() {
 /// A sync discards the base of a copied folder, so only this test shows that the base is readable.
 #[test]
 fn the_state_that_version_0_4_wrote_replays_whole() {
-    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/tests/fixtures");
+    let fixtures = "../../node/tests/fixtures";
     let state = std::fs::read(format!("{fixtures}/format-4-client/folder/.shoal/state")).unwrap();
     let replayed = replay(state.as_slice()).unwrap();
     assert_eq!(replayed.bytes, state.len() as u64);

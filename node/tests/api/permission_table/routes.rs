@@ -52,7 +52,7 @@ fn undocumented_paths(source: &str) -> Vec<&str> {
 
 /// Returns the text of the files below a directory of `src/api`.
 fn sources(directory: &str) -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("api/src").join(directory);
+    let root = Path::new("api/src").join(directory);
     let (mut pending, mut sources): (Vec<PathBuf>, _) = (vec![root], Vec::new());
     while let Some(path) = pending.pop() {
         match fs::read_dir(&path) {

@@ -24,9 +24,8 @@ use documents::{decompression_bomb, pdf, render, scanned_page, text_page};
 const REAL_PROGRAMS: &str = "true";
 const NO_PROGRAMS: &str = "export PATH=";
 const FAKE_PDFTOTEXT: &str = concat!(
-    "install -D '",
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/daemon/extraction/pdftotext.sh' bin/pdftotext && export PATH=\"$PWD/bin\""
+    r#"install -D "$CARGO_MANIFEST_DIR/tests/daemon/extraction/pdftotext.sh" bin/pdftotext"#,
+    r#" && export PATH="$PWD/bin""#
 );
 
 /// Leaves the parsers the least memory, on any machine.

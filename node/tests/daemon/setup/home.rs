@@ -22,7 +22,7 @@ use crate::daemon::tls::client;
 pub(super) const CONFIG: &str = "config/shoal/shoald.toml";
 pub(super) const LOG: &str = "state/shoal/shoald.log";
 
-const FAKE_SYSTEMD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/daemon/setup/systemctl.sh");
+const FAKE_SYSTEMD: &str = "tests/daemon/setup/systemctl.sh";
 pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Its daemon is killed when it is dropped.
@@ -42,7 +42,7 @@ impl Home {
         // The search would otherwise skip the fake and find the machine's own systemctl.
         rustix::fs::access(FAKE_SYSTEMD, rustix::fs::Access::EXEC_OK).unwrap();
         for name in ["systemctl", "loginctl", "journalctl"] {
-            symlink(FAKE_SYSTEMD, home.path("bin").join(name)).unwrap();
+            symlink(fs::canonicalize(FAKE_SYSTEMD).unwrap(), home.path("bin").join(name)).unwrap();
         }
         home
     }
