@@ -126,10 +126,11 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
         })
         .await?;
     }
+    let url = cluster.url(VICTIM)?;
+    let held = ctx.http.metric(&url, HELD_BLOCKS).await?;
     // The daemon is running and has these files open.
     let damaged = damage_all(cluster)?;
 
-    let url = cluster.url(VICTIM)?;
     // The time that the victim would need without help.
     let alone = Duration::from_secs(damaged.len() as u64 * BYTES / scaled(RATE[0], RATE[1]));
     let watch = Stopwatch::start();
@@ -152,17 +153,29 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
         Ok(())
     })
     .await?;
+    if run == Run::Killed {
+        // A block that was marked corrupt just before the kill may have no job, so anti-entropy restores it.
+        let left = held.saturating_sub(ctx.http.metric(&url, HELD_BLOCKS).await?);
+        ctx.note(format!("{left} replicas were left to anti-entropy"));
+        wait_for_sum(&ctx.http, &[&url], HELD_BLOCKS, held..=held, TIMEOUT).await?;
+    }
     let took = watch.elapsed();
     let given = queue(&ctx.http, &url).await?.given;
 
     // Compaction would delete segments while they are read.
     cluster.net().stop(VICTIM)?;
     let now = records(&cluster.node(VICTIM)?.data_dir)?;
+    let log = std::fs::read(&log)?;
+    let log = String::from_utf8_lossy(&log[usize::try_from(logged)?..]);
     for cid in damaged.keys() {
         let record = now.get(cid).with_context(|| format!("{VICTIM} has no {cid}"))?;
-        ensure!(record.is_intact(cid)?, "{cid} is damaged");
+        if !record.is_intact(cid)? {
+            let name = cid.to_string();
+            let lines = Vec::from_iter(log.lines().filter(|line| line.contains(&name)));
+            bail!("{cid} is damaged in {record:?}; its log lines are {lines:#?}");
+        }
     }
-    ensure_rewritten_once(&std::fs::read(&log)?[usize::try_from(logged)?..])?;
+    ensure_rewritten_once(&log)?;
     // Rewrites have no known size. Other jobs are copies that anti-entropy reserves for their targets, even without
     // stealing, as after an upload that was retried.
     let is_alone = given.iter().all(|moved| moved.jobs * BYTES == moved.bytes);
@@ -220,8 +233,7 @@ fn damage_all(cluster: &TestCluster) -> anyhow::Result<BTreeMap<Cid, Record>> {
 
 /// Fails if the log shows a replica being rewritten twice. A replica may be missing from the log,
 /// because anti-entropy can restore it first.
-fn ensure_rewritten_once(log: &[u8]) -> anyhow::Result<()> {
-    let log = String::from_utf8_lossy(log);
+fn ensure_rewritten_once(log: &str) -> anyhow::Result<()> {
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();
     for line in log.lines().filter(|line| line.contains("corrupt replica repaired")) {
         let (_, cid) = line.rsplit_once("cid=").with_context(|| format!("no cid in {line:?}"))?;
