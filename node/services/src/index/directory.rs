@@ -193,6 +193,8 @@ impl Directory for CheckedDirectory {
         if path == Path::new(MANAGED_FILE) {
             return Ok(());
         }
+        // tantivy keeps an entry for each file that it has ever mapped. Only this call drops the unused ones.
+        self.files.get_cache_info();
         let sealed = self.paged.as_ref().and_then(|paged| paged.seal_whole(path, data));
         let data = sealed.as_deref().unwrap_or(data);
         self.files.atomic_write(path, &[data, &meta_crc(data)].concat())?;

@@ -58,6 +58,8 @@ pub fn guarded<T>(what: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
 }
 
 #[cfg(test)]
+mod directory_test;
+#[cfg(test)]
 mod index_test;
 #[cfg(test)]
 mod integrity_test;
