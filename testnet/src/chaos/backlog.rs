@@ -3,7 +3,7 @@
 //! The scenario corrupts every replica on one peer, which creates a repair job per block. All peers
 //! have the same repair rate limit, so the timing reflects five machines and not this one's CPUs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -112,7 +112,9 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
         cluster.net().stop(name)?;
     }
     let log = cluster.node(VICTIM)?.log.clone();
-    let logged = std::fs::metadata(&log)?.len();
+    let logged = usize::try_from(std::fs::metadata(&log)?.len())?;
+    let read_log =
+        || std::fs::read(&log).map(|all| String::from_utf8_lossy(&all[logged..]).into_owned());
     cluster.net().restart_all(&names.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     // Let the startup anti-entropy round finish, or it would repair blocks outside the victim's
     // queue.
@@ -138,8 +140,13 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     until(alone + TIMEOUT, async || {
         // Either the scrub or segment compaction detects the corruption.
         let found = ctx.http.metric(&url, "shoal_store_corrupt_blocks_total").await?;
-        // The count is higher if some blocks were repaired before all had been corrupted.
         ensure!(found >= damaged.len() as u64, "{found} of {} found", damaged.len());
+        // The count includes blocks that were repaired before all had been corrupted, so it can be reached early. A
+        // restart would then end the requested scrub before it has found the rest.
+        let log = read_log()?;
+        let detected = BTreeSet::from_iter(cids_in(&log, "corrupt block detected"));
+        let unseen = damaged.keys().filter(|cid| !detected.contains(&*cid.to_string())).count();
+        ensure!(unseen == 0, "{unseen} corrupt blocks are undetected");
         Ok(())
     })
     .await?;
@@ -165,8 +172,7 @@ async fn drain_queue(ctx: &Ctx, cluster: &mut TestCluster, run: Run) -> anyhow::
     // Compaction would delete segments while they are read.
     cluster.net().stop(VICTIM)?;
     let now = records(&cluster.node(VICTIM)?.data_dir)?;
-    let log = std::fs::read(&log)?;
-    let log = String::from_utf8_lossy(&log[usize::try_from(logged)?..]);
+    let log = read_log()?;
     for cid in damaged.keys() {
         let record = now.get(cid).with_context(|| format!("{VICTIM} has no {cid}"))?;
         if !record.is_intact(cid)? {
@@ -231,13 +237,18 @@ fn damage_all(cluster: &TestCluster) -> anyhow::Result<BTreeMap<Cid, Record>> {
     Ok(damaged)
 }
 
+/// Returns the block of each line of the log that contains `message`.
+fn cids_in<'a>(log: &'a str, message: &'a str) -> impl Iterator<Item = &'a str> {
+    let lines = log.lines().filter(move |line| line.contains(message));
+    lines.map(|line| line.rsplit_once("cid=").map_or(line, |(_, cid)| cid.trim()))
+}
+
 /// Fails if the log shows a replica being rewritten twice. A replica may be missing from the log,
 /// because anti-entropy can restore it first.
 fn ensure_rewritten_once(log: &str) -> anyhow::Result<()> {
     let mut written: BTreeMap<&str, usize> = BTreeMap::new();
-    for line in log.lines().filter(|line| line.contains("corrupt replica repaired")) {
-        let (_, cid) = line.rsplit_once("cid=").with_context(|| format!("no cid in {line:?}"))?;
-        *written.entry(cid.trim()).or_default() += 1;
+    for cid in cids_in(log, "corrupt replica repaired") {
+        *written.entry(cid).or_default() += 1;
     }
     let twice = written.iter().find(|(_, times)| **times != 1);
     ensure!(twice.is_none(), "rewritten more than once: {twice:?}");
