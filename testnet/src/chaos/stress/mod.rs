@@ -39,6 +39,10 @@ const CLIENTS: u64 = 32;
 /// Short, so that GC runs during the workload.
 const GRACE: &str = "30s";
 
+/// Small, so that the warm-up fills the change feed. The default takes most of a full run to fill, which would look
+/// like a leak.
+const FEED_SIZE: &str = "2MiB";
+
 /// How long a killed peer stays down.
 const DOWNTIME: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 /// How long all peers run between kills.
@@ -54,7 +58,8 @@ const PARTS: usize = 10;
 const DRIFT_PART: u64 = 20;
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster = ctx.start_cluster(&UpOptions::default().flags(&["--grace", GRACE])).await?;
+    let flags = ["--grace", GRACE, "--change-feed-size", FEED_SIZE];
+    let mut cluster = ctx.start_cluster(&UpOptions::default().flags(&flags)).await?;
     let urls = cluster.urls();
     let bucket = format!("{}/api/v1/buckets/{BUCKET}", urls[0]);
     let settings = serde_json::json!({ "keep_versions": 1 });
@@ -66,7 +71,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         verify_all(&world, shift).await?;
     }
     let requests = scaled(REQUESTS[0], REQUESTS[1]);
-    // Warm up, so that the bounded index caches fill too. `a0` is never killed.
+    // Warm up, so that the index caches and the change feed fill too. `a0` is never killed.
     let pid = cluster.node("a0")?.pid;
     let warming = Memory::of(pid);
     warming.watch(run_phase(&mut cluster, &world, requests / WARM_UP_PART)).await?;
