@@ -24,8 +24,9 @@ impl Catalog {
         self.version.1 += 1;
         self.files.remove(&path.to_string());
         if let Some(root) = content.map(root) {
-            let (content_type, tags) = Default::default();
-            let file = RemoteFile { sequence: self.version.1, root, size: 1, content_type, tags };
+            let (content_type, tags, modified) = Default::default();
+            let sequence = self.version.1;
+            let file = RemoteFile { sequence, root, size: 1, content_type, tags, modified };
             self.files.insert(path.to_string(), file);
         }
     }
@@ -78,6 +79,7 @@ impl Follower {
             follow: follows::query::follow(state, self.id).unwrap().unwrap(),
             own_cluster: OWN,
             publishes: true,
+            adopts: follows::query::adoption(state, self.id).unwrap().is_on,
             catalog: catalog.map(|it| it.version),
             used_bytes: self.used_bytes(),
             used_versions: 0,
@@ -100,8 +102,11 @@ impl Follower {
 
     fn apply(&mut self, step: Step) -> Applied {
         let op = match step {
-            Step::Import(import) => import.op(self.cluster.upload()),
+            Step::Import(import) => import.op(self.cluster.upload(), Default::default()),
             Step::Mark { name, version, record } => FollowOp::Mark { name, version, record }.into(),
+            Step::Claim { name, version, record } => {
+                FollowOp::Claim { name, version, record }.into()
+            }
         };
         self.cluster.apply(Actor::System, op)
     }
@@ -278,4 +283,48 @@ fn a_copy_that_its_user_unpublished_stays_private() {
         assert_eq!(follower.settle(&origin).current, 1);
         assert!(!follower.file("a").unwrap().public);
     }
+}
+
+#[test]
+fn adopted_content_stays_private_under_any_name_until_it_is_approved() {
+    let mut follower = Follower::new(9);
+    follower.cluster.raise_level(FeatureLevel::EVIDENCE);
+    let restart = |follower: &mut Follower, adopts: bool| {
+        let (origin, from, to, max_bytes, publish) = (ORIGIN, folder(), folder(), 999, true);
+        follower.cluster.admin(FollowOp::Remove { id: follower.id }.into());
+        follower.cluster.admin(match adopts {
+            true => FollowOp::Adopt { origin, from, to, max_bytes, publish }.into(),
+            false => FollowOp::Add { origin, from, to, max_bytes, publish }.into(),
+        });
+    };
+    let published = |follower: &Follower| {
+        let paths = ["equal", "differs", "missing", "renamed", "secret"].into_iter();
+        paths.filter(|path| follower.file(path).is_some_and(|it| it.public)).collect::<Vec<_>>()
+    };
+    for path in ["equal", "differs", "secret"] {
+        follower.cluster.put("bob", &format!("docs/copy/{path}")).unwrap();
+    }
+    let local = ["equal", "differs"].map(|path| follower.file(path));
+    restart(&mut follower, true);
+    let mut origin = Catalog::default();
+    origin.set("equal", Some("docs/copy/equal"));
+    origin.set("differs", Some("theirs"));
+    origin.set("missing", Some("new"));
+    // The origin may have got this file back from here.
+    origin.files.get_mut("equal").unwrap().tags.insert("shoal-origin".into(), OWN.to_string());
+    let counts = follower.settle(&origin);
+    assert_eq!((counts.current, counts.unapproved, counts.local_edits), (2, 1, 1));
+    assert_eq!(["equal", "differs"].map(|path| follower.file(path)), local);
+
+    restart(&mut follower, false);
+    origin.set("renamed", Some("docs/copy/equal"));
+    origin.set("equal", Some("may link to the adopted blocks"));
+    assert_eq!(follower.settle(&origin).unapproved, 2);
+    assert_eq!(published(&follower), ["missing"]);
+
+    restart(&mut follower, true);
+    follower.cluster.admin(FollowOp::Approve { id: follower.id }.into());
+    origin.set("secret", Some("docs/copy/secret"));
+    assert_eq!(follower.settle(&origin).unapproved, 1);
+    assert_eq!(published(&follower), ["equal", "missing", "renamed"]);
 }

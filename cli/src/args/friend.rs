@@ -12,7 +12,7 @@ use super::admin::ticket_lifetime;
 #[derive(Debug, Subcommand)]
 pub(crate) enum FriendCommand {
     /// Print a ticket with which one other cluster can become a friend
-    #[command(after_help = "Example: shoal friend invite --as ben")]
+    #[command(after_help = "Example: shoal friend invite --as ben --address ann.example.net")]
     Invite {
         /// Your name for that cluster [default: derived from its ID]
         #[arg(long = "as", value_name = "NAME")]
@@ -20,15 +20,22 @@ pub(crate) enum FriendCommand {
         /// Ticket lifetime, in seconds or with a unit, up to 30d [default: 1d]
         #[arg(long, value_name = "TIME", value_parser = ticket_lifetime)]
         valid_for: Option<Duration>,
+        /// Public host name or IP address of your home, which is kept for all friends ('' clears it)
+        #[arg(long, value_name = "HOST")]
+        address: Option<String>,
     },
     /// Redeem another cluster's ticket, which makes the two clusters friends
-    #[command(after_help = "Example: shoal friend add TICKET --as ann")]
+    #[command(after_help = "Example: shoal friend add TICKET --as ann --address ben.example.net\n\n\
+                      If the other cluster cannot be reached, this fails and prints a command for your friend to run.")]
     Add {
-        /// Ticket from `shoal friend invite` on the other cluster
+        /// Ticket from `shoal friend invite` on the other cluster, or its reply to yours
         ticket: String,
-        /// Your name for that cluster, as in `shoal ls NAME:`
+        /// Your name for that cluster, as in `shoal ls NAME:`; optional with a reply
         #[arg(long = "as", value_name = "NAME")]
-        name: String,
+        name: Option<String>,
+        /// Public host name or IP address of your home, which is kept for all friends ('' clears it)
+        #[arg(long, value_name = "HOST")]
+        address: Option<String>,
     },
     /// List friends and how each is reached
     #[command(after_help = "Example: shoal friend ls")]
@@ -73,7 +80,7 @@ pub(crate) enum FollowCommand {
         /// Folder to follow; NAME is a friend's name or a cluster ID
         #[arg(value_name = "NAME:BUCKET[/PREFIX]")]
         from: BucketPrefix,
-        /// Empty folder for the copy, or the folder of a removed follow to resume it
+        /// Folder for the copy; it must be empty, unless you resume a removed follow or use --adopt
         #[arg(long, value_name = "BUCKET[/PREFIX]")]
         to: BucketPrefix,
         /// Limit on the copy, including replaced files, such as 50GB
@@ -82,6 +89,10 @@ pub(crate) enum FollowCommand {
         /// Publish the copy, so that the files stay available without their origin
         #[arg(long)]
         publish: bool,
+        /// Start from the files in the folder, and fetch only those that are missing; none is
+        /// overwritten, or published before `shoal follow approve`
+        #[arg(long)]
+        adopt: bool,
     },
     /// List followed folders and their states
     #[command(after_help = "Example: shoal follow ls")]
@@ -98,6 +109,12 @@ pub(crate) enum FollowCommand {
     /// Accept that the origin has rewritten many files, and update them
     #[command(after_help = "Example: shoal follow confirm copies/ann")]
     Confirm {
+        /// The copy's folder, or its ID from `shoal follow ls`
+        follow: String,
+    },
+    /// Let a follow publish the files that it has adopted so far
+    #[command(after_help = "Example: shoal follow approve copies/ann")]
+    Approve {
         /// The copy's folder, or its ID from `shoal follow ls`
         follow: String,
     },

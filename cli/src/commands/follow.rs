@@ -19,7 +19,7 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let request = match command {
-        FollowCommand::Add { from, to, max_size, publish } => {
+        FollowCommand::Add { from, to, max_size, publish, adopt } => {
             let origin = split_cluster(&from.bucket).filter(|(_, bucket)| !bucket.is_empty());
             let Some((cluster, bucket)) = origin else {
                 let detail = format!(
@@ -34,6 +34,7 @@ pub(super) async fn run(
                 to: to.to_string(),
                 max_bytes: *max_size,
                 publish: *publish,
+                adopt: *adopt,
             })
         }
         FollowCommand::Ls => {
@@ -53,6 +54,15 @@ pub(super) async fn run(
             }
             let path = format!("{}/confirm", path(&found));
             ApiRequest::write(Method::POST, path, format!("confirm the changes to {follow}"))
+        }
+        FollowCommand::Approve { follow } => {
+            let found = find(endpoints, follow).await?;
+            if found.unapproved == 0 {
+                let detail = format!("{follow} is not waiting for approval: {}", found.message);
+                return Err(Fault::new(Kind::Conflict, detail).into());
+            }
+            let path = format!("{}/approve", path(&found));
+            ApiRequest::write(Method::POST, path, format!("approve the files in {follow}"))
         }
         FollowCommand::Rm { follow } => {
             let found = find(endpoints, follow).await?;

@@ -59,7 +59,10 @@ mod top;
 mod trash;
 mod unreadable;
 mod upload;
+mod vacated;
 mod webhook;
+
+use std::slice;
 
 use clap::CommandFactory;
 use cli_base::failure::{Failure, io_fault};
@@ -117,9 +120,15 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Home { create } => home::run(endpoints, *create, json).await,
         Command::Watch(args) => changes::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
-        Command::Rm(args) => remove::run(endpoints, args, json).await,
+        Command::Rm(args) => {
+            let removal = Box::pin(remove::run(endpoints, args, json));
+            vacated::report(endpoints, &args.targets, args.recursive, removal).await
+        }
         Command::Cp(args) => copy::copy(endpoints, args, json).await,
-        Command::Mv(args) => copy::rename(endpoints, args, json).await,
+        Command::Mv(args) => {
+            let rename = Box::pin(copy::rename(endpoints, args, json));
+            vacated::report(endpoints, slice::from_ref(&args.from), args.recursive, rename).await
+        }
         Command::Update(args) => upload::update(endpoints, args, json).await,
         Command::Write(args) => patch::write(endpoints, args, json).await,
         Command::Append(args) => patch::append(endpoints, args, json).await,
@@ -153,8 +162,10 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         }
         Command::Repair(subcommand) => repair::run(endpoints, subcommand, json).await,
         Command::Scrub(subcommand) => repair::scrub(endpoints, subcommand, json).await,
-        Command::Gc { pause: false, resume: false } => repair::collect(endpoints, json).await,
-        Command::Gc { pause, .. } => settings::pause_gc(endpoints, *pause, json).await,
+        Command::Gc { pause: false, resume: false, .. } => repair::collect(endpoints, json).await,
+        Command::Gc { pause, give_up_newer_names, .. } => {
+            settings::pause_gc(endpoints, *pause, *give_up_newer_names, json).await
+        }
         Command::Queue { subcommand } => queue::run(endpoints, subcommand.as_ref(), json).await,
     }
 }

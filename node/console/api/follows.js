@@ -12,7 +12,7 @@ export function listFollows(signal) {
   return request("GET", apiUrl(["follows"]), { signal });
 }
 
-/** @param {Pick<Follow, "cluster" | "from" | "to" | "max_bytes" | "publish">} body */
+/** @param {Pick<Follow, "cluster" | "from" | "to" | "max_bytes" | "publish"> & { adopt?: boolean }} body */
 export function addFollow(body) {
   return request("POST", apiUrl(["follows"]), { body });
 }
@@ -28,6 +28,11 @@ export function setFollowLimit({ id }, max_bytes) {
 /** @param {Follow} follow */
 export function confirmFollow({ id }) {
   return request("POST", apiUrl(["follows", id, "confirm"]));
+}
+
+/** @param {Follow} follow */
+export function approveFollow({ id }) {
+  return request("POST", apiUrl(["follows", id, "approve"]));
 }
 
 /** @param {Follow} follow */

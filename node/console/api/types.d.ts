@@ -347,6 +347,16 @@ export interface Status {
   peers: Peer[];
   peer_details?: Record<string, Partial<PeerDetails>>;
   safety?: Safety | null;
+  findings?: Finding[] | null;
+}
+
+export interface Finding {
+  check: string;
+  severity: string;
+  subject: string;
+  since_ms: number | null;
+  message: string;
+  remedy: string | null;
 }
 
 export interface Safety {
@@ -360,18 +370,8 @@ export interface Safety {
 export interface PeerDetails {
   witness: boolean;
   endpoint: string | null;
-  local_name_problem: string | null;
-  certificates: Certificate[];
   tls_names: string[];
   acme_domain: string | null;
-  tls_problems: string[];
-}
-
-export interface Certificate {
-  kind: "file" | "root" | "peer" | "acme";
-  domain: string;
-  expires_ms: number;
-  overdue_ms: number;
 }
 
 export interface Endpoints {
@@ -532,6 +532,8 @@ export interface Friends {
   audience: Audience;
   own: Connectivity;
   friends: Friend[];
+  /** The public name or IP address that an administrator gave for this cluster. */
+  address?: string | null;
 }
 
 export interface Follow extends NamedOrigin {
@@ -556,4 +558,6 @@ export interface Follow extends NamedOrigin {
   files: number;
   pending: number;
   local_edits: number;
+  /** Adopted files that wait for approval to be published. */
+  unapproved?: number;
 }

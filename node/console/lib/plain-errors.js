@@ -35,6 +35,10 @@ const MESSAGES = [
     "Links and public access are turned off for this folder.",
   ],
   [/^too many (links|grants|shares) .*\bbucket\b/, "There are too many shares. Remove some first."],
+  [
+    /^the destination already has files/,
+    "That folder already has files. Choose another name, or start from those files.",
+  ],
   [/^the destination overlaps /, "That folder already holds a followed copy. Choose another name."],
   [
     /^a follow's destination cannot overlap/,

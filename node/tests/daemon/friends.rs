@@ -3,6 +3,8 @@
 use std::fs;
 use std::io::{Read, Write};
 
+use protocol_base::invite::{Ticket, secret_hash};
+
 use super::login::{Laptop, address, assert_fails};
 use super::process::Daemon;
 
@@ -87,6 +89,35 @@ fn a_refused_ticket_changes_nothing_and_a_removed_friend_is_told() {
 }
 
 #[test]
+fn a_reply_links_only_the_inviter_and_only_unaltered() {
+    let (ann, ben, eve) = (Home::start(), Home::start(), Home::start());
+    ann.fails("friend invite --address ann.example.net:4779", 2, "Shoal adds the port");
+    let mut ticket = Ticket::from_friend_text(&ann.invite()).unwrap();
+    // Ben finds the wrong peer at Ann's address.
+    let elsewhere = Ticket::from_friend_text(&eve.invite()).unwrap().addresses.remove(0);
+    let (host, id) = (elsewhere.split("/p2p/").next(), ticket.addresses[0].rsplit('/').next());
+    ticket.addresses = vec![format!("{}/p2p/{}", host.unwrap(), id.unwrap())];
+    let add = format!("friend add {} --as ann", ticket.to_friend_text());
+    ben.fails(&add, 6, "only private addresses");
+    let command = String::from_utf8(ben.laptop.run(&add).stdout).unwrap();
+    let command = command.trim().strip_prefix("shoal ").unwrap();
+    let reply = Ticket::from_reply_text(command.rsplit(' ').next().unwrap()).unwrap().unwrap();
+
+    let altered = Ticket { addresses: vec![elsewhere], ..reply.clone() };
+    ann.fails(&format!("friend add {}", altered.to_reply_text()), 5, "no open invitation");
+    eve.fails(command, 5, "no open invitation");
+    for secret in [reply.secret, secret_hash(&ticket.secret)] {
+        let as_ticket = Ticket { secret, ..reply.clone() }.to_friend_text();
+        eve.fails(&format!("friend add {as_ticket} --as ben"), 5, "");
+    }
+    assert!(ann.run(command).contains("your friend ben"));
+    ben.wait_for("doctor --json", "ann is connected directly");
+    for home in [ann, ben] {
+        assert!(home.laptop.json(&home.daemon, "friend invites")["invites"][0].is_null());
+    }
+}
+
+#[test]
 fn a_friends_folder_is_read_only_and_its_keys_stay_inside_the_download() {
     let (ann, ben) = linked();
     let local = |path: &str| ben.laptop.home.path().join(path);
@@ -128,7 +159,7 @@ fn a_followed_folder_gets_later_files_and_search_names_both_holders() {
     let add = "follow add ann:docs/trip --to copies/ann --max-size 1";
     ben.fails(&format!("{add} --publish"), 4, "friends");
     ben.run(add);
-    ben.wait_for("doctor --json", "--max-size SIZE");
+    ben.wait_for("doctor --json", "--max-size 1MB`");
     ben.run("follow set copies/ann --max-size 1MB");
     ann.put("docs/trip/later.txt", "added");
     ben.wait_for("cat copies/ann/later.txt", "added");
@@ -137,4 +168,31 @@ fn a_followed_folder_gets_later_files_and_search_names_both_holders() {
     assert_eq!(ben.laptop.retry(&ben.daemon, "search later").lines().count(), 2);
     ben.run("follow rm copies/ann/");
     assert_eq!(ben.run("cat copies/ann/10:30/plan.txt"), "plan");
+}
+
+#[test]
+fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_ended() {
+    let (ann, ben) = linked();
+    let photo = ann.laptop.home.path().join("photo.gif");
+    fs::write(&photo, "photo").unwrap();
+    let taken = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000_000);
+    fs::File::options().write(true).open(&photo).unwrap().set_modified(taken).unwrap();
+    ann.run("upload photo.gif --to docs/trip/");
+    ben.put("copies/ann/10:30/plan.txt", "plan");
+    ben.run("cluster config --audience friends");
+    let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB --publish";
+    ben.fails(add, 4, "--adopt");
+    ben.run(&format!("{add} --adopt"));
+    ben.wait_for("follow ls", "Up to date: 2 files. Adopted, and private until you approve: 1 file.");
+    let copy = ben.daemon.retry("GET /api/v1/objects/copies/ann/photo.gif?meta", "");
+    assert!(copy.contains(r#""mtime":"1000000000""#), "{copy}");
+    assert!(!ben.run("ls -r --public copies").contains("plan.txt"));
+    ben.run("follow approve copies/ann");
+    ben.wait_for("ls -r --public copies", "plan.txt");
+
+    assert!(!ann.run("rm docs/trip/photo.gif").contains("no longer published"));
+    let said = ann.run("mv -r docs/trip docs/journey");
+    assert!(said.contains("docs/trip/ is gone, so it is no longer published"), "{said}");
+    ben.wait_for("doctor --json", "The origin publishes nothing in this folder");
+    ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
 }

@@ -1,5 +1,6 @@
 //! HTTP API types for followed folders.
 
+use protocol_metadata::metadata::follows::StallCause;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,13 +12,18 @@ pub struct AddFollow {
     pub cluster: String,
     /// The origin's folder, as `BUCKET` or `BUCKET/PREFIX`.
     pub from: String,
-    /// The local folder, in the same form. It must be empty, or an earlier copy from that origin.
+    /// The local folder, in the same form. Without `adopt`, it must be empty or an earlier copy from
+    /// that origin.
     pub to: String,
     /// Limit on the size of the copy and its history in bytes.
     pub max_bytes: u64,
     /// Whether to publish the copy.
     #[serde(default)]
     pub publish: bool,
+    /// Whether files in `to` that equal the origin's become copies without being fetched. They stay
+    /// private until `POST follows/{id}/approve`. Requires feature level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopt: bool,
 }
 
 /// Body of `PATCH follows/{id}`.
@@ -32,7 +38,7 @@ pub struct SetFollow {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FollowState {
-    /// The copy was compared with the origin's current catalog.
+    /// The folder is still published, and the copy matches what the origin last announced.
     UpToDate,
     /// Files are being copied.
     Behind,
@@ -79,6 +85,30 @@ pub struct FollowInfo {
     pub pending: u64,
     /// Number of files that were changed here, and so are not updated.
     pub local_edits: u64,
+    /// Number of adopted files that wait for `POST follows/{id}/approve` to be published.
+    #[serde(default)]
+    pub unapproved: u64,
+    #[serde(skip)]
+    pub diagnosis: FollowDiagnosis,
+}
+
+/// What the health check needs to name a remedy for a follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowDiagnosis {
+    pub cause: Option<StallCause>,
+    /// The size of the files that the limit keeps out.
+    pub over_limit_bytes: u64,
+    /// The first file that differs from the origin's, as `BUCKET/KEY`.
+    pub first_local_edit: Option<String>,
+}
+
+/// A friend's report that its copy of one of this cluster's folders is not up to date.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StalledFollower {
+    pub friend: String,
+    /// The folder in this cluster, as `BUCKET/` or `BUCKET/PREFIX/`.
+    pub folder: String,
+    pub cause: StallCause,
 }
 
 /// Response to `GET follows`.

@@ -88,7 +88,7 @@ pub use contents::{
 };
 pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
-pub use disk::{DiskState, DiskStatus};
+pub use disk::{DiskErrors, DiskState, DiskStatus};
 pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};
 pub use endpoints::{
     CertificateStatus, Endpoints, LocalNames, PeerEndpoint, RootCertificate,
@@ -99,9 +99,12 @@ pub use file_grant::{
     CreateFileGrant, FileGrantInfo, FileGrantList, HOME_FOLDER, Home, People, SHARED_FOLDER,
     SharedItem, SharedList,
 };
-pub use follow::{AddFollow, FollowInfo, FollowList, FollowState, SetFollow};
+pub use follow::{
+    AddFollow, FollowDiagnosis, FollowInfo, FollowList, FollowState, SetFollow, StalledFollower,
+};
 pub use friend::{
-    AddFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, InviteFriend, Reach,
+    AddFriend, AddedFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, FriendTicket,
+    InviteFriend, Reach,
     RenameFriend,
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
@@ -114,7 +117,7 @@ pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
     RetentionInfo, SetContent, Source, UploadBegun, Versions,
 };
-pub use peer_details::{PeerDetails, PeerReport};
+pub use peer_details::{NewerNames, PeerDetails, PeerReport};
 pub use permissions::{
     AuditLog, AuditRecord, BUCKET_HEADER, Grant, GrantAccess, Grants, MOUNT_HEADER, OBJECT_HEADER,
     SetGrant, VERSION_HEADER,

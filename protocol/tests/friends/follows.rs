@@ -184,3 +184,61 @@ fn copies_keep_their_audience_after_the_follow_ends_and_it_can_resume() {
         assert_eq!(cluster.run("bob", by_hand), Err(FollowRefusal::FriendsOnly.into()));
     }
 }
+
+pub(super) fn adopt(origin: u8, publish: bool) -> Op {
+    let (origin, from, to) = (key(origin).cluster(), folder(""), folder("f/"));
+    FollowOp::Adopt { origin, from, to, max_bytes: 30, publish }.into()
+}
+
+pub(super) fn claim(cluster: &Cluster, follow: u64) -> Op {
+    let Op::Setting(SettingOp::Follow(FollowOp::Mark { name, version, record })) =
+        mark(cluster, false)
+    else {
+        unreachable!()
+    };
+    FollowOp::Claim { name, version, record: CopyRecord { follow, ..record } }.into()
+}
+
+#[test]
+fn files_of_a_lost_friend_can_be_given_back_and_adopted_but_stay_for_friends() {
+    let mut cluster = upgraded();
+    cluster.raise_level(FeatureLevel::EVIDENCE);
+    cluster.admin(add(2, "sea"));
+    let mut limited = roster(2, 2);
+    limited.audience = Audience::Friends;
+    cluster.admin(set_roster(2, 2, limited));
+    let id = cluster.admin(follow("f/", false));
+    for name in ["docs/f/x", "docs/f/y"] {
+        as_peer(&mut cluster, copy(id, name, None)).unwrap();
+    }
+    cluster.admin(remove(2));
+    cluster.admin(FollowOp::Remove { id }.into());
+
+    let by_hand = |key| ops::set_public(name("docs"), name(key), true);
+    for offer in [publish("f/", true), by_hand("f/x")] {
+        let mut cluster = cluster.clone();
+        assert_refused(&mut cluster, offer.clone(), FollowRefusal::FriendsOnly);
+        cluster.admin(audience(Audience::Friends));
+        cluster.admin(offer);
+        let in_use = FollowRefusal::AudienceInUse(folder("f/"));
+        assert_refused(&mut cluster, audience(Audience::Everyone), in_use);
+    }
+
+    // The reinstalled origin publishes to everyone.
+    cluster.admin(add(3, "bay"));
+    assert_eq!(cluster.run("bob", adopt(3, true)), Err(FollowRefusal::FriendsOnly.into()));
+    let id = cluster.admin(adopt(3, false));
+    let op = claim(&cluster, id);
+    as_peer(&mut cluster, op).unwrap();
+    cluster.admin(set_roster(3, 3, roster(2, 3)));
+    for key in ["f/x", "f/y"] {
+        assert_refused(&mut cluster, by_hand(key), FollowRefusal::FriendsOnly);
+    }
+    cluster.admin(audience(Audience::Friends));
+    cluster.admin(FollowOp::Remove { id }.into());
+    cluster.admin(adopt(3, true));
+    let op = mark(&cluster, true);
+    assert_refused(&mut cluster, op, FollowRefusal::Unapproved(id));
+    cluster.admin(FollowOp::Approve { id }.into());
+    assert_eq!(set_published(&mut cluster, true), Ok(true));
+}

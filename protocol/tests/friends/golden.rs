@@ -1,10 +1,11 @@
 //! Golden vectors for friends, published folders and follows. They must never change.
 
+use protocol_federation::follow::{FollowerRequest, Stall};
 use protocol_metadata::metadata::SettingRefusal;
-use protocol_metadata::metadata::follows::{FollowOp, FollowRefusal};
-use protocol_metadata::metadata::s3::hex;
+use protocol_metadata::metadata::follows::{Folder, FollowOp, FollowRefusal, StallCause};
+use protocol_metadata::metadata::s3::{UserMetadata, hex};
 
-use super::follows::{copy, follow, mark};
+use super::follows::{adopt, claim, copy, follow, mark};
 use super::*;
 use crate::cluster::{assert_golden, command_line};
 
@@ -50,4 +51,43 @@ fn encodings_are_unchanged_and_need_level_5() {
         lines.push(format!("row {}={}", hex(key), hex(value)));
     }
     assert_golden(&lines, include_str!("golden.txt"));
+}
+
+#[test]
+fn encodings_of_adoption_are_unchanged_and_need_level_6() {
+    let mut older = upgraded();
+    let id = older.admin(follow("f/", true));
+    let Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) = copy(id, "docs/f/x", None) else {
+        unreachable!()
+    };
+    let mut cluster = older.clone();
+    cluster.raise_level(FeatureLevel::EVIDENCE);
+    cluster.admin(FollowOp::Remove { id }.into());
+    cluster.admin(adopt(2, true));
+    let metadata = UserMetadata::new([("mtime".to_owned(), "7".to_owned())].into()).unwrap();
+    let write = Op::from(FollowOp::Write { copy, metadata, is_adopted: true });
+    cluster.apply(Actor::System, write.clone()).unwrap();
+
+    let detail = FeatureLevel::RESILIENCE.require(FeatureLevel::EVIDENCE).unwrap_err().detail;
+    let mut lines = Vec::new();
+    for op in [adopt(2, true), FollowOp::Approve { id }.into(), claim(&cluster, id), write] {
+        assert_eq!(op.required_level(), FeatureLevel::EVIDENCE);
+        assert_refused(&mut older, op.clone(), Refusal::Invalid { detail: detail.clone() });
+        lines.push(command_line(op));
+    }
+    for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'>', 3 | 4, ..]))
+    {
+        lines.push(format!("row {}={}", hex(key), hex(value)));
+    }
+    let stall = Some(Stall {
+        folder: Folder { bucket: name("docs"), prefix: "f/".into() },
+        cause: StallCause::Clock,
+    });
+    for request in [
+        FollowerRequest::Date { name: object("docs/f/x"), root: root("c") },
+        FollowerRequest::Notice { cluster: key(2).cluster(), follow: id, stall },
+    ] {
+        lines.push(format!("request {}", hex(&request.to_overlay().unwrap().encode().unwrap())));
+    }
+    assert_golden(&lines, include_str!("golden_adoption.txt"));
 }

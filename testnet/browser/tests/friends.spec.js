@@ -169,6 +169,14 @@ test("a published folder that is renamed or deleted leaves no public name behind
   await ui.complete("Stop and continue");
   expect(await published()).toBeUndefined();
   expect(await cluster.keys("vacated")).toEqual(["c/inner/note.txt"]);
+
+  await cluster.api("PUT", "buckets/vacated/public?prefix=c/inner/");
+  await ui.open("folder", { bucket: "vacated", prefix: "c/inner/" });
+  await ui.act("Delete", "note.txt");
+  await ui.submit("Delete");
+  await expect(ui.page.getByText("inner will be empty, which ends its publication.")).toBeVisible();
+  await ui.complete("Stop and continue");
+  expect(await published()).toBeUndefined();
 });
 
 test("trouble is shown with its remedy, and a stale state is not", async ({

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use protocol_base::{ClusterId, PeerId};
 use protocol_checks::formats;
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
+use protocol_federation::follow::FollowerRequest;
 use protocol_federation::search::{ContentRequest, ContentResponse, ContentTerms, Query};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
@@ -17,7 +18,17 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     }
     check_content_request(Bytes::copy_from_slice(input));
     check_content_response(Bytes::copy_from_slice(input));
+    check_follower_request(Bytes::copy_from_slice(input));
 });
+
+fn check_follower_request(message: Bytes) {
+    let cluster = ClusterId::from_bytes(*b"shoal/follower/1");
+    let carrier = OverlayRequest::Reconcile { cluster, message };
+    let Ok(decoded) = FollowerRequest::from_overlay(&carrier) else { return };
+    let request = decoded.expect("the carrier has the marker");
+    let again = request.to_overlay().expect("it was within the bound");
+    assert_eq!(FollowerRequest::from_overlay(&again), Ok(Some(request)));
+}
 
 fn check_content_request(message: Bytes) {
     let cluster = ClusterId::from_bytes(*b"shoal/contents/1");

@@ -24,6 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
         .routes(routes!(list, add))
         .routes(routes!(set, remove))
         .routes(routes!(confirm))
+        .routes(routes!(approve))
 }
 
 /// Lists the caller's followed folders, or all of them for an administrator.
@@ -76,6 +77,21 @@ async fn confirm(
 ) -> Described {
     let id = id_of(&id, "a follow")?;
     Box::pin(api.node.confirm_follow(caller.actor(), request_id(&api, &headers)?, id)).await?;
+    describe(&api, &caller, id).await
+}
+
+/// Lets a follow publish the files that it has adopted so far.
+///
+/// Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/follows/{id}/approve", responses((status = 200, body = api::FollowInfo)))]
+async fn approve(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Described {
+    let id = id_of(&id, "a follow")?;
+    proposed(&api, &caller, &headers, FollowOp::Approve { id }.into()).await?;
     describe(&api, &caller, id).await
 }
 

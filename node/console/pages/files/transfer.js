@@ -270,7 +270,7 @@ export function transferDialog(operation, entries, source) {
         new Map(entries.map((entry) => [entry, prefix + nameOf(entry)]));
       const steps = await plan(batch, bucket, paths, signal);
       await resolveConflicts(batch, bucket, steps, signal);
-      if (operation === "Move") await vacateFolders(entries, source, signal);
+      if (operation === "Move") await vacateFolders(entries, source, signal, `${bucket}/${prefix}`);
       await perform(operation, batch, bucket, steps, signal);
       if (operation === "Move") await moveShares(bucket, paths, signal);
     },
@@ -305,7 +305,7 @@ export function renameFolderDialog(folder, settings) {
           `${relativePath(bucket, taken.key)} already exists. Rename or delete it, then try again.`,
         );
       }
-      await vacateFolders([folder], settings, signal);
+      await vacateFolders([folder], settings, signal, `${bucket}/${target}`);
       await perform("Move", batch, bucket, steps, signal);
       await moveShares(bucket, paths, signal);
     },

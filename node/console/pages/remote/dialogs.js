@@ -1,7 +1,13 @@
 // The dialogs that start, change and end the following of a folder.
 
 import { isAddressable } from "../../api/client.js";
-import { addFollow, confirmFollow, removeFollow, setFollowLimit } from "../../api/follows.js";
+import {
+  addFollow,
+  approveFollow,
+  confirmFollow,
+  removeFollow,
+  setFollowLimit,
+} from "../../api/follows.js";
 import { LISTING_ROWS_MAX, listObjects } from "../../api/objects.js";
 import { homeBucket } from "../../api/places.js";
 import { createHome } from "../../api/session.js";
@@ -70,6 +76,7 @@ export async function followDialog(origin, from) {
       ${field("New folder in My files", "folder", { value: suggestedName })}
       ${homeBucket() ? nothing : HOME_EFFECT} ${sizeField("Size limit", limit)} ${LIMIT_HINT}
       ${checkbox(`Publish my copy to ${isFriendsOnly() ? "my friends" : "everyone"}`, "publish", false)}
+      ${checkbox("Start from files that are already in that folder", "adopt", false)}
     </div>`;
   }
 
@@ -90,7 +97,9 @@ export async function followDialog(origin, from) {
       const home = homeBucket() || (await createHome());
       if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
       to = `${home}/${names.join("/")}/`;
-      await addFollow({ cluster: origin.cluster_id, from, to, ...options });
+      // Older peers reject the field.
+      const adopt = value("adopt") ? true : undefined;
+      await addFollow({ cluster: origin.cluster_id, from, to, adopt, ...options });
     },
   });
   closed.abort();
@@ -128,6 +137,23 @@ export function consentDialog(follow) {
 }
 
 /** @param {Follow} follow */
+export function approveDialog(follow) {
+  return formDialog({
+    title: "Publish adopted files",
+    action: "Publish",
+    danger: true,
+    body: () =>
+      html`<p>
+        Shoal found ${count(follow.unapproved ?? 0, "file")} of
+        <b>${userText(originName(follow))}</b> already in
+        <a href=${pathLink(follow.to)}>${userText(baseName(follow.to))}</a>, and has kept them
+        private. Check that the folder holds nothing that is only yours.
+      </p>`,
+    submit: () => approveFollow(follow),
+  });
+}
+
+/** @param {Follow} follow */
 export function stopDialog(follow) {
   return formDialog({
     title: "Stop following",
@@ -136,8 +162,8 @@ export function stopDialog(follow) {
     body: () =>
       html`<p>
         You keep the files in <b>${userText(baseName(follow.to))}</b>, but they will no longer be
-        updated. ${follow.publish ? "Published files stay published." : nothing} Following again
-        needs a new folder.
+        updated. ${follow.publish ? "Published files stay published." : nothing} You can follow into
+        the same folder again.
       </p>`,
     submit: () => removeFollow(follow),
   });

@@ -12,7 +12,7 @@ import { publishedLabel } from "../../ui/audience.js";
 import { badge, button, loaded, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
-import { consentDialog, limitDialog, stopDialog } from "./dialogs.js";
+import { approveDialog, consentDialog, limitDialog, stopDialog } from "./dialogs.js";
 import { originName } from "./location.js";
 
 /** @import { Follow } from "../../api/types.js" */
@@ -61,6 +61,7 @@ function row(follow, reload) {
       </small>
       <small class="sentence">${userText(follow.message)}</small>
       ${state === "needs_consent" ? button("Review changes", open(consentDialog)) : nothing}
+      ${follow.unapproved ? button("Publish adopted files", open(approveDialog)) : nothing}
       ${state === "over_limit" ? button("Raise the limit", open(limitDialog)) : nothing}
     </div>
     ${menuButton(`Actions for ${baseName(to)}`, [

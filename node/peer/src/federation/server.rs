@@ -18,6 +18,7 @@ use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::catalog::{
     Allowance, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
 };
+use protocol_federation::follow::FollowerRequest;
 use protocol_federation::search::{ContentRequest, Query};
 use protocol_federation::text::Text;
 use protocol_metadata::metadata::friends::{Audience, query as friends_query};
@@ -181,6 +182,11 @@ async fn respond<E: Env>(
         return Ok(OverlayResponse::NotFound);
     }
     let env = &context.env;
+    let follower_request = FollowerRequest::from_overlay(&question)
+        .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    if let Some(request) = follower_request {
+        return Box::pin(friends::respond_to_follower(context, catalogs, from, request)).await;
+    }
     let content_request = ContentRequest::from_overlay(&question)
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
     if let Some((cluster, request)) = content_request

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_runtime::env::Env;
 use node_services::index::{CatalogSnapshot, Document};
 use node_services::meta::Freshness;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Fault, Kind, WallTime};
 use protocol_federation::follow::{Page, Plan, Planner, RemoteFile, Terms, local_files};
-use protocol_metadata::metadata::follows::{Folder, Follow, query};
+use protocol_metadata::metadata::follows::{Adoption, Folder, Follow, query};
 use protocol_metadata::metadata::{ContentType, ListQuery, ObjectKey, Source};
 
 use super::Follows;
@@ -18,6 +18,7 @@ use crate::federation::FederationContext;
 pub(super) struct Inputs {
     pub(super) follow: Follow,
     pub(super) publishes: bool,
+    pub(super) adoption: Adoption,
     /// The epoch and sequence of the last complete catalog.
     pub(super) catalog: Option<(u64, u64)>,
 }
@@ -26,7 +27,7 @@ impl<E: Env> Follows<E> {
     /// Returns the plan, and the size of the copy with its history.
     pub(super) async fn compare(
         &self,
-        Inputs { follow, publishes, catalog }: Inputs,
+        Inputs { follow, publishes, adoption, catalog }: Inputs,
         snapshot: Option<CatalogSnapshot>,
         postponed: BTreeSet<ObjectKey>,
     ) -> Result<(Plan, u64), Fault> {
@@ -37,6 +38,7 @@ impl<E: Env> Follows<E> {
             follow: follow.clone(),
             own_cluster: self.cluster,
             publishes,
+            adopts: adoption.is_on,
             catalog,
             used_bytes,
             used_versions,
@@ -89,15 +91,14 @@ fn remote_files(
     let range = ListQuery { prefix: prefix.clone(), after, ..ListQuery::default() };
     let page = snapshot.list(Some(bucket), &range)?;
     let mut files = BTreeMap::new();
-    for Document { key, cid, size, content_type, tags, version, .. } in page.entries {
+    for Document { key, cid, size, content_type, tags, version, modified_ms, .. } in page.entries {
         let Ok(root) = cid.parse() else {
             return Err(Fault::new(Kind::Corrupt, "the catalog index holds an invalid CID"));
         };
         let content_type = ContentType::try_from(content_type).unwrap_or_default();
-        files.insert(
-            path_of(&key),
-            RemoteFile { sequence: version, root, size, content_type, tags },
-        );
+        let modified = WallTime::from_unix_millis(modified_ms);
+        let file = RemoteFile { sequence: version, root, size, content_type, tags, modified };
+        files.insert(path_of(&key), file);
     }
     Ok((files, page.next.as_deref().map(path_of)))
 }

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use node_services::work::{Inbox, SuitabilityFn, Task, Work, run_in_memory};
 use protocol_base::limits::WORK_REASON_BYTES_MAX;
-use protocol_base::wire::PeerRequest;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::work::{Affinity, ImportJob, Job, JobAction, LeaseId, Outcome, Policy};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::Import;
-use protocol_metadata::metadata::Actor;
+use protocol_metadata::metadata::s3::UserMetadata;
+use protocol_metadata::metadata::{Actor, FeatureLevel, query};
 use tokio::sync::mpsc;
 
 use super::Follows;
@@ -111,10 +112,6 @@ impl<E: Env> Follows<E> {
         result
     }
 
-    async fn details(&self, coordinator: PeerId, id: u64) -> Result<Option<Import>, Fault> {
-        self.call(coordinator, PeerRequest::ImportDetails { id }).await
-    }
-
     /// Returns once the coordinator is offline or no longer wants the import.
     async fn cancelled(&self, coordinator: PeerId, id: u64) {
         let FederationContext { env, peers, .. } = &self.context;
@@ -146,9 +143,10 @@ impl<E: Env> Follows<E> {
 
     async fn import(&self, import: &Import, upload: OwnerId) -> Result<(), Fault> {
         let FederationContext { env, meta, objects, .. } = &self.context;
-        let Import { origin, copy, basis } = import;
+        let Import { origin, copy, basis, original } = import;
         // Otherwise a missing right or a full quota would waste a download on every retry.
-        dry_run(meta, new_request(env), &[import.op(upload)], &Actor::System).await?;
+        let undated = import.op(upload, UserMetadata::default());
+        dry_run(meta, new_request(env), &[undated], &Actor::System).await?;
         let target =
             ImportTarget { actor: Actor::System, upload, options: UploadOptions::default() };
         let options = ImportOptions {
@@ -157,9 +155,19 @@ impl<E: Env> Follows<E> {
             origin: Some(*origin),
         };
         let root = copy.content.root;
-        Box::pin(federation::import(&self.context, &self.catalogs, root, target, options)).await?;
+        let keeps_dates =
+            meta.read(Freshness::Local, query::level).await? >= FeatureLevel::EVIDENCE;
+        let date = async {
+            match original.as_ref().filter(|_| keeps_dates) {
+                Some(it) => federation::date_of(env, &self.catalogs, *origin, it, root).await,
+                None => Ok(UserMetadata::default()),
+            }
+        };
+        let content = federation::import(&self.context, &self.catalogs, root, target, options);
+        let (_, date) = futures::future::try_join(Box::pin(content), Box::pin(date)).await?;
+        let op = import.op(upload, date);
         // This also checks the listed size and type against the blocks.
-        Box::pin(refer(objects, Actor::System, new_request(env), import.op(upload))).await.map(drop)
+        Box::pin(refer(objects, Actor::System, new_request(env), op)).await.map(drop)
     }
 }
 

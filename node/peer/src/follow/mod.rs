@@ -30,6 +30,7 @@ use serde::de::DeserializeOwned;
 use crate::federation::{Catalogs, FederationContext};
 use crate::objects::replica::unexpected_reply;
 
+use report::Details;
 pub(crate) use report::Report;
 
 /// How often the coordinator looks for a changed follow, catalog or leader.
@@ -122,11 +123,29 @@ impl<E: Env> Follows<E> {
     /// Returns the coordinator's reports by follow id.
     pub(crate) async fn reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
         let no_leader = || Fault::new(Kind::Unavailable, "the cluster has no leader");
-        self.call(self.context.coordinator().ok_or_else(no_leader)?, PeerRequest::FollowReports)
-            .await
+        let leader = self.context.coordinator().ok_or_else(no_leader)?;
+        let request = PeerRequest::FollowDetails { import: None };
+        match self.call::<Vec<(u64, Report, Details)>>(leader, request).await {
+            Ok(reports) => {
+                Ok(reports.into_iter().map(|(id, it, more)| (id, it.with(more))).collect())
+            }
+            Err(fault) if fault.kind == Kind::Unavailable => Err(fault),
+            // An older peer rejects the request.
+            Err(_) => self.call(leader, PeerRequest::FollowReports).await,
+        }
     }
 
-    /// Serves [`PeerRequest::ImportDetails`] and [`PeerRequest::FollowReports`].
+    /// Returns what a job must fetch and commit, unless the coordinator no longer wants it.
+    async fn details(&self, coordinator: PeerId, id: u64) -> Result<Option<Import>, Fault> {
+        let request = PeerRequest::FollowDetails { import: Some(id) };
+        match self.call::<Option<(Import, _)>>(coordinator, request).await {
+            Ok(job) => Ok(job.map(|(import, original)| Import { original, ..import })),
+            Err(fault) if fault.kind == Kind::Unavailable => Err(fault),
+            Err(_) => self.call(coordinator, PeerRequest::ImportDetails { id }).await,
+        }
+    }
+
+    /// Serves [`PeerRequest::FollowDetails`] and the two requests that older peers send instead.
     pub(crate) fn serve(&self, request: &PeerRequest) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             let detail =
@@ -135,7 +154,15 @@ impl<E: Env> Follows<E> {
         }
         let state = self.state();
         let body = if let PeerRequest::ImportDetails { id } = request {
-            encode(REPLY_NAME, &state.imports.get(id), REPLY_BYTES_MAX)
+            // This format cannot say that the copy must await approval.
+            let import = state.imports.get(id).filter(|it| !it.is_adopted());
+            encode(REPLY_NAME, &import, REPLY_BYTES_MAX)
+        } else if let PeerRequest::FollowDetails { import: Some(id) } = request {
+            let import = state.imports.get(id).map(|it| (it, &it.original));
+            encode(REPLY_NAME, &import, REPLY_BYTES_MAX)
+        } else if let PeerRequest::FollowDetails { import: None } = request {
+            let reports = state.reports.iter().map(|(id, it)| (id, it, &it.details));
+            encode(REPLY_NAME, &reports.collect::<Vec<_>>(), REPLY_BYTES_MAX)
         } else {
             encode(REPLY_NAME, &state.reports, REPLY_BYTES_MAX)
         };

@@ -1,15 +1,16 @@
 //! Describes the state of a follow, and what the user should do about it.
 
-use protocol_api::FollowState;
+use protocol_api::{FollowDiagnosis, FollowState};
 use protocol_base::Fault;
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::Counts;
-use protocol_metadata::metadata::follows::{Consent, Follow};
+use protocol_metadata::metadata::follows::{Adoption, Consent, Follow, StallCause};
 use serde::{Deserialize, Serialize};
 
 use super::compare::Inputs;
 
 const CHECKING: &str = "Comparing the copy with the origin.";
+const UNPUBLISHED: &str = "The origin publishes nothing in this folder. It may have been renamed, emptied or unpublished.";
 
 /// What a follow's task has found.
 #[derive(Debug, Default)]
@@ -20,7 +21,12 @@ pub(super) struct Progress {
     pub(super) compared: Option<Inputs>,
     /// Whether either folder may have changed since the comparison.
     pub(super) is_outdated: bool,
+    /// Whether the compared catalog lists anything in the folder.
+    pub(super) is_listed: bool,
+    /// Whether the stored catalog has all that the origin has announced since this peer started.
     pub(super) has_latest_catalog: bool,
+    /// What the origin's last announcement shows to be wrong.
+    pub(super) obstacle: Option<StallCause>,
     pub(super) reach: Option<Reachability>,
     pub(super) error: Option<String>,
 }
@@ -37,9 +43,24 @@ pub(crate) struct Report {
     pub(crate) files: u64,
     pub(crate) pending: u64,
     pub(crate) local_edits: u64,
+    /// Sent separately, because older peers decode the other fields. Those peers do not send it.
+    #[serde(skip)]
+    pub(crate) details: Details,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Details {
+    pub(crate) diagnosis: FollowDiagnosis,
+    pub(crate) unapproved: u64,
+    /// The settings of adoption that the report takes into account.
+    adoption: Adoption,
 }
 
 impl Report {
+    pub(super) fn with(self, details: Details) -> Self {
+        Self { details, ..self }
+    }
+
     pub(crate) fn checking() -> Self {
         Self { message: CHECKING.to_owned(), ..Self::default() }
     }
@@ -50,8 +71,9 @@ impl Report {
     }
 
     /// Withdraws a state that predates the user's last change to `follow`.
-    pub(crate) fn for_settings(self, follow: &Follow) -> Self {
-        if self.settings.is_none_or(|it| it == (follow.max_bytes, follow.consent, follow.publish)) {
+    pub(crate) fn for_settings(self, follow: &Follow, adoption: Adoption) -> Self {
+        let current = ((follow.max_bytes, follow.consent, follow.publish), adoption);
+        if self.settings.is_none_or(|it| (it, self.details.adoption) == current) {
             return self;
         }
         Self { state: FollowState::Checking, message: CHECKING.to_owned(), ..self }
@@ -68,13 +90,14 @@ impl Progress {
         }
         if let Some(key) = &counts.first_local_edit {
             message += &format!(
-                " Changed here and no longer updated: {}, starting with {key:?}. Rename or delete a \
+                " Different here, and so not updated: {}, starting with {key:?}. Rename or delete a \
                  file to get the origin's version.",
                 files(counts.local_edits)
             );
         }
         for (count, label) in [
             (counts.withdrawn, "Kept, but no longer published by the origin"),
+            (counts.unapproved, "Adopted, and private until you approve"),
             (counts.own, "Skipped as copies from this cluster"),
             (counts.invalid, "Skipped because the name is too long or has a \"..\" folder"),
         ] {
@@ -85,6 +108,14 @@ impl Progress {
         if inputs.is_some_and(|it| it.follow.publish && !it.publishes) {
             message += " The origin shares with friends only, so the copy is not published.";
         }
+        let first_local_edit = inputs.zip(counts.first_local_edit.as_ref());
+        let diagnosis = FollowDiagnosis {
+            cause: self.stall_cause(),
+            over_limit_bytes: counts.over_limit_bytes,
+            first_local_edit: first_local_edit
+                .map(|(it, key)| format!("{}/{key}", it.follow.to.bucket)),
+        };
+        let adoption = inputs.map(|it| it.adoption).unwrap_or_default();
         Report {
             state,
             message,
@@ -94,6 +125,21 @@ impl Progress {
             files: counts.current,
             pending: counts.pending + counts.awaiting_consent + counts.over_limit,
             local_edits: counts.local_edits,
+            details: Details { diagnosis, unapproved: counts.unapproved, adoption },
+        }
+    }
+
+    /// Returns the cause that the origin is told. It does not change while a comparison is due.
+    pub(super) fn stall_cause(&self) -> Option<StallCause> {
+        let has_compared = self.compared.as_ref().is_some_and(|it| it.catalog.is_some());
+        if self.counts.awaiting_consent > 0 {
+            Some(StallCause::NeedsConsent)
+        } else if self.obstacle.is_some() {
+            self.obstacle
+        } else if has_compared && !self.is_listed {
+            Some(StallCause::Unpublished)
+        } else {
+            (self.counts.over_limit > 0).then_some(StallCause::OverLimit)
         }
     }
 
@@ -107,6 +153,15 @@ impl Progress {
                 files(awaiting_consent)
             );
             (FollowState::NeedsConsent, message)
+        } else if self.obstacle == Some(StallCause::Clock) {
+            let message = "The origin's clock and this cluster's differ so much that its changes are ignored.";
+            (FollowState::Failed, message.to_owned())
+        } else if self.obstacle == Some(StallCause::OlderCatalog) {
+            let message =
+                "The origin now announces an older list of files, so its changes are ignored.";
+            (FollowState::Failed, message.to_owned())
+        } else if self.obstacle == Some(StallCause::Unpublished) {
+            (FollowState::Failed, UNPUBLISHED.to_owned())
         } else if self.reach == Some(Reachability::TooLarge) {
             let message = "The origin's catalog is too large. Raise the catalog-quota setting.";
             (FollowState::Failed, message.to_owned())
@@ -121,6 +176,8 @@ impl Progress {
             (FollowState::Behind, format!("Updating {}.", files(pending)))
         } else if self.is_outdated || is_copying || !self.has_latest_catalog {
             (FollowState::Checking, CHECKING.to_owned())
+        } else if !self.is_listed {
+            (FollowState::Failed, UNPUBLISHED.to_owned())
         } else if over_limit > 0 {
             let message = format!(
                 "The size limit leaves no room for {}. Raise it, or remove old versions.",

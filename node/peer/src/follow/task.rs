@@ -12,15 +12,16 @@ use node_services::meta::{EffectEvent, Freshness};
 use node_services::work::Work;
 use protocol_base::{Fault, Instant, Kind};
 use protocol_federation::catalog::Reachability;
-use protocol_federation::follow::{Import, Step};
+use protocol_federation::follow::{Import, Stall, Step};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, AccountState};
-use protocol_metadata::metadata::follows::{Follow, FollowOp, query};
+use protocol_metadata::metadata::follows::{Adoption, Follow, FollowOp, StallCause, query};
 use protocol_metadata::metadata::{Actor, Effect, ObjectKey, Source};
 use tracing::debug;
 
 use super::compare::Inputs;
 use super::report::Progress;
 use super::{Follows, POLL_INTERVAL};
+use crate::federation::{NOTICE_INTERVAL, send_notice};
 use crate::objects::{new_request, propose};
 
 /// Steps in flight. Imports beyond one peer's slots are there to be stolen.
@@ -62,6 +63,8 @@ struct FollowTask<E: Env> {
     retry_delay: Duration,
     retry_at: Instant,
     rest_until: Instant,
+    /// What the origin was last told, and when to repeat that.
+    notice: Option<(StallCause, Instant)>,
 }
 
 /// Runs until the follow is removed or another peer coordinates.
@@ -72,7 +75,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
     let mut task = FollowTask {
         follows: follows.clone(),
         work,
-        inputs: Inputs { follow, publishes: false, catalog: None },
+        inputs: Inputs { follow, publishes: false, adoption: Adoption::default(), catalog: None },
         snapshot: None,
         has_new_inputs: true,
         is_paused: false,
@@ -86,6 +89,7 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
         retry_delay: RETRY_MIN,
         retry_at: Instant::ZERO,
         rest_until: Instant::ZERO,
+        notice: None,
     };
     let mut poll_at = env.now();
     loop {
@@ -123,17 +127,21 @@ impl<E: Env> FollowTask<E> {
         let read = move |state: &dyn Source| {
             let Some(follow) = query::follow(state, id)? else { return Ok(None) };
             let is_paused = accounts::query::state(state, &follow.user)? != AccountState::Active;
-            Ok(Some((query::publishes(state, &follow)?, is_paused, follow)))
+            let adoption = query::adoption(state, id)?;
+            Ok(Some((query::publishes(state, &follow)?, adoption, is_paused, follow)))
         };
         let row = self.follows.context.meta.read(Freshness::Local, read).await?;
-        let Some((publishes, is_paused, follow)) = row else { return Ok(false) };
+        let Some((publishes, adoption, is_paused, follow)) = row else {
+            self.notify_origin(None);
+            return Ok(false);
+        };
         // An election alone must not cancel long imports.
         if self.follows.context.coordinator().is_some() && !self.follows.context.is_coordinator() {
             return Ok(false);
         }
         self.has_new_inputs |= is_paused != self.is_paused;
         self.is_paused = is_paused;
-        self.update_inputs(follow, publishes);
+        self.update_inputs(follow, publishes, adoption);
         let now = self.follows.context.env.now();
         let is_retry_due = now >= self.retry_at && !self.progress.is_outdated;
         let needs_steps =
@@ -145,10 +153,26 @@ impl<E: Env> FollowTask<E> {
             self.publish_report();
             self.plan().await?;
         }
+        self.notify_origin(self.progress.stall_cause());
         Ok(true)
     }
 
-    fn update_inputs(&mut self, follow: Follow, publishes: bool) {
+    fn notify_origin(&mut self, cause: Option<StallCause>) {
+        let Follows { context, catalogs, .. } = &self.follows;
+        let now = context.env.now();
+        if cause != self.notice.map(|(cause, _)| cause)
+            || self.notice.is_some_and(|(_, repeat_at)| now >= repeat_at)
+        {
+            let Follow { id, origin, from, .. } = &self.inputs.follow;
+            let stall = cause.map(|cause| Stall { folder: from.clone(), cause });
+            send_notice(context, catalogs, *origin, *id, stall);
+            self.notice = cause.map(|cause| (cause, now.after(NOTICE_INTERVAL)));
+        }
+    }
+
+    fn update_inputs(&mut self, follow: Follow, publishes: bool, adoption: Adoption) {
+        let announced = self.follows.catalogs.announcement(follow.origin);
+        self.progress.obstacle = announced.and_then(|it| it.obstacle());
         let reach = self.follows.catalogs.reach(follow.origin);
         let mut catalog = self.inputs.catalog;
         self.progress.has_latest_catalog = false;
@@ -156,11 +180,12 @@ impl<E: Env> FollowTask<E> {
         if let Some((stored, snapshot)) = self.follows.catalogs.complete(follow.origin) {
             catalog = Some((stored.version.epoch, stored.version.sequence));
             self.snapshot = Some(snapshot);
-            self.progress.has_latest_catalog = stored.is_latest;
+            self.progress.has_latest_catalog =
+                stored.is_latest && announced.is_some_and(|it| it.is_met_by(stored.version));
         }
         // Every import raises this counter, which alone needs no new plan.
         self.inputs.follow.written_bytes = follow.written_bytes;
-        let inputs = Inputs { follow, publishes, catalog };
+        let inputs = Inputs { follow, publishes, adoption, catalog };
         if inputs != self.inputs || reach != self.progress.reach {
             self.inputs = inputs;
             self.progress.reach = reach;
@@ -196,6 +221,7 @@ impl<E: Env> FollowTask<E> {
             self.progress.error = Some(AccountRefusal::Disabled(user).to_string());
         }
         self.progress.counts = plan.counts;
+        self.progress.is_listed = plan.is_listed;
         self.progress.used_bytes = used_bytes;
         self.progress.compared = Some(self.inputs.clone());
         self.progress.is_outdated = false;
@@ -212,7 +238,7 @@ impl<E: Env> FollowTask<E> {
             let Some(step) = large.or_else(|| self.small_steps.pop_front()) else { return };
             let key = match &step {
                 Step::Import(import) => import.copy.name.key.clone(),
-                Step::Mark { name, .. } => name.key.clone(),
+                Step::Mark { name, .. } | Step::Claim { name, .. } => name.key.clone(),
             };
             self.running_keys.insert(key.clone());
             if is_large(&step) {
@@ -270,15 +296,14 @@ async fn run_step<E: Env>(
     work: Work,
     step: Step,
 ) -> Result<Option<u64>, Fault> {
-    match step {
+    let op = match step {
         Step::Import(import) => {
             let size = import.copy.content.size;
-            follows.submit(&work, *import).await.map(|()| Some(size))
+            return follows.submit(&work, *import).await.map(|()| Some(size));
         }
-        Step::Mark { name, version, record } => {
-            let op = FollowOp::Mark { name, version, record }.into();
-            let request = new_request(&follows.context.env);
-            propose(&follows.context.meta, request, op, Actor::System).await.map(|_| None)
-        }
-    }
+        Step::Mark { name, version, record } => FollowOp::Mark { name, version, record },
+        Step::Claim { name, version, record } => FollowOp::Claim { name, version, record },
+    };
+    let request = new_request(&follows.context.env);
+    propose(&follows.context.meta, request, op.into(), Actor::System).await.map(|_| None)
 }

@@ -35,14 +35,17 @@ impl<E: Env> Node<E> {
         request: RequestId,
         follow: api::AddFollow,
     ) -> Result<u64, Fault> {
-        let api::AddFollow { cluster, from, to, max_bytes, publish } = follow;
+        let api::AddFollow { cluster, from, to, max_bytes, publish, adopt } = follow;
         let from = parse_folder(&from)?;
         let to = parse_folder(&to)?;
         let context = &self.subsystems.federation;
         // Another peer may have just added the friend.
         self.meta().read(Freshness::Latest, |_| Ok(())).await?;
         let (origin, _) = federation::resolve(context, &self.catalogs, &cluster).await?;
-        let op = FollowOp::Add { origin, from, to, max_bytes, publish };
+        let op = match adopt {
+            true => FollowOp::Adopt { origin, from, to, max_bytes, publish },
+            false => FollowOp::Add { origin, from, to, max_bytes, publish },
+        };
         let id = propose(self.meta(), request, op.into(), actor).await?.created_id();
         id.ok_or_else(|| Fault::new(Kind::Internal, "unexpected result of adding a follow"))
     }
@@ -65,20 +68,25 @@ impl<E: Env> Node<E> {
     /// Returns the follows of one user or of all, with their state.
     #[doc(hidden)]
     pub async fn follows(&self, user: Option<&UserName>) -> Result<Vec<api::FollowInfo>, Fault> {
-        let read =
-            |state: &dyn Source| Ok((query::follows(state)?, friends::query::friends(state)?));
+        let read = |state: &dyn Source| {
+            let mut follows = Vec::new();
+            for follow in query::follows(state)? {
+                follows.push((query::adoption(state, follow.id)?, follow));
+            }
+            Ok((follows, friends::query::friends(state)?))
+        };
         let (mut follows, friends) = self.meta().read(Freshness::Local, read).await?;
-        follows.retain(|follow| user.is_none_or(|user| follow.user == *user));
+        follows.retain(|(_, follow)| user.is_none_or(|user| follow.user == *user));
         if follows.is_empty() {
             return Ok(Vec::new());
         }
         let reports = self.follows.reports().await;
-        let describe = |follow: Follow| {
+        let describe = |(adoption, follow): (_, Follow)| {
             let report = match &reports {
                 Ok(reports) => reports.get(&follow.id).cloned().unwrap_or_else(Report::checking),
                 Err(fault) => Report::unavailable(fault),
             };
-            let report = report.for_settings(&follow);
+            let report = report.for_settings(&follow, adoption);
             let cluster_id = follow.origin.to_string();
             let friend = friends.iter().find(|friend| friend.cluster == follow.origin);
             api::FollowInfo {
@@ -96,9 +104,18 @@ impl<E: Env> Node<E> {
                 files: report.files,
                 pending: report.pending,
                 local_edits: report.local_edits,
+                unapproved: report.details.unapproved,
+                diagnosis: report.details.diagnosis,
             }
         };
         Ok(follows.into_iter().map(describe).collect())
+    }
+
+    /// Returns what friends have told this peer about their copies of this cluster's folders.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stalled_followers(&self) -> Vec<api::StalledFollower> {
+        self.catalogs.stalled_followers(self.env().now())
     }
 }
 

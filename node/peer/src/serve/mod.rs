@@ -144,6 +144,11 @@ impl<E: Env> Handler for PeerHandler<E> {
                 Ok(Reply::Meta { body: self.meta.serve(from, body).await? })
             }
             PeerRequest::Stats => self.stats.serve().await,
+            PeerRequest::TestAlert { receiver } => self.stats.test_alert(receiver).await,
+            PeerRequest::ResetDiskErrors { path } => {
+                store.reset_disk_errors(&String::from_utf8_lossy(&path))?;
+                Ok(Reply::Inventory { body: Vec::new().into() })
+            }
             PeerRequest::ConversionSpace => Box::pin(self.conversion_space.serve(store)).await,
             PeerRequest::OfflinePeer => {
                 let view = self.joined.get().map(|joined| joined.objects.peers.view());
@@ -155,7 +160,9 @@ impl<E: Env> Handler for PeerHandler<E> {
                 Err(Fault::new(Kind::Invalid, "this peer has another version of the extractor"))
             }
             PeerRequest::Text { body } => Box::pin(self.joined()?.texts.serve(&body)).await,
-            request @ (PeerRequest::FollowReports | PeerRequest::ImportDetails { .. }) => {
+            request @ (PeerRequest::FollowReports
+            | PeerRequest::ImportDetails { .. }
+            | PeerRequest::FollowDetails { .. }) => {
                 Ok(Reply::Inventory { body: self.joined()?.follows.serve(&request)? })
             }
             PeerRequest::Extent { key } => {
@@ -205,7 +212,9 @@ mod tests {
             (PeerRequest::OfflinePeer, vec![1, 130]),
             (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
             (PeerRequest::FollowReports, vec![1, 132]),
+            (PeerRequest::ResetDiskErrors { path: "/a".into() }, vec![1, 136, b'/', b'a']),
             (PeerRequest::ImportDetails { id: 2 }, vec![1, 133, 0, 0, 0, 0, 0, 0, 0, 2]),
+            (PeerRequest::TestAlert { receiver: 2 }, vec![1, 135, 0, 0, 0, 0, 0, 0, 0, 2]),
             (PeerRequest::Extent { key }, [&[1, 134][..], &[7; 32], &[key.form_byte()]].concat()),
         ] {
             assert!(InventoryRequest::decode(&body).is_err());

@@ -1,36 +1,124 @@
-//! The `follows` check: whether the copies of other clusters' folders are current.
+//! Checks whether linked clusters are reached, and whether the copies of their folders are current.
 
-use super::Severity::Warning;
-use super::{Check, Concern, Finding};
-use crate::{FollowInfo, FollowState};
+use protocol_metadata::metadata::follows::StallCause;
 
-pub fn check(follows: &[FollowInfo]) -> Vec<Finding> {
-    if follows.is_empty() {
-        return Vec::new();
+use super::Severity::{self, Unknown, Warning};
+use super::text::shell_word;
+use super::{Check, Concern, Facts};
+use crate::{FollowInfo, FollowState, Reach, StalledFollower, Status};
+
+/// A peer that only makes outgoing connections is no fault, because friends answer over those.
+pub(super) fn friends(check: &mut Check, _: &Status, facts: &Facts) {
+    let Some(list) = check.read(&facts.friends) else { return };
+    if list.friends.is_empty() && list.own.state == Reach::Unknown {
+        return;
     }
-    let mut check = Check::new("follows");
-    for follow in follows {
-        let id = &follow.id;
-        let remedy = match follow.state {
-            FollowState::UpToDate if follow.files + follow.local_edits == 0 => {
-                format!("Check the folder's name with `shoal ls {}:`.", follow.cluster)
-            }
-            FollowState::UpToDate | FollowState::Behind | FollowState::Checking => continue,
-            FollowState::NeedsConsent => {
-                format!("If the changes are intended, run `shoal follow confirm {id}`.")
-            }
-            FollowState::OverLimit => format!("Run `shoal follow set {id} --max-size SIZE`."),
-            FollowState::OriginSilent | FollowState::Failed => {
-                format!(
-                    "Remove the cause, or stop following with `shoal follow rm {id}`, which keeps the copy."
-                )
-            }
+    let advice = list.own.advice.as_ref().map(|advice| format!(". {advice}")).unwrap_or_default();
+    check.note(format!("this peer is {}{advice}", list.own.summary));
+    for friend in &list.friends {
+        let link = &friend.connectivity;
+        let severity = match link.state {
+            Reach::Direct | Reach::Relayed => Severity::Ok,
+            Reach::Unknown => Unknown,
+            Reach::Unreachable => Warning,
         };
-        check.report(Warning, format!("{}: {}", follow.to, follow.message), &remedy);
-        if follow.state != FollowState::UpToDate {
-            check.alert(Concern::Follow, None, &follow.to);
+        let message = format!("{} is {}", friend.name, link.summary);
+        let remedy = link.advice.as_deref().unwrap_or_default();
+        check.report(severity, message, remedy).about(&friend.name);
+    }
+}
+
+pub(super) fn follows(check: &mut Check, _: &Status, facts: &Facts) {
+    let Some(follows) = check.read(&facts.follows).filter(|it| !it.is_empty()) else { return };
+    for follow in follows {
+        let Some(remedy) = remedy(follow) else { continue };
+        let severity = if follow.state == FollowState::Checking { Unknown } else { Warning };
+        let message = format!("{}: {}", follow.to, follow.message);
+        let finding = check.report(severity, message, &remedy).about(&follow.to);
+        finding.owner = Some(follow.user.clone());
+        if !matches!(follow.state, FollowState::UpToDate | FollowState::Checking) {
+            finding.alert_as(Concern::Follow);
         }
     }
     let current = follows.iter().filter(|follow| follow.state == FollowState::UpToDate).count();
-    check.or_pass(format!("{current} of {} up to date", follows.len()))
+    check.or_pass(format!("{current} of {} up to date", follows.len()));
+}
+
+/// Returns `None` if the follow needs no action.
+fn remedy(follow: &FollowInfo) -> Option<String> {
+    let FollowInfo { id, cluster, diagnosis, .. } = follow;
+    let stop = format!("stop following with `shoal follow rm {id}`, which keeps the copy");
+    let origin = shell_word(&format!("{cluster}:"));
+    Some(match (follow.state, diagnosis.cause) {
+        (FollowState::Behind, _) => return None,
+        (FollowState::Checking, _) => "Run `shoal follow ls` in a minute.".to_owned(),
+        (FollowState::NeedsConsent, _) => {
+            format!("If the changes are intended, run `shoal follow confirm {id}`.")
+        }
+        (FollowState::OverLimit, _) => {
+            let used = follow.max_bytes.max(follow.used_bytes);
+            // Half as much again leaves room for later changes.
+            let megabytes = used.saturating_add(diagnosis.over_limit_bytes).div_ceil(1_000_000);
+            let limit = megabytes + megabytes / 2;
+            format!("Run `shoal follow set {id} --max-size {limit}MB`.")
+        }
+        (FollowState::UpToDate, _) if follow.unapproved > 0 => format!(
+            "Check that {} holds nothing private, and then run `shoal follow approve {id}`.",
+            follow.to
+        ),
+        (FollowState::UpToDate, _) => {
+            let file = diagnosis.first_local_edit.as_ref()?;
+            let [from, to] = [file, &format!("{file}.local")].map(|name| shell_word(name));
+            format!("To keep your file and also get the origin's, run `shoal mv {from} {to}`.")
+        }
+        (_, Some(StallCause::Unpublished)) => format!(
+            "See what {cluster} publishes with `shoal ls {origin}`. Ask its owner to publish the \
+             folder again, or {stop}."
+        ),
+        (_, Some(StallCause::Clock)) => {
+            format!("Compare `date -u` here and at {cluster}, and correct the wrong clock.")
+        }
+        (_, Some(StallCause::OlderCatalog)) => format!(
+            "Ask the owner of {cluster} whether a machine was restored from an old disk, or {stop}."
+        ),
+        (FollowState::OriginSilent, _) => {
+            format!("Ask whether {cluster} is running, and check `shoal friend ls`. Or {stop}.")
+        }
+        (FollowState::Failed, _) => format!("Remove the cause, or {stop}."),
+    })
+}
+
+/// The friend chose the folder's name, so no remedy may read as an instruction to publish it.
+pub(super) fn followers(check: &mut Check, _: &Status, facts: &Facts) {
+    for StalledFollower { friend, folder, cause } in &facts.stalled_followers {
+        let (reason, remedy) = match cause {
+            StallCause::Unpublished => {
+                let is_bucket = folder.matches('/').count() == 1;
+                let flag = if is_bucket { "--bucket" } else { "--folder" };
+                let name = shell_word(folder.trim_end_matches('/'));
+                let remedy = format!(
+                    "If that is intended, ask {friend} to stop following it. Only if your whole \
+                     audience may read it, run `shoal publish {flag} {name}`."
+                );
+                ("nothing in it is published", remedy)
+            }
+            StallCause::Clock => (
+                "the clocks of the two clusters differ",
+                format!("Compare `date -u` here and at {friend}, and correct the wrong clock."),
+            ),
+            StallCause::OlderCatalog => (
+                "this cluster announces an older list of files than before",
+                "Check whether a machine was restored from an old disk or snapshot.".to_owned(),
+            ),
+            StallCause::NeedsConsent => (
+                "many of its files were rewritten here",
+                format!("Check that the files are intact, and then ask {friend} to confirm."),
+            ),
+            StallCause::OverLimit => {
+                ("the copy is at its size limit", format!("Ask {friend} to raise the limit."))
+            }
+        };
+        let message = format!("{friend}'s copy of {folder} is not up to date, because {reason}");
+        check.report(Warning, message, &remedy).about(&format!("{friend} {folder}"));
+    }
 }

@@ -16,6 +16,9 @@ const TEXT: u8 = 131;
 const FOLLOW_REPORTS: u8 = 132;
 const IMPORT_DETAILS: u8 = 133;
 const EXTENT: u8 = 134;
+const TEST_ALERT: u8 = 135;
+const FOLLOW_DETAILS: u8 = 142;
+const RESET_DISK_ERRORS: u8 = 136;
 
 /// A decoded request. The facade does not export this enum, so it can grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,8 +37,15 @@ pub enum PeerRequest {
     FollowReports,
     /// Asks the origin of an import job what to fetch and commit.
     ImportDetails { id: u64 },
+    /// Like [`Self::FollowReports`], or like [`Self::ImportDetails`] if it names a job. The response
+    /// adds what those formats lack.
+    FollowDetails { import: Option<u64> },
     /// Asks for the blocks that are stored next to a block or a fragment.
     Extent { key: Cid },
+    /// Has the peer send a test message to a receiver of alerts. The response is JSON.
+    TestAlert { receiver: u64 },
+    /// Resets the error counts of the blocks directory at `path`, or of the data directory if that is empty.
+    ResetDiskErrors { path: Bytes },
     /// Gives a whole block to the holder of a fragment, which stores the fragments on all holders.
     DistributeFragments { key: Cid, owner: OwnerId, block: Bytes },
     /// Adds an owner's reference to a fragment, and asks for the length of the whole block.
@@ -53,8 +63,18 @@ impl PeerRequest {
                 [INVENTORY_FORMAT, OFFLINE_PEER] => Self::OfflinePeer,
                 [INVENTORY_FORMAT, TEXT, ..] => Self::Text { body },
                 [INVENTORY_FORMAT, FOLLOW_REPORTS] => Self::FollowReports,
+                [INVENTORY_FORMAT, FOLLOW_DETAILS] => Self::FollowDetails { import: None },
+                [INVENTORY_FORMAT, FOLLOW_DETAILS, a, b, c, d, e, f, g, h] => Self::FollowDetails {
+                    import: Some(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
+                },
                 [INVENTORY_FORMAT, IMPORT_DETAILS, a, b, c, d, e, f, g, h] => {
                     Self::ImportDetails { id: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
+                }
+                [INVENTORY_FORMAT, TEST_ALERT, a, b, c, d, e, f, g, h] => {
+                    Self::TestAlert { receiver: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
+                }
+                [INVENTORY_FORMAT, RESET_DISK_ERRORS, ..] => {
+                    Self::ResetDiskErrors { path: body.slice(2..) }
                 }
                 [INVENTORY_FORMAT, EXTENT, ..] => index::block_in(&body)
                     .filter(|key| index::block_key(key) == body[2..])
@@ -76,6 +96,10 @@ impl PeerRequest {
     #[must_use]
     pub fn into_wire(self) -> Request {
         let inventory = |kind| Request::Inventory { body: vec![INVENTORY_FORMAT, kind].into() };
+        let numbered = |kind, number: u64| {
+            let body = [&[INVENTORY_FORMAT, kind][..], &number.to_be_bytes()].concat();
+            Request::Inventory { body: body.into() }
+        };
         match self {
             Self::Basic(request) => request,
             Self::Stats => inventory(STATS),
@@ -83,8 +107,12 @@ impl PeerRequest {
             Self::OfflinePeer => inventory(OFFLINE_PEER),
             Self::Text { body } => Request::Inventory { body },
             Self::FollowReports => inventory(FOLLOW_REPORTS),
-            Self::ImportDetails { id } => {
-                let body = [&[INVENTORY_FORMAT, IMPORT_DETAILS][..], &id.to_be_bytes()].concat();
+            Self::FollowDetails { import: None } => inventory(FOLLOW_DETAILS),
+            Self::FollowDetails { import: Some(id) } => numbered(FOLLOW_DETAILS, id),
+            Self::ImportDetails { id } => numbered(IMPORT_DETAILS, id),
+            Self::TestAlert { receiver } => numbered(TEST_ALERT, receiver),
+            Self::ResetDiskErrors { path } => {
+                let body = [&[INVENTORY_FORMAT, RESET_DISK_ERRORS][..], &path].concat();
                 Request::Inventory { body: body.into() }
             }
             Self::Extent { key } => {

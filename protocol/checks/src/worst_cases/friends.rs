@@ -84,7 +84,10 @@ pub(super) fn folders(world: &mut World) {
         world.run_as(owner(), add(number));
     }
     world.run(slow_policy(Subject::Name));
-    let id = world.measure_and_run(owner(), add(0));
+    world.measure(owner(), [add(0)]);
+    let to = folder('f', 0);
+    let adopt = FollowOp::Adopt { origin, from: to.clone(), to, max_bytes: 1, publish: true };
+    let id = world.measure_and_run(owner(), adopt.into());
 
     let name = file_in(folder('f', 0));
     let content_type = large.content_type;
@@ -95,7 +98,16 @@ pub(super) fn folders(world: &mut World) {
     let tags = large.tags;
     let copy =
         FollowCopy { name: name.clone(), content, tags, replaces: None, record, written_max: 1 };
+    let content = Content { upload: world.upload(), ..copy.content.clone() };
+    let rewrite = FollowCopy { content, ..copy.clone() };
     let version = world.measure_and_run(Actor::System, FollowOp::Copy(Box::new(copy)).into());
+    let rewrite = FollowCopy { replaces: Some(version), written_max: 2, ..rewrite };
+    let ops = [
+        FollowOp::Claim { name: name.clone(), version, record },
+        FollowOp::Write { copy: Box::new(rewrite), metadata: Default::default(), is_adopted: true },
+        FollowOp::Approve { id },
+    ];
+    world.measure(Actor::System, ops.map(Op::from));
     record.is_published = true;
     world.run(Op::Setting(SettingOp::Audience(Audience::Friends)));
     let ops = [

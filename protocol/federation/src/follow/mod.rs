@@ -10,10 +10,17 @@
 //! 4. All versions below the destination together stay within the limit.
 //! 5. Only copies lend their blocks to an import, so an origin cannot obtain a private file by
 //!    listing its CID.
+//! 6. An *adopted* copy is a local file that was taken for the origin's because their CIDs are equal.
+//!    That does not prove that the origin has the content, so the copy stays private until the user
+//!    approves, and so does every copy to which it lends blocks.
 
+mod announcement;
+mod message;
 mod plan;
 mod trail;
 
+pub use announcement::Announcement;
+pub use message::{FollowerRequest, Stall};
 pub use plan::{
-    Counts, Import, LocalFile, Page, Plan, Planner, RemoteFile, Step, Terms, local_files,
+    Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms, local_files,
 };

@@ -8,6 +8,7 @@ use protocol_metadata::metadata::follows::{
     self, CopyRecord, Folder, Follow, FollowCopy, FollowOp,
 };
 use protocol_metadata::metadata::query::{self, ListQuery, NamedObject};
+use protocol_metadata::metadata::s3::UserMetadata;
 use protocol_metadata::metadata::{
     Content, ContentType, ObjectKey, ObjectName, Op, Source, SourceError,
 };
@@ -23,6 +24,7 @@ const ROOTS_MAX: usize = 1 << 18;
 /// A follow may store this many versions, and one more for each KiB of its limit. Otherwise empty
 /// files could fill the metadata.
 const FREE_VERSIONS: u64 = 10_000;
+const BYTES_PER_VERSION: u64 = 1024;
 
 /// Rewriting more files than this always needs consent.
 const REWRITES_MAX: u64 = 500;
@@ -39,6 +41,8 @@ pub struct Terms {
     pub own_cluster: ClusterId,
     /// Whether the follow publishes, and the origin's audience allows that.
     pub publishes: bool,
+    /// Whether a local file that equals the origin's becomes a copy without being fetched.
+    pub adopts: bool,
     /// The epoch and sequence of the complete catalog, or `None` if there is none.
     pub catalog: Option<(u64, u64)>,
     pub used_bytes: u64,
@@ -56,6 +60,8 @@ pub struct RemoteFile {
     pub size: u64,
     pub content_type: ContentType,
     pub tags: BTreeMap<String, String>,
+    /// When the origin stored the file.
+    pub modified: WallTime,
 }
 
 /// An object below the destination.
@@ -65,6 +71,7 @@ pub struct LocalFile {
     root: Cid,
     is_public: bool,
     record: Option<CopyRecord>,
+    is_unapproved: bool,
 }
 
 /// Files by their path within a folder, and the last path if more follow.
@@ -78,6 +85,20 @@ pub struct Import {
     pub copy: FollowCopy,
     /// A copy whose blocks need not be fetched.
     pub basis: Option<Cid>,
+    /// Sent separately, because older peers decode the other fields. Those peers do not send it.
+    #[serde(skip)]
+    pub original: Option<Original>,
+}
+
+/// Where an import's content and date come from.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Original {
+    /// The file's name at the origin.
+    pub name: ObjectName,
+    /// The date of the copy, unless the origin has recorded an `mtime`.
+    pub modified: WallTime,
+    /// Whether the import's basis is an adopted copy that awaits approval.
+    pub is_adopted: bool,
 }
 
 /// A change to one local object.
@@ -86,6 +107,12 @@ pub enum Step {
     Import(Box<Import>),
     /// Updates a copy's record, which publishes or unpublishes it.
     Mark {
+        name: ObjectName,
+        version: u64,
+        record: CopyRecord,
+    },
+    /// Adopts a local file as a copy.
+    Claim {
         name: ObjectName,
         version: u64,
         record: CopyRecord,
@@ -101,6 +128,10 @@ pub struct Counts {
     pub pending: u64,
     pub awaiting_consent: u64,
     pub over_limit: u64,
+    /// The room that those files need.
+    pub over_limit_bytes: u64,
+    /// Current copies that would be published if the user approved.
+    pub unapproved: u64,
     /// Copies that the origin no longer lists.
     pub withdrawn: u64,
     /// Files that the origin copied from this cluster.
@@ -116,6 +147,8 @@ pub struct Counts {
 pub struct Plan {
     pub steps: Vec<Step>,
     pub counts: Counts,
+    /// Whether the origin lists anything in the folder.
+    pub is_listed: bool,
     /// The content that each postponed key still needs.
     pub postponed: BTreeMap<ObjectKey, Cid>,
 }
@@ -133,7 +166,8 @@ pub struct Planner {
     rewritten: Vec<WallTime>,
     /// Number of copies whose path the origin lists.
     listed_copies: u64,
-    roots: BTreeSet<Cid>,
+    /// The content of the copies, and whether all that have it await approval.
+    roots: BTreeMap<Cid, bool>,
 }
 
 /// Reads a page of the destination.
@@ -150,19 +184,38 @@ pub fn local_files(
     for NamedObject { name, object } in listing.objects {
         let Some(Content { root, .. }) = object.content else { continue };
         let record = follows::query::record(state, &name)?;
-        let file = LocalFile { version: object.version, root, is_public: object.public, record };
+        let is_unapproved = match record {
+            Some(record) => follows::query::is_unapproved(state, &name, record.follow)?,
+            None => false,
+        };
+        let (version, is_public) = (object.version, object.public);
+        let file = LocalFile { version, root, is_public, record, is_unapproved };
         files.insert(path_of(name.key.as_str()), file);
     }
     Ok((files, listing.next.as_deref().map(path_of)))
 }
 
 impl Import {
-    /// Returns the command that commits the blocks in `upload`.
+    /// Returns the command that commits the blocks in `upload`. Metadata needs feature level 6.
     #[must_use]
-    pub fn op(&self, upload: OwnerId) -> Op {
+    pub fn op(&self, upload: OwnerId, metadata: UserMetadata) -> Op {
         let mut copy = Box::new(self.copy.clone());
         copy.content.upload = upload;
-        FollowOp::Copy(copy).into()
+        match self.is_adopted() {
+            false if metadata.as_map().is_empty() => FollowOp::Copy(copy).into(),
+            is_adopted => FollowOp::Write { copy, metadata, is_adopted }.into(),
+        }
+    }
+
+    #[must_use]
+    pub fn is_adopted(&self) -> bool {
+        self.original.as_ref().is_some_and(|it| it.is_adopted)
+    }
+
+    fn set_basis(&mut self, root: Cid, is_unapproved: bool, publishes: bool) {
+        self.basis = Some(root);
+        self.copy.record.is_published = publishes && !is_unapproved;
+        self.original.iter_mut().for_each(|it| it.is_adopted = is_unapproved);
     }
 }
 
@@ -178,7 +231,7 @@ impl Planner {
             rewrites: Vec::new(),
             rewritten: Vec::new(),
             listed_copies: 0,
-            roots: BTreeSet::new(),
+            roots: BTreeMap::new(),
         }
     }
 
@@ -189,6 +242,7 @@ impl Planner {
         (mut remote, remote_end): Page<RemoteFile>,
         (mut local, local_end): Page<LocalFile>,
     ) -> Option<String> {
+        self.plan.is_listed |= !remote.is_empty();
         let end = remote_end.into_iter().chain(local_end).min();
         let paths: BTreeSet<String> = remote.keys().chain(local.keys()).cloned().collect();
         // The empty path is the marker of the folder itself.
@@ -200,9 +254,13 @@ impl Planner {
     }
 
     fn compare(&mut self, path: &str, mut remote: Option<RemoteFile>, local: Option<LocalFile>) {
-        let Terms { follow, own_cluster, .. } = &self.terms;
+        let Terms { follow, own_cluster, adopts, .. } = &self.terms;
         let counts = &mut self.plan.counts;
-        if remote.take_if(|it| trail::came_from(&it.tags, *own_cluster)).is_some() {
+        // Adopting writes no file, so it cannot loop. The origin may have got its files back from here.
+        let is_adoptable =
+            *adopts && local.as_ref().map(|it| it.root) == remote.as_ref().map(|it| it.root);
+        if remote.take_if(|it| !is_adoptable && trail::came_from(&it.tags, *own_cluster)).is_some()
+        {
             counts.own += 1;
         }
         let key = ObjectKey::try_from(format!("{}{path}", follow.to.prefix)).ok();
@@ -221,10 +279,20 @@ impl Planner {
         if local.as_ref().is_some_and(|local| local.root != remote.root) {
             counts.local_edits += 1;
             counts.first_local_edit.get_or_insert(name.key);
+        } else if let Some(LocalFile { version, .. }) = local.as_ref().filter(|_| is_adoptable) {
+            counts.pending += 1;
+            let record = CopyRecord { is_published: false, ..self.record_of(&remote) };
+            if self.has_room_for_step(&name) {
+                self.plan.steps.push(Step::Claim { name, version: *version, record });
+            }
         } else {
             // An equal local file is fetched too, which proves that the origin has its content.
             self.queue(self.import(name, remote, local.map(|it| it.version)));
         }
+    }
+
+    fn has_room_for_step(&self, name: &ObjectName) -> bool {
+        self.plan.steps.len() < STEPS_MAX && !self.terms.postponed.contains(&name.key)
     }
 
     fn update_copy(
@@ -235,7 +303,7 @@ impl Planner {
         record: CopyRecord,
     ) {
         if self.roots.len() < ROOTS_MAX {
-            self.roots.insert(record.root);
+            *self.roots.entry(record.root).or_insert(true) &= local.is_unapproved;
         }
         let catalog = self.catalog_of(remote.as_ref());
         let is_stale = self.terms.catalog.is_none() || catalog < record.catalog;
@@ -244,7 +312,7 @@ impl Planner {
         if !is_stale && (is_current || remote.is_none() && catalog.0 == record.catalog.0) {
             wanted = CopyRecord { catalog, is_published: is_current, ..record };
         }
-        wanted.is_published &= self.terms.publishes;
+        wanted.is_published &= self.terms.publishes && !local.is_unapproved;
         let is_exposed = local.is_public && self.terms.follow.friends_only && !self.terms.publishes;
         // A later withdrawal counts only if the record has the new epoch.
         let has_new_epoch = wanted.is_published && wanted.catalog.0 != record.catalog.0;
@@ -254,7 +322,7 @@ impl Planner {
         let counts = &mut self.plan.counts;
         if wanted.is_published != record.is_published || has_new_epoch || is_exposed {
             counts.pending += 1;
-            if self.plan.steps.len() < STEPS_MAX && !self.terms.postponed.contains(&name.key) {
+            if self.has_room_for_step(&name) {
                 self.plan.steps.push(Step::Mark { name, version: local.version, record: wanted });
             }
             return;
@@ -263,6 +331,7 @@ impl Planner {
             None => counts.withdrawn += u64::from(!is_stale),
             Some(_) if is_current => {
                 counts.current += 1;
+                counts.unapproved += u64::from(local.is_unapproved && self.terms.publishes);
                 self.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
             }
             Some(_) if is_stale => counts.pending += 1,
@@ -270,7 +339,7 @@ impl Planner {
                 let is_approved =
                     consent.is_some_and(|it| (catalog.0, remote.sequence) <= it.catalog);
                 let mut import = self.import(name, remote, Some(local.version));
-                import.basis = Some(record.root);
+                import.set_basis(record.root, local.is_unapproved, self.terms.publishes);
                 if is_approved {
                     return self.queue(import);
                 }
@@ -289,26 +358,35 @@ impl Planner {
         (epoch, sequence.max(remote.map_or(0, |it| it.sequence)))
     }
 
+    fn record_of(&self, remote: &RemoteFile) -> CopyRecord {
+        CopyRecord {
+            follow: self.terms.follow.id,
+            root: remote.root,
+            catalog: self.catalog_of(Some(remote)),
+            is_published: self.terms.publishes,
+            replaced_at: None,
+        }
+    }
+
     fn import(&self, name: ObjectName, remote: RemoteFile, replaces: Option<u64>) -> Import {
-        let catalog = self.catalog_of(Some(&remote));
-        let RemoteFile { root, size, content_type, tags, .. } = remote;
+        let record = self.record_of(&remote);
+        let RemoteFile { root, size, content_type, tags, modified, .. } = remote;
         let follow = &self.terms.follow;
-        let is_published = self.terms.publishes;
+        let path = name.key.as_str().strip_prefix(&follow.to.prefix).unwrap_or_default();
+        // The catalog listed this key, so it is valid.
+        let key = format!("{}{path}", follow.from.prefix).try_into();
+        let key = key.unwrap_or_else(|_| name.key.clone());
+        let source = ObjectName { bucket: follow.from.bucket.clone(), key };
+        let original = Some(Original { name: source, modified, is_adopted: false });
         let copy = FollowCopy {
             content: Content { root, size, content_type, upload: OwnerId::from_bytes([0; 16]) },
             tags: trail::extend(tags, follow.origin, &name.key),
-            record: CopyRecord {
-                follow: follow.id,
-                root,
-                catalog,
-                is_published,
-                replaced_at: None,
-            },
+            record,
             written_max: self.written_max,
             name,
             replaces,
         };
-        Import { origin: follow.origin, copy, basis: None }
+        Import { origin: follow.origin, copy, basis: None, original }
     }
 
     /// Adds an import to the plan if it fits within the limit.
@@ -316,9 +394,11 @@ impl Planner {
         let Terms { follow, used_bytes, used_versions, .. } = &mut self.terms;
         let size = import.copy.content.size;
         if size > follow.max_bytes.saturating_sub(*used_bytes)
-            || *used_versions >= FREE_VERSIONS + follow.max_bytes / 1024
+            || *used_versions >= FREE_VERSIONS + follow.max_bytes / BYTES_PER_VERSION
         {
-            self.plan.counts.over_limit += 1;
+            let Counts { over_limit, over_limit_bytes, .. } = &mut self.plan.counts;
+            *over_limit += 1;
+            *over_limit_bytes = over_limit_bytes.saturating_add(size.max(BYTES_PER_VERSION));
             return;
         }
         *used_bytes += size;
@@ -348,7 +428,10 @@ impl Planner {
             }
         }
         for mut import in self.imports {
-            import.basis = self.roots.get(&import.copy.content.root).copied().or(import.basis);
+            if let Some((root, is_unapproved)) = self.roots.get_key_value(&import.copy.content.root)
+            {
+                import.set_basis(*root, *is_unapproved, self.terms.publishes);
+            }
             self.plan.steps.push(Step::Import(Box::new(import)));
         }
         self.plan

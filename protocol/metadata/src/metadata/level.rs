@@ -4,6 +4,7 @@ use super::accounts::LoginOp;
 use super::class::ClassOp;
 use super::command::Op;
 use super::control::ControlOp;
+use super::friends::FriendOp;
 use super::notification::NotificationOp;
 use super::path_grant::PathGrantOp;
 use super::quota::QuotaOp;
@@ -27,6 +28,8 @@ impl Op {
             Self::Access(_) | Self::S3(_) | Self::CreateS3Key(_) => FeatureLevel::ACCESS_CONTROL,
             Self::ScanBucket { .. } => FeatureLevel::ACCESS_CONTROL,
             Self::Setting(SettingOp::Https(op)) => op.required_level(),
+            Self::Setting(SettingOp::Friend(FriendOp::SetAddress { .. })) => FeatureLevel::EVIDENCE,
+            Self::Setting(SettingOp::Follow(op)) => op.required_level(),
             Self::Setting(SettingOp::Bucket {
                 setting: BucketSetting::Policy(Some((policy, _))),
                 ..
@@ -45,8 +48,7 @@ impl Op {
                 | SettingOp::Friend(_)
                 | SettingOp::Alert(_)
                 | SettingOp::Audience(_)
-                | SettingOp::PublishFolder { .. }
-                | SettingOp::Follow(_),
+                | SettingOp::PublishFolder { .. },
             ) => FeatureLevel::RESILIENCE,
             Self::Quota(QuotaOp::ChargeUploadFor { .. } | QuotaOp::Sweep) => {
                 FeatureLevel::RESILIENCE

@@ -75,7 +75,7 @@ impl Reference {
                 let super::Content { root, size, upload, .. } = put.content;
                 Self { root, size, upload, is_named: true }
             }
-            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) => {
+            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy) | FollowOp::Write { copy, .. })) => {
                 let super::Content { root, size, upload, .. } = copy.content;
                 Self { root, size, upload, is_named: true }
             }
@@ -93,7 +93,9 @@ impl Reference {
         let content = match op {
             Op::Put { content, .. } => content,
             Op::S3(super::s3::S3Op::NativePut(put)) => &put.content,
-            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) => &copy.content,
+            Op::Setting(SettingOp::Follow(FollowOp::Copy(copy) | FollowOp::Write { copy, .. })) => {
+                &copy.content
+            }
             _ => return false,
         };
         content.content_type.as_str() == DIRECTORY_TYPE

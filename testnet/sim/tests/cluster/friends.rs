@@ -31,7 +31,7 @@ async fn befriend(inviter: &Host, guest: &Host) {
     let secret_hash = secret_hash(&ticket.secret);
     propose(inviter, FriendOp::Invite { secret_hash, expires, name: None }.into()).await;
     let redeemed = guest.call(TIMEOUT, async move |node| node.redeem_friend_ticket(&ticket).await);
-    let (key, roster) = redeemed.await.unwrap().unwrap();
+    let (key, roster) = redeemed.await.unwrap().unwrap().expect("the inviter is reachable");
     propose(guest, FriendOp::Add { key, name: "origin".parse().unwrap(), roster }.into()).await;
 }
 
@@ -101,6 +101,7 @@ async fn follow_through_outages(world: World) {
         to: "copies".to_owned(),
         max_bytes: 1 << 20,
         publish: false,
+        adopt: false,
     };
     wait(40).await;
     // Without their origin, the imports fill the leader's slots.
@@ -119,12 +120,22 @@ async fn follow_through_outages(world: World) {
     origin.boot();
     wait(90).await;
     assert_eq!(status().await, (FollowState::UpToDate, OBJECTS));
+    origin.machine.jump_clock(3_600_000);
+    assert!(set_public(&origin, 0, false).await);
+    wait(20).await;
+    let follows = follower.call(TIMEOUT, async move |node| node.follows(None).await).await;
+    let follow = follows.unwrap().unwrap().remove(0);
+    assert!(follow.state == FollowState::Failed && follow.message.contains("clock"), "{follow:?}");
+    origin.machine.jump_clock(-3_600_000);
+    assert!(set_public(&origin, 0, true).await);
+    wait(20).await;
+    assert_eq!(status().await, (FollowState::UpToDate, OBJECTS));
     origin.crash(CrashKind::Power);
     wait(40).await;
     assert_eq!(status().await, (FollowState::OriginSilent, OBJECTS));
 }
 
 #[test]
-fn idle_peers_steal_imports_and_a_dead_origin_is_reported() {
+fn idle_peers_steal_imports_and_a_wrong_clock_or_dead_origin_is_reported() {
     testnet_sim::run(1, false, follow_through_outages).unwrap();
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use protocol_base::address::for_contacts;
+use protocol_base::address::{for_contacts, with_host};
 use protocol_base::format::Blob;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_federation::catalog::{ClusterKey, Greeting, OverlayRequest, OverlayResponse};
@@ -38,7 +38,7 @@ pub(super) async fn commit<E: Env>(
 }
 
 /// Returns the peer that a contact leads to.
-pub(super) fn peer_of(contact: &str) -> Option<PeerId> {
+pub(in crate::federation) fn peer_of(contact: &str) -> Option<PeerId> {
     contact.rsplit_once("/p2p/")?.1.parse().ok()
 }
 
@@ -93,16 +93,19 @@ pub(super) async fn own_roster<E: Env>(
             order,
             query::members(state, None, ROSTER_PEERS_MAX)?,
             friends::query::audience(state)?,
+            friends::query::address(state)?,
         ))
     };
-    let (order, members, audience) = context.meta.read(freshness, read).await?;
+    let (order, members, audience, host) = context.meta.read(freshness, read).await?;
     let view = context.peers.view();
     let mut peers = Vec::new();
     // A witness serves no other cluster.
     for member in members.iter().filter(|member| member.capacity_bytes > 0) {
         let live = view.peers().get(&member.peer).map(|info| info.addresses.as_slice());
-        peers.push((member.peer, live.filter(|it| !it.is_empty()).unwrap_or(&member.addresses)));
+        let own = live.filter(|it| !it.is_empty()).unwrap_or(&member.addresses);
+        peers.push((member.peer, host.as_ref().map_or_else(|| own.to_vec(), |it| with_host(own, it))));
     }
+    let mut peers: Vec<_> = peers.iter().map(|(peer, at)| (*peer, at.as_slice())).collect();
     // The coordinator runs the follows, so it must be among the contacts that receive changes.
     let coordinator = context.coordinator();
     peers.sort_by_key(|(peer, _)| (Some(*peer) != coordinator, !view.is_online(*peer)));
@@ -187,6 +190,7 @@ async fn accept<E: Env>(
         links.load(context).await?;
     }
     links.record(cluster, Contact::Reached(sender, context.env.wall()));
+    catalogs.note_announced(&context.env, cluster, greeting.head.as_ref());
     // New entries must not be copied or passed on under an earlier, wider audience.
     if links.audience(cluster) == Some(audience) {
         links.offer_head(cluster, greeting.head);

@@ -14,11 +14,23 @@ use protocol_metadata::metadata::friends::{self, Audience, Friend};
 use protocol_metadata::metadata::{Source, follows};
 use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 
+use super::followers::FollowNews;
 use super::greeting::peer_of;
 use crate::federation::FederationContext;
 
 /// Seconds between a peer's greetings to one cluster: one per member, within these bounds.
 const PERIOD_SECONDS: (u64, u64) = (10, 60);
+
+/// The period of greetings over a connection that has stayed open while nothing changed. A change is
+/// pushed, so these only find a friend that has stopped responding. An unused connection closes
+/// after five minutes.
+const QUIET_PERIOD: Duration = Duration::from_secs(180);
+
+/// How long the short period applies after a change or a new connection, to repair a lost push.
+const SETTLE_TIME: Duration = Duration::from_secs(30);
+
+/// In a larger cluster, a peer may be missing from the roster's contacts and so get no pushes.
+const QUIET_MEMBERS_MAX: usize = 5;
 
 /// The delay after a first failure, which is not reported. A new friend may still be committing.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -70,14 +82,29 @@ struct Link {
     is_refused: bool,
     is_greeting: bool,
     due: Instant,
+    /// Until when a due greeting may be left out.
+    quiet_until: Instant,
     commits: Option<Allowance>,
     /// A head that the registry has not taken yet.
     head: Option<Bytes>,
+    /// The head of the last greeting, and whether a greeting was left out since the registry looked.
+    last_head: Option<Bytes>,
+    is_confirmed: bool,
+    follows: FollowNews,
 }
 
 impl Link {
     const fn is_down(&self) -> bool {
         self.failures > 1
+    }
+
+    /// Returns whether every push from this friend must have arrived since the last greeting.
+    fn is_quiet(&self, net: &impl Net, now: Instant) -> bool {
+        let age = self.reached.and_then(|(peer, _)| net.connection_age(peer));
+        self.friend.is_some()
+            && self.failures == 0
+            && now < self.quiet_until
+            && age > Some(SETTLE_TIME)
     }
 
     fn preference(&self) -> Preference {
@@ -98,6 +125,8 @@ impl Link {
 struct State {
     links: BTreeMap<ClusterId, Link>,
     friend_peers: BTreeSet<PeerId>,
+    /// [`SETTLE_TIME`] after this peer last pushed a change.
+    settled_at: Instant,
 }
 
 /// A shared handle to the links. It follows the metadata with a delay, so it decides priority but
@@ -159,11 +188,34 @@ impl Links {
         self.state().links.values_mut().filter_map(|link| link.head.take()).collect()
     }
 
+    /// Returns the heads that still hold although no greeting has repeated them.
+    pub(crate) fn take_confirmed_heads(&self) -> Vec<Bytes> {
+        let take = |link: &mut Link| {
+            std::mem::take(&mut link.is_confirmed).then(|| link.last_head.clone())?
+        };
+        self.state().links.values_mut().filter_map(take).collect()
+    }
+
     pub(super) fn offer_head(&self, cluster: ClusterId, head: Option<Blob>) {
         if let Some(link) = self.state().links.get_mut(&cluster) {
             link.head = head.map(|head| head.0);
+            link.last_head.clone_from(&link.head);
             self.changed.notify_one();
         }
+    }
+
+    /// Gives access to the news about follows, unless the cluster is neither a friend nor followed.
+    pub(super) fn with_follows<T>(
+        &self,
+        cluster: ClusterId,
+        access: impl FnOnce(Option<&Friend>, &mut FollowNews) -> T,
+    ) -> Option<T> {
+        let mut state = self.state();
+        let link = state.links.get_mut(&cluster)?;
+        if link.is_down() {
+            link.follows.announcement = None;
+        }
+        Some(access(link.friend.as_ref(), &mut link.follows))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -193,10 +245,23 @@ impl Links {
     }
 
     /// Returns the clusters to greet now. None is returned again before [`Self::schedule`].
-    pub(super) fn start_due(&self, now: Instant) -> Vec<(ClusterId, Option<Friend>)> {
+    pub(super) fn start_due(
+        &self,
+        net: &impl Net,
+        now: Instant,
+    ) -> Vec<(ClusterId, Option<Friend>)> {
         let mut due = Vec::new();
-        for (cluster, link) in &mut self.state().links {
-            if !link.is_greeting && link.due <= now {
+        let mut state = self.state();
+        let is_settled = now >= state.settled_at;
+        for (cluster, link) in &mut state.links {
+            if link.is_greeting || link.due > now {
+                continue;
+            }
+            if is_settled && link.is_quiet(net, now) {
+                link.due = now.after(Duration::from_secs(PERIOD_SECONDS.0));
+                link.is_confirmed = true;
+                self.changed.notify_one();
+            } else {
                 link.is_greeting = true;
                 due.push((*cluster, link.friend.clone()));
             }
@@ -211,7 +276,14 @@ impl Links {
         if let Some(link) = self.state().links.get_mut(&cluster) {
             link.is_greeting = false;
             link.due = now.after(if link.failures == 1 { RETRY_DELAY } else { period });
+            link.quiet_until =
+                if members <= QUIET_MEMBERS_MAX { now.after(QUIET_PERIOD) } else { now };
         }
+    }
+
+    /// Records that this peer has pushed a change to its friends.
+    pub(super) fn pushed(&self, now: Instant) {
+        self.state().settled_at = now.after(SETTLE_TIME);
     }
 
     pub(super) fn record(&self, cluster: ClusterId, contact: Contact) {

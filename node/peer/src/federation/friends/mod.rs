@@ -5,6 +5,7 @@
 //! change, because gossip is lossy and is not used for an audience of friends. `links` holds the
 //! results.
 
+mod followers;
 mod greeting;
 mod invitation;
 mod links;
@@ -20,15 +21,18 @@ use protocol_base::{ClusterId, Fault};
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse, ProviderKey};
 use protocol_metadata::metadata::friends::{Friend, Roster};
 use protocol_metadata::metadata::{Catalog, Effect, query};
-use tracing::debug;
+use tracing::{debug, warn};
 
-pub(super) use greeting::respond;
+pub(super) use followers::respond_to_follower;
+pub(crate) use followers::{NOTICE_INTERVAL, date_of, send_notice};
+pub(super) use greeting::{peer_of, respond};
 pub(super) use invitation::admit;
-pub(crate) use invitation::{new_ticket, redeem};
+pub use invitation::reply_hash;
+pub(crate) use invitation::{new_ticket, own_contacts, redeem};
 pub(super) use links::Links;
 pub use links::{FriendLink, FriendStatus};
 
-use self::greeting::{ask_any, by_peer, greet, own_greeting, own_roster, peer_of};
+use self::greeting::{ask_any, by_peer, greet, own_greeting, own_roster};
 use self::links::Contact;
 use super::provide::online;
 use super::{Catalogs, FederationContext, send_request};
@@ -42,6 +46,9 @@ const ANNOUNCE_CHECK: Duration = Duration::from_secs(5);
 /// How often unchanged addresses are announced. The peers that store them forget on a restart.
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(600);
 
+/// What to do if a relay with small limits connects two peers, but no hole can be punched.
+pub const UNPUNCHED_ADVICE: &str = "Check that both of you have set `--relay`. If so, one of the routers changes ports: use a relay that runs Shoal, or forward Shoal's peer port.";
+
 /// What the coordinator last pushed, and to which friends.
 type Pushed = (Roster, Catalog, Vec<ClusterId>);
 
@@ -50,6 +57,9 @@ pub(crate) async fn run_friends<E: Env>(context: FederationContext<E>, catalogs:
     let env = &context.env;
     let links = &catalogs.links;
     env.spawn("friends.announce", announce(context.clone(), links.clone()));
+    if !env.net().reach().named_relays.is_empty() && context.is_open().await {
+        warn!("the audience is `everyone`, so the relay can list and fetch what is published");
+    }
     let mut effects = context.meta.effects(|effect| matches!(effect, Effect::MembersChanged));
     let mut is_loaded = false;
     let mut pushed = None;
@@ -58,7 +68,7 @@ pub(crate) async fn run_friends<E: Env>(context: FederationContext<E>, catalogs:
         if let Err(err) = push_changes(&context, &catalogs, &mut pushed).await {
             debug!(%err, "cannot tell friends about a change");
         }
-        for (cluster, friend) in links.start_due(env.now()) {
+        for (cluster, friend) in links.start_due(env.net(), env.now()) {
             env.spawn("friends.greet", check(context.clone(), catalogs.clone(), cluster, friend));
         }
         tokio::select! {
@@ -91,6 +101,7 @@ async fn push_changes<E: Env>(
     }
     let request = OverlayRequest::Greet(own_greeting(context, catalogs).await?);
     *pushed = current;
+    catalogs.links.pushed(context.env.now());
     let peers: Vec<_> = friends.iter().flat_map(|it| by_peer(&it.roster.contacts)).collect();
     let env = context.env.clone();
     context.env.spawn("friends.push", async move {
@@ -112,18 +123,26 @@ async fn check<E: Env>(
             debug!(%cluster, %err, "cannot exchange rosters with a friend");
         }
     } else if let Some(known) = catalogs.known().iter().find(|known| known.cluster == cluster) {
-        Box::pin(probe(&context.env, &catalogs.links, cluster, &known.contacts)).await;
+        Box::pin(probe(&context.env, &catalogs, cluster, &known.contacts)).await;
     }
     catalogs.links.schedule(cluster, context.env.now(), context.peers.view().peers().len());
 }
 
+/// Returns whether one of the contacts was reached only through a relay with small limits.
+fn is_unpunched<E: Env>(env: &E, contacts: &[String]) -> bool {
+    let unpunched = env.net().reach().unpunched;
+    contacts.iter().filter_map(|contact| peer_of(contact)).any(|peer| unpunched.contains(&peer))
+}
+
 /// Asks a followed cluster for its head, and records whether it sent one.
-async fn probe<E: Env>(env: &E, links: &Links, cluster: ClusterId, contacts: &[String]) {
+async fn probe<E: Env>(env: &E, catalogs: &Catalogs, cluster: ClusterId, contacts: &[String]) {
+    let links = &catalogs.links;
     // Older peers know only the second request, whose response is larger.
     for request in [OverlayRequest::HeadsOf { clusters: Vec::new() }, OverlayRequest::Heads] {
         match ask_any(env, contacts, &request).await {
             Some((peer, OverlayResponse::Heads(heads))) => {
                 links.record(cluster, Contact::Reached(peer, env.wall()));
+                catalogs.note_announced(env, cluster, heads.first());
                 return links.offer_head(cluster, heads.into_iter().next());
             }
             Some((_, OverlayResponse::NotFound)) => {}

@@ -1,6 +1,7 @@
 //! Applies [`FollowOp`], and keeps other commands from breaking the rules of follows.
 
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::FeatureLevel;
 
 use super::object::check;
 use super::step::{Step, Stop, invalid};
@@ -8,15 +9,15 @@ use crate::metadata::command::{Actor, ObjectName, Op, Precondition, Tag};
 use crate::metadata::effect::Effect;
 use crate::metadata::follows::keys::CopyRow;
 use crate::metadata::follows::{
-    Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp, FollowRefusal, keys,
-    query,
+    Adoption, Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp,
+    FollowRefusal, keys, query,
 };
 use crate::metadata::friends::{self, Audience};
 use crate::metadata::name::{BucketName, ObjectKey, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Action, Operation, access_settings};
 use crate::metadata::query::{self as native, ListQuery};
-use crate::metadata::s3::{self, Attributes, Versioning};
+use crate::metadata::s3::{self, Attributes, UserMetadata, Versioning};
 use crate::metadata::value::ObjectVersion;
 
 impl From<FollowRefusal> for Stop {
@@ -27,16 +28,28 @@ impl From<FollowRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn change_follow(&mut self, op: &FollowOp) -> Result<Outcome, Stop> {
+        self.level()?.require(op.required_level()).map_err(|fault| invalid(fault.detail))?;
         let mut outcome = Outcome::Done;
         match op.clone() {
-            FollowOp::Copy(copy) => return self.write_followed_copy(*copy),
+            FollowOp::Copy(copy) => {
+                return self.write_followed_copy(*copy, UserMetadata::default(), false);
+            }
+            FollowOp::Write { copy, metadata, is_adopted } => {
+                return self.write_followed_copy(*copy, metadata, is_adopted);
+            }
+            FollowOp::Claim { name, version, record } => {
+                return self.claim_local_file(&name, version, &record);
+            }
             FollowOp::Mark { name, version, record } => {
                 return self.mark_followed_copy(name, version, &record);
             }
-            FollowOp::Add { max_bytes: 0, .. } | FollowOp::SetLimit { max_bytes: 0, .. } => {
+            FollowOp::Add { max_bytes: 0, .. }
+            | FollowOp::Adopt { max_bytes: 0, .. }
+            | FollowOp::SetLimit { max_bytes: 0, .. } => {
                 return Err(invalid("the size limit of a follow must be above zero"));
             }
-            FollowOp::Add { origin, from, to, max_bytes, publish } => {
+            FollowOp::Add { origin, from, to, max_bytes, publish }
+            | FollowOp::Adopt { origin, from, to, max_bytes, publish } => {
                 let friend = friends::query::friend(&self.draft, origin)?;
                 let resumed = query::with_ended(&self.draft)?.into_iter().find(|it| {
                     it.has_ended
@@ -47,20 +60,22 @@ impl Step<'_> {
                     Some(friend) => friend.roster.audience == Audience::Friends,
                     None => resumed.as_ref().is_some_and(|it| it.friends_only),
                 };
+                let id = resumed.as_ref().map_or(self.index, |it| it.id);
+                let adoption = self.set_adoption(id, &to, matches!(op, FollowOp::Adopt { .. }))?;
                 let follow = Follow {
-                    id: resumed.as_ref().map_or(self.index, |it| it.id),
+                    id,
                     user: self.require_user()?,
                     origin,
                     from,
                     to,
                     max_bytes,
                     publish,
-                    friends_only,
+                    friends_only: friends_only || adoption.friends_only,
                     written_bytes: resumed.map_or(0, |it| it.written_bytes),
                     consent: None,
                     has_ended: false,
                 };
-                self.add_follow(&follow)?;
+                self.add_follow(&follow, adoption.is_on)?;
                 outcome = Outcome::created(follow.id);
             }
             FollowOp::SetLimit { id, max_bytes } => {
@@ -71,6 +86,11 @@ impl Step<'_> {
                 let follow = self.managed_follow(id)?;
                 let consent = Some(Consent { index: self.index, catalog });
                 self.set(keys::follow(id), &Follow { consent, ..follow })?;
+            }
+            FollowOp::Approve { id } => {
+                self.managed_follow(id)?;
+                let adoption = query::adoption(&self.draft, id)?;
+                self.set(keys::adoption(id), &Adoption { approved: self.index, ..adoption })?;
             }
             FollowOp::Remove { id } => {
                 let follow = self.managed_follow(id)?;
@@ -89,7 +109,24 @@ impl Step<'_> {
         Ok(follow.ok_or(FollowRefusal::NoFollow(id))?)
     }
 
-    fn add_follow(&mut self, follow: &Follow) -> Result<(), Stop> {
+    /// Turns adoption on or off for a follow that starts or resumes.
+    fn set_adoption(&mut self, id: u64, to: &Folder, is_on: bool) -> Result<Adoption, Stop> {
+        let before = query::adoption(&self.draft, id)?;
+        let mut adoption = Adoption { is_on, ..before };
+        if is_on {
+            for other in query::with_ended(&self.draft)? {
+                adoption.friends_only |= other.id != id
+                    && other.to.overlaps(&to.bucket, &to.prefix)
+                    && query::has_restricted(&self.draft, &other, CopyRow::Record)?;
+            }
+        }
+        if adoption != before {
+            self.set(keys::adoption(id), &adoption)?;
+        }
+        Ok(adoption)
+    }
+
+    fn add_follow(&mut self, follow: &Follow, adopts: bool) -> Result<(), Stop> {
         if !follow.from.is_valid() || !follow.to.is_valid() {
             return Err(invalid("a folder's name must end in a slash and be under 1,024 bytes"));
         }
@@ -113,7 +150,10 @@ impl Step<'_> {
         })?;
         self.check_follow_destination(&follow.to)?;
         if !self.draft_has(&keys::follow(follow.id))? {
-            self.make_room_for_follow(&follow.to)?;
+            if !adopts {
+                self.take_empty_destination(&follow.to)?;
+            }
+            self.make_room_for_follow()?;
         }
         self.check_follow_policy(follow)?;
         if follow.publish && !query::publishes(&self.draft, follow)? {
@@ -128,33 +168,32 @@ impl Step<'_> {
         if let Some(other) = others.iter().find(|other| other.to.overlaps(bucket, prefix)) {
             return Err(FollowRefusal::Overlaps(other.id).into());
         }
-        if native::is_bucket_public(&self.draft, bucket)?
-            || native::public_folders(&self.draft, bucket)?.iter().any(|it| to.overlaps(bucket, it))
-        {
+        if self.overlaps_publication(to)? {
             return Err(FollowRefusal::PublishedDestination.into());
         }
         self.require_kept_versions(bucket)
     }
 
-    /// Requires an empty destination and a free row, for which it may forget an ended follow.
-    fn make_room_for_follow(&mut self, to: &Folder) -> Result<(), Stop> {
+    /// Requires an empty destination, and forgets the ended follows that wrote there.
+    fn take_empty_destination(&mut self, to: &Folder) -> Result<(), Stop> {
         let first = ListQuery { prefix: to.prefix.clone(), limit: 2, ..ListQuery::default() };
         let objects = native::list(&self.draft, &to.bucket, &first)?.objects;
         // An empty folder may have a marker object.
         if objects.iter().any(|object| object.name.key.as_str() != to.prefix) {
             return Err(FollowRefusal::NotEmpty.into());
         }
-        self.delete_follows(|it| {
-            it.to.bucket == to.bucket && it.to.prefix.starts_with(&to.prefix)
-        })?;
+        self.delete_follows(|it| it.to.bucket == to.bucket && it.to.prefix.starts_with(&to.prefix))
+    }
+
+    /// Requires a free row, for which it may forget an ended follow.
+    fn make_room_for_follow(&mut self) -> Result<(), Stop> {
         let others = query::with_ended(&self.draft)?;
         if others.len() < FOLLOWS_MAX {
             return Ok(());
         }
         for other in others {
             if !query::is_in_force(&self.draft, &other)? {
-                self.delete(keys::follow(other.id));
-                return Ok(());
+                return self.forget_follow(other.id);
             }
         }
         Err(FollowRefusal::TooMany.into())
@@ -205,12 +244,52 @@ impl Step<'_> {
         if record.is_published && !query::publishes(&self.draft, &follow)? {
             return Err(FollowRefusal::FriendsOnly.into());
         }
+        if record.is_published && query::is_unapproved(&self.draft, name, follow.id)? {
+            return Err(FollowRefusal::Unapproved(follow.id).into());
+        }
         self.set(CopyRow::Record.of(name), record)?;
         Ok(follow)
     }
 
-    fn write_followed_copy(&mut self, copy: FollowCopy) -> Result<Outcome, Stop> {
-        let FollowCopy { name, content, tags, replaces, record, written_max } = copy;
+    fn claim_local_file(
+        &mut self,
+        name: &ObjectName,
+        version: u64,
+        record: &CopyRecord,
+    ) -> Result<Outcome, Stop> {
+        self.set_adopted(name, true)?;
+        let follow = self.store_copy_record(name, record)?;
+        if !query::adoption(&self.draft, follow.id)?.is_on {
+            return Err(invalid("the follow does not adopt files"));
+        }
+        let current = self.current(&name.bucket, &name.key)?;
+        check(&Precondition::is(Tag::Version(version)), current.as_ref())?;
+        check(&Precondition::is(Tag::Root(record.root)), current.as_ref())?;
+        self.authenticate(&Actor::User(follow.user))?;
+        self.authorize_object(Action::GetObject, name, current.as_ref())?;
+        if current.is_some_and(|it| it.public) {
+            self.set_flag(CopyRow::Public.of(name));
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn set_adopted(&mut self, name: &ObjectName, is_adopted: bool) -> Result<(), Stop> {
+        let (row, index) = (CopyRow::Adopted.of(name), self.index);
+        if is_adopted {
+            self.set(row, &index)?;
+        } else if self.draft_has(&row)? {
+            self.delete(row);
+        }
+        Ok(())
+    }
+
+    fn write_followed_copy(
+        &mut self,
+        FollowCopy { name, content, tags, replaces, record, written_max }: FollowCopy,
+        metadata: UserMetadata,
+        is_adopted: bool,
+    ) -> Result<Outcome, Stop> {
+        self.set_adopted(&name, is_adopted)?;
         // A copy that its user unpublished stays private when the origin changes it.
         let is_withdrawn = query::record(&self.draft, &name)?.is_some_and(|it| it.is_published)
             && self.current(&name.bucket, &name.key)?.is_some_and(|it| !it.public);
@@ -232,7 +311,7 @@ impl Step<'_> {
         let public = record.is_published && !is_withdrawn;
         let put =
             Op::Put { bucket, key, content, tags, public, precondition, create_bucket: false };
-        let written = self.put_object(&put, Attributes::default())?;
+        let written = self.put_object(&put, Attributes { metadata, ..Attributes::default() })?;
         // The limit is checked last, so that a repeated job fails its precondition instead.
         if follow.written_bytes > written_max {
             return Err(FollowRefusal::OverLimit(follow.id).into());
@@ -270,7 +349,23 @@ impl Step<'_> {
     }
 
     fn must_stay_private(&self, follow: &Follow) -> Result<bool, Stop> {
-        Ok(follow.friends_only && !query::publishes(&self.draft, follow)?)
+        Ok(follow.friends_only
+            && !query::publishes(&self.draft, follow)?
+            && !self.may_offer_to_friends(follow)?)
+    }
+
+    /// Returns whether users may publish the copies of an ended follow, as they must to give the
+    /// files back to an origin that was lost.
+    pub(super) fn may_offer_to_friends(&self, follow: &Follow) -> Result<bool, Stop> {
+        Ok(follow.has_ended
+            && self.level()? >= FeatureLevel::EVIDENCE
+            && query::reaches_only_friends(&self.draft, &follow.to.bucket)?)
+    }
+
+    fn overlaps_publication(&self, to: &Folder) -> Result<bool, Stop> {
+        let folders = native::public_folders(&self.draft, &to.bucket)?;
+        Ok(native::is_bucket_public(&self.draft, &to.bucket)?
+            || folders.iter().any(|it| to.overlaps(&to.bucket, it)))
     }
 
     /// Refuses to show everyone what the selected follows publish, if any of that is for friends.
@@ -281,6 +376,9 @@ impl Step<'_> {
         for follow in query::with_ended(&self.draft)?.into_iter().filter(selects) {
             if (follow.friends_only && !follow.has_ended && query::publishes(&self.draft, &follow)?)
                 || query::has_restricted(&self.draft, &follow, CopyRow::Public)?
+                || (self.level()? >= FeatureLevel::EVIDENCE
+                    && query::has_restricted(&self.draft, &follow, CopyRow::Record)?
+                    && self.overlaps_publication(&follow.to)?)
             {
                 return Err(FollowRefusal::AudienceInUse(follow.to).into());
             }
@@ -302,6 +400,7 @@ impl Step<'_> {
         let Some(record) = query::record(&self.draft, name)? else { return Ok(()) };
         if after.is_none() {
             self.delete(CopyRow::Record.of(name));
+            self.set_adopted(name, false)?;
         }
         let published = after.filter(|it| it.public).and_then(|it| it.content.as_ref());
         if published.is_none_or(|content| content.root != record.root) {
@@ -328,8 +427,16 @@ impl Step<'_> {
     /// Forgets the selected follows, which must have no copies.
     pub(super) fn delete_follows(&mut self, selects: impl Fn(&Follow) -> bool) -> Result<(), Stop> {
         for follow in query::with_ended(&self.draft)?.into_iter().filter(selects) {
-            self.delete(keys::follow(follow.id));
+            self.forget_follow(follow.id)?;
             self.effect(Effect::MembersChanged);
+        }
+        Ok(())
+    }
+
+    fn forget_follow(&mut self, id: u64) -> Result<(), Stop> {
+        self.delete(keys::follow(id));
+        if self.draft_has(&keys::adoption(id))? {
+            self.delete(keys::adoption(id));
         }
         Ok(())
     }

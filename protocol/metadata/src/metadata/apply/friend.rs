@@ -1,5 +1,6 @@
 //! Applies [`FriendOp`], and changes the audience.
 
+use protocol_base::address::parse_host;
 use protocol_base::cluster_key::PublicKey;
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{ClusterId, WallTime};
@@ -13,6 +14,7 @@ use crate::metadata::friends::{
     keys, query,
 };
 use crate::metadata::keys::AUDIENCE;
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
 
@@ -71,8 +73,21 @@ impl Step<'_> {
                     None => it.name.as_ref() == Some(&friend.name),
                 })?;
             }
+            FriendOp::SetAddress { host } => self.set_address(host)?,
         }
         Ok(Outcome::Done)
+    }
+
+    fn set_address(&mut self, host: Option<String>) -> Result<(), Stop> {
+        self.level()?.require(FeatureLevel::EVIDENCE).map_err(|fault| invalid(fault.detail))?;
+        let Some(host) = host else {
+            self.delete(keys::ADDRESS.to_vec());
+            return Ok(());
+        };
+        if parse_host(&host).is_err() {
+            return Err(invalid("the address is not a host name or an IP address"));
+        }
+        Ok(self.set(keys::ADDRESS.to_vec(), &host)?)
     }
 
     fn existing_friend(&self, cluster: ClusterId) -> Result<Friend, Stop> {
@@ -165,9 +180,11 @@ impl Step<'_> {
         for peer in &friend.roster.peers {
             self.set_flag(keys::peer(*peer, friend.cluster));
         }
-        let friends_only = friend.roster.audience == Audience::Friends;
-        for follow in follows::query::with_ended(&self.draft)? {
-            if follow.origin == friend.cluster && follow.friends_only != friends_only {
+        let follows = follows::query::with_ended(&self.draft)?;
+        for follow in follows.into_iter().filter(|it| it.origin == friend.cluster) {
+            let friends_only = friend.roster.audience == Audience::Friends
+                || follows::query::adoption(&self.draft, follow.id)?.friends_only;
+            if follow.friends_only != friends_only {
                 self.set(follows::keys::follow(follow.id), &Follow { friends_only, ..follow })?;
             }
         }

@@ -112,6 +112,7 @@ impl Step<'_> {
             for follow in follows::query::with_ended(&self.draft)? {
                 if follow.to.overlaps(name, prefix)
                     && follows::query::is_in_force(&self.draft, &follow)?
+                    && !self.may_offer_to_friends(&follow)?
                 {
                     return Err(match follow.has_ended {
                         true => FollowRefusal::FriendsOnly.into(),

@@ -86,10 +86,7 @@ impl Step<'_> {
                 self.require_resilience()?;
                 self.set_folder_public(bucket, prefix.as_str(), *public)?;
             }
-            SettingOp::Follow(op) => {
-                self.require_resilience()?;
-                return self.change_follow(op);
-            }
+            SettingOp::Follow(op) => return self.change_follow(op),
             SettingOp::Alert(op) => return self.change_alerts(op),
             SettingOp::CreateHome => self.create_home()?,
             SettingOp::Https(op) => {

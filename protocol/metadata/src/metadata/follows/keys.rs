@@ -11,12 +11,18 @@ pub(in crate::metadata) fn follow(id: u64) -> Vec<u8> {
     [FOLLOWS, &id.to_be_bytes()].concat()
 }
 
+pub(in crate::metadata) fn adoption(id: u64) -> Vec<u8> {
+    [&[FOLLOW, 4][..], &id.to_be_bytes()].concat()
+}
+
 /// The kinds of rows that are keyed by the name of a copy.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::metadata) enum CopyRow {
     Record = 1,
     /// A flag that exists while the current version is public and has the record's content.
     Public = 2,
+    /// The log index at which the copy took its content from local files.
+    Adopted = 3,
 }
 
 impl CopyRow {

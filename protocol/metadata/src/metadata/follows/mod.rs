@@ -6,12 +6,14 @@
 //! 2. It replaces only the version that was planned, and keeps that version.
 //! 3. Its destination never overlaps a published folder, so a copy is public only by its own flag.
 //! 4. It does not publish to everyone what the origin publishes to friends, even after it has ended.
+//! 5. It does not publish an adopted copy before its user approves. Adoption needs feature level 6.
 
 pub(super) mod keys;
 pub mod query;
 
 use core::fmt;
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, ClusterId, Kind, WallTime};
 use serde::{Deserialize, Serialize};
@@ -19,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::command::{ObjectName, Op};
 use super::name::{BucketName, Tags, UserName};
 use super::refusal::Refusal;
+use super::s3::UserMetadata;
 use super::setting::{SettingOp, SettingRefusal};
 use super::value::Content;
 
@@ -46,7 +49,8 @@ impl Folder {
             && (self.prefix.starts_with(prefix) || prefix.starts_with(&self.prefix))
     }
 
-    pub(super) fn is_valid(&self) -> bool {
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
         (self.prefix.is_empty() || self.prefix.ends_with('/'))
             && self.prefix.len() < KEY_BYTES_MAX
             && !self.prefix.contains('\0')
@@ -79,6 +83,30 @@ pub struct Follow {
     pub consent: Option<Consent>,
     /// An ended follow is kept, so that it can resume and its copies keep their audience.
     pub has_ended: bool,
+}
+
+/// How a follow treats the files that were in its destination. It outlasts the end of the follow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Adoption {
+    /// Whether a local file that equals the origin's becomes a copy without being fetched.
+    pub is_on: bool,
+    /// The log index of the last approval. Copies that were adopted before it may be published.
+    pub approved: u64,
+    /// Whether the destination held files for friends only, which no origin's audience overrides.
+    pub friends_only: bool,
+}
+
+/// Why a follow is not up to date, in terms that its origin can act on. Variants are only appended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StallCause {
+    /// The origin lists nothing in the folder.
+    Unpublished,
+    /// The clocks differ so much that the origin's catalog heads are ignored.
+    Clock,
+    /// The origin announces an older catalog than the one that was copied.
+    OlderCatalog,
+    NeedsConsent,
+    OverLimit,
 }
 
 /// A user's consent to a mass rewrite.
@@ -136,15 +164,44 @@ pub enum FollowOp {
     /// Replaces the record of a current version, and publishes or withdraws the version if the
     /// record's flag changes. For peers.
     Mark { name: ObjectName, version: u64, record: CopyRecord },
+    /// Like [`Self::Add`], for a destination that may have files. It turns on [`Adoption`].
+    Adopt { origin: ClusterId, from: Folder, to: Folder, max_bytes: u64, publish: bool },
+    /// Lets a follow publish the copies that it has adopted so far. For its user and administrators.
+    Approve { id: u64 },
+    /// Makes a current version an adopted copy, without changing it. For peers.
+    Claim { name: ObjectName, version: u64, record: CopyRecord },
+    /// Like [`Self::Copy`], with the file's date. A copy that may have taken blocks from an
+    /// unapproved one `is_adopted` too.
+    Write { copy: Box<FollowCopy>, metadata: UserMetadata, is_adopted: bool },
 }
 
 impl FollowOp {
+    pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
+        match self {
+            Self::Add { .. }
+            | Self::SetLimit { .. }
+            | Self::Confirm { .. }
+            | Self::Remove { .. }
+            | Self::Copy(_)
+            | Self::Mark { .. } => FeatureLevel::RESILIENCE,
+            Self::Adopt { .. } | Self::Approve { .. } | Self::Claim { .. } | Self::Write { .. } => {
+                FeatureLevel::EVIDENCE
+            }
+        }
+    }
+
     /// Returns the action and its description for the audit log.
     pub(super) fn describe(&self) -> (&'static str, String) {
         match self {
-            Self::Add { origin, from, to, publish, .. } => {
+            Self::Add { origin, from, to, publish, .. }
+            | Self::Adopt { origin, from, to, publish, .. } => {
                 let kind = if *publish { "published" } else { "private" };
-                ("follow.add", format!("add a {kind} follow from {origin}:{from} to {to}"))
+                let how =
+                    if matches!(self, Self::Add { .. }) { "" } else { ", adopting its files" };
+                ("follow.add", format!("add a {kind} follow from {origin}:{from} to {to}{how}"))
+            }
+            Self::Approve { id } => {
+                ("follow.approve", format!("approve the adopted files of follow {id}"))
             }
             Self::SetLimit { id, max_bytes } => {
                 ("follow.set", format!("limit follow {id} to {max_bytes} bytes"))
@@ -153,7 +210,9 @@ impl FollowOp {
                 ("follow.confirm", format!("confirm the changes of follow {id}"))
             }
             Self::Remove { id } => ("follow.remove", format!("remove follow {id}")),
-            Self::Copy(_) | Self::Mark { .. } => ("other", "unknown action".to_owned()),
+            Self::Copy(_) | Self::Mark { .. } | Self::Claim { .. } | Self::Write { .. } => {
+                ("other", "unknown action".to_owned())
+            }
         }
     }
 }
@@ -174,7 +233,9 @@ pub enum FollowRefusal {
         "too many follows; remove one, and delete its copies if they are only for friends (the limit is {FOLLOWS_MAX})"
     )]
     TooMany,
-    #[error("the destination already has files; choose a new or empty folder")]
+    #[error(
+        "the destination already has files; choose a new or empty folder, or start from those files with --adopt"
+    )]
     NotEmpty,
     #[error("the destination overlaps that of follow {0}; choose another folder")]
     Overlaps(u64),
@@ -187,11 +248,11 @@ pub enum FollowRefusal {
     )]
     PublishedDestination,
     #[error(
-        "the origin publishes only to friends, so only a follow with --publish can publish its files, in a bucket without a website and after `shoal cluster config --audience friends`"
+        "the origin publishes only to friends, so its files can be published only after `shoal cluster config --audience friends`, in a bucket without a website, and either by a follow with --publish or after `shoal follow rm`"
     )]
     FriendsOnly,
     #[error(
-        "{0} publishes files that their origin shows only to friends; first run `shoal follow rm {0}` if it is still followed, and then `shoal unpublish -r {0}`"
+        "{0} publishes files that their origin shows only to friends; first run `shoal follow rm {0}` if it is still followed, and then `shoal unpublish -r {0}`, or `shoal unpublish --folder` for a published folder"
     )]
     AudienceInUse(Folder),
     #[error("follow {0} would exceed its size limit; raise it with `shoal follow set`")]
@@ -200,6 +261,8 @@ pub enum FollowRefusal {
         "the origin publishes only to friends, but bucket {0} has a public policy; remove the policy or choose another bucket"
     )]
     PublicPolicy(BucketName),
+    #[error("an adopted file stays private until you run `shoal follow approve {0}`")]
+    Unapproved(u64),
 }
 
 impl FollowRefusal {
@@ -213,6 +276,7 @@ impl FollowRefusal {
             | Self::PublishedDestination
             | Self::FriendsOnly
             | Self::PublicPolicy(_)
+            | Self::Unapproved(_)
             | Self::AudienceInUse(_) => Kind::Conflict,
         }
     }

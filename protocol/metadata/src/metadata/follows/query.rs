@@ -3,11 +3,12 @@
 use protocol_base::limits::LIST_ROWS_MAX;
 
 use super::keys::CopyRow;
-use super::{CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
+use super::{Adoption, CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
 use crate::metadata::command::ObjectName;
 use crate::metadata::friends::{self, Audience};
 use crate::metadata::keys::table::VERSION;
 use crate::metadata::keys::{Key, next};
+use crate::metadata::name::BucketName;
 use crate::metadata::s3::keys::Section;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
@@ -50,14 +51,39 @@ pub fn record(source: &dyn Source, name: &ObjectName) -> Result<Option<CopyRecor
     Ok(table::get(source, &CopyRow::Record.of(name))?)
 }
 
+/// Cost: one read.
+pub fn adoption(source: &dyn Source, id: u64) -> Result<Adoption, SourceError> {
+    Ok(table::get(source, &keys::adoption(id))?.unwrap_or_default())
+}
+
+/// Returns whether a copy was adopted after the last approval of its follow.
+pub fn is_unapproved(
+    source: &dyn Source,
+    name: &ObjectName,
+    follow: u64,
+) -> Result<bool, SourceError> {
+    match table::get::<u64>(source, &CopyRow::Adopted.of(name))? {
+        Some(adopted) => Ok(adopted > adoption(source, follow)?.approved),
+        None => Ok(false),
+    }
+}
+
 /// Returns whether a follow should publish its copies now.
 pub fn publishes(source: &dyn Source, follow: &Follow) -> Result<bool, SourceError> {
     if !follow.publish || !follow.friends_only {
         return Ok(follow.publish);
     }
+    reaches_only_friends(source, &follow.to.bucket)
+}
+
+/// Returns whether only friends can read what a bucket publishes.
+pub(in crate::metadata) fn reaches_only_friends(
+    source: &dyn Source,
+    bucket: &BucketName,
+) -> Result<bool, SourceError> {
     // A website serves published files to anyone, whatever the audience.
     Ok(friends::query::audience(source)? == Audience::Friends
-        && source.get(&Section::Website.of(&follow.to.bucket))?.is_none())
+        && source.get(&Section::Website.of(bucket))?.is_none())
 }
 
 /// Returns the size and number of one page of the versions in a folder, including those of deleted

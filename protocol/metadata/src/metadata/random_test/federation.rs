@@ -35,7 +35,11 @@ impl Generator {
             _ => self.copy_op(world).map(Op::from).unwrap_or_else(|| {
                 let to = Folder { bucket: folder.bucket, prefix: folder.key.into() };
                 let from = to.clone();
-                FollowOp::Add { origin: cluster, from, to, max_bytes: 1, publish: public }.into()
+                let (origin, max_bytes, publish) = (cluster, 1, public);
+                match self.one_in(3) {
+                    true => FollowOp::Adopt { origin, from, to, max_bytes, publish }.into(),
+                    false => FollowOp::Add { origin, from, to, max_bytes, publish }.into(),
+                }
             }),
         }
     }
@@ -45,6 +49,9 @@ impl Generator {
         let follow = follows::query::follows(&world.map).unwrap().pop()?;
         if self.one_in(8) {
             return Some(FollowOp::Remove { id: follow.id });
+        }
+        if self.one_in(8) {
+            return Some(FollowOp::Approve { id: follow.id });
         }
         let name = object(follow.to.bucket.as_str(), "a/b");
         let replaces = world.version(&name);
@@ -63,6 +70,13 @@ impl Generator {
             is_published,
             replaced_at: None,
         };
+        let current = query::object(&world.map, &name.bucket, &name.key).unwrap();
+        if let Some((version, local)) = replaces.zip(current.and_then(|it| it.content))
+            && self.one_in(3)
+        {
+            let record = CopyRecord { root: local.root, ..record };
+            return Some(FollowOp::Claim { name, version, record });
+        }
         let tags = Tags::default();
         let copy = FollowCopy { name, content, tags, replaces, record, written_max: u64::MAX };
         Some(FollowOp::Copy(Box::new(copy)))
@@ -85,6 +99,8 @@ pub(super) fn check(world: &World) {
         let current = query::object(state, &name.bucket, &name.key).unwrap();
         let record = follows::query::record(state, &name).unwrap();
         assert!(current.is_some() || record.is_none(), "{name:?}");
+        let adopted = Source::get(state, &follows::keys::CopyRow::Adopted.of(&name)).unwrap();
+        assert!(record.is_some() || adopted.is_none(), "{name:?}");
         let published = current.filter(|it| it.public).and_then(|it| it.content);
         let is_public = published.zip(record).is_some_and(|(it, record)| it.root == record.root);
         let flag = Source::get(state, &follows::keys::CopyRow::Public.of(&name)).unwrap();

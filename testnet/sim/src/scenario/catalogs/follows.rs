@@ -1,6 +1,7 @@
 //! One cluster follows a folder that its friend keeps changing, publishing and withdrawing.
 //!
 //! The follow must keep every version that it wrote, stay within its limit and spare a local edit.
+//! Half of the follows start from local files, which they must not publish without approval.
 //! Once faults stop, the copy and its visibility must match the origin's.
 
 use std::collections::BTreeSet;
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use protocol_api::{AddFollow, FollowState};
 use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Prng};
-use protocol_metadata::metadata::follows::FollowOp;
+use protocol_metadata::metadata::follows::{FollowOp, StallCause};
 use protocol_metadata::metadata::friends::{Audience, query::audience};
 use protocol_metadata::metadata::{
     ObjectName, ObjectVersion, Op, Precondition, SettingOp, Source, SourceError, query,
@@ -27,6 +28,8 @@ use crate::properties::Property;
 const FILES: usize = 12;
 /// The file that the follower's user overwrites.
 const EDITED: usize = 0;
+/// The files that an adopting follower has from the start.
+const ADOPTED: [usize; 2] = [1, 2];
 /// Mean pause between two changes, in milliseconds.
 const MEAN_INTERVAL_MS: u64 = 500;
 /// Checks, one second apart, within which a copy must converge. This outlasts the longest backoff.
@@ -34,6 +37,11 @@ const CONVERGENCE_CHECKS: u32 = 300;
 
 fn file(folder: &str, number: usize) -> ObjectName {
     object_name(&format!("{folder}/{number}"))
+}
+
+fn content(number: usize, prng: &mut Prng) -> Bytes {
+    let line = format!("{number} {}\n", prng.next_u64());
+    line.repeat(1 + prng.index(300).unwrap_or(0)).into()
 }
 
 fn root_of(version: &ObjectVersion) -> Option<Cid> {
@@ -66,6 +74,8 @@ pub(super) struct FollowedFolder {
     copied: BTreeSet<Cid>,
     /// Whether a local edit was acknowledged.
     is_edited: bool,
+    /// The content with which the [`ADOPTED`] files started, until an approval is requested.
+    unapproved: BTreeSet<Cid>,
 }
 
 impl FollowedFolder {
@@ -81,23 +91,39 @@ impl FollowedFolder {
             to: format!("{bucket}/in"),
             max_bytes,
             publish: true,
+            adopt: prng.chance(1, 2),
         };
         propose(&host, ops::keep_versions(bucket, Some(1))).await?;
+        let mut seeded = Vec::new();
+        if follow.adopt {
+            put(&host, file("in", EDITED), "edit".into(), false).await.then_some(())?;
+            for number in ADOPTED {
+                let bytes = content(number, &mut prng);
+                put(&host, file("in", number), bytes.clone(), false).await.then_some(())?;
+                seeded.push((number, bytes));
+            }
+        }
         let id = add(&host, follow.clone()).await?;
+        let record = |(_, bytes): &(usize, Bytes)| origin.cluster.oracle.record_content(bytes);
+        let unapproved = seeded.iter().map(record).collect();
         let copied = BTreeSet::new();
         let mut folder = Self {
             origin,
             follower,
             prng,
             id,
+            is_edited: follow.adopt,
             request: follow,
             max_bytes,
             copied,
-            is_edited: false,
+            unapproved,
         };
         folder.set_published(true).await;
         for number in 0..FILES {
-            folder.write(number).await;
+            match seeded.iter().find(|(seeded, _)| *seeded == number) {
+                Some((_, bytes)) => folder.write_content(number, bytes.clone()).await,
+                None => folder.write(number).await,
+            }
         }
         Some(folder)
     }
@@ -137,14 +163,22 @@ impl FollowedFolder {
                 propose(&host, FollowOp::Remove { id: self.id }.into()).await;
                 self.resume(&host).await;
             }
+            8 if self.prng.chance(1, 6) => self.approve().await,
             _ => self.write(number).await,
         }
+    }
+
+    async fn approve(&mut self) {
+        self.unapproved.clear();
+        let host = self.follower.any_host(&mut self.prng);
+        propose(&host, FollowOp::Approve { id: self.id }.into()).await;
     }
 
     async fn resume(&mut self, host: &Host) {
         // The audiences may forbid publishing by now.
         for publish in [true, false] {
-            if let Some(id) = add(host, AddFollow { publish, ..self.request.clone() }).await
+            let adopt = self.request.adopt && self.prng.chance(1, 2);
+            if let Some(id) = add(host, AddFollow { publish, adopt, ..self.request.clone() }).await
                 && id != self.id
             {
                 self.report(Property::Named, format!("follow {} resumed as {id}", self.id));
@@ -153,8 +187,11 @@ impl FollowedFolder {
     }
 
     async fn write(&mut self, number: usize) {
-        let line = format!("{number} {}\n", self.prng.next_u64());
-        let bytes = Bytes::from(line.repeat(1 + self.prng.index(300).unwrap_or(0)));
+        let bytes = content(number, &mut self.prng);
+        self.write_content(number, bytes).await;
+    }
+
+    async fn write_content(&mut self, number: usize, bytes: Bytes) {
         let root = self.origin.cluster.oracle.record_content(&bytes);
         self.origin.cluster.world.record(format_args!("write file {number} as {root}"), &[]);
         put(&self.origin.any_host(&mut self.prng), file("out", number), bytes, false).await;
@@ -182,6 +219,15 @@ impl FollowedFolder {
         let origin = &self.origin.cluster.oracle;
         if self.is_edited && edited.is_none_or(|root| origin.content(&root).is_some()) {
             self.report(Property::Named, "a follow replaced a local edit".to_owned());
+        }
+        // A second version of that content was fetched, which proves that the origin has it.
+        for file in &files {
+            if let [only] = &file[..]
+                && only.public
+                && let Some(root) = root_of(only).filter(|it| self.unapproved.contains(it))
+            {
+                self.report(Property::Permitted, format!("the adopted file {root} is published"));
+            }
         }
         let bytes: u64 = files.iter().flatten().map(ObjectVersion::size).sum();
         if bytes > self.max_bytes {
@@ -252,13 +298,21 @@ impl FollowedFolder {
             });
             confirmed.await;
         }
-        if status.state != FollowState::UpToDate {
+        if status.unapproved > 0 {
+            self.approve().await;
+        }
+        let is_unpublished = status.state == FollowState::Failed
+            && status.diagnosis.cause == Some(StallCause::Unpublished);
+        if status.state != FollowState::UpToDate && !is_unpublished {
             return Err(format!("the follow reports: {}", status.message));
         }
         let theirs = read(&origin, |state| Ok((audience(state)?, files_in(state, "out")?))).await;
         let ours = read(&follower, |state| Ok((audience(state)?, files_in(state, "in")?))).await;
         let (their_audience, originals) = theirs.ok_or("cannot list the original")?;
         let (our_audience, copies) = ours.ok_or("cannot list the copy")?;
+        if is_unpublished == originals.iter().any(|(_, is_listed)| *is_listed) {
+            return Err(format!("the follow wrongly reports: {}", status.message));
+        }
         let may_publish = their_audience == Audience::Everyone || our_audience == Audience::Friends;
         for number in (0..FILES).filter(|number| *number != EDITED) {
             let (root, is_listed) = originals[number];
