@@ -8,7 +8,7 @@ use cli_base::output::{self, JsonRows};
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use cli_client::status;
-use protocol_api::{FsckPage, FsckProblem, FsckState};
+use protocol_api::{FsckPage, FsckProblem, FsckState, Status};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
@@ -69,13 +69,22 @@ pub(crate) async fn run(
         Err(Failure::OutputClosed) => Err(Failure::Status(Kind::Internal.exit_status())),
         Err(failure) => Err(failure),
         Ok(totals) => {
-            if totals.lost + totals.unavailable > 0
-                && let Ok(snapshot) = status::fetch(endpoints).await
-            {
-                lost::check_disks(&snapshot.status)?;
+            if let Ok(snapshot) = status::fetch(endpoints).await {
+                warn_of_newer_names(&snapshot.status);
+                if totals.lost + totals.unavailable > 0 {
+                    lost::check_disks(&snapshot.status)?;
+                }
             }
             Ok(totals.verdict()?)
         }
+    }
+}
+
+/// The check covers only the names that the cluster has.
+fn warn_of_newer_names(status: &Status) {
+    for finding in status.findings.iter().flatten().filter(|it| it.check == "newer-names") {
+        let remedy = finding.remedy.as_deref().unwrap_or_default();
+        output::warning(&format!("{}. {remedy}", finding.message));
     }
 }
 

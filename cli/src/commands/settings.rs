@@ -130,10 +130,12 @@ pub(crate) async fn upgrade(endpoints: &Endpoints, json: bool) -> Result<(), Fai
 pub(crate) async fn pause_gc(
     endpoints: &Endpoints,
     paused: bool,
+    gives_up_names: bool,
     json: bool,
 ) -> Result<(), Failure> {
     let operation = format!("{} garbage collection", if paused { "pause" } else { "resume" });
     let request = ApiRequest::write(Method::PUT, "cluster/gc", operation).json(&SetGc { paused });
+    let request = request.parameter_if("give_up_newer_names", gives_up_names.then_some(true));
     let settings = send(endpoints, &request).await?;
     if json {
         return output::json(&settings);

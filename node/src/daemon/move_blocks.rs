@@ -18,7 +18,7 @@ use node_parsers::disk_list::Record;
 use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
 use super::leftovers::{self, ADDING, REMOVING};
-use super::rescue::RESCUE;
+use super::rescue::{RESCUE, guard};
 use super::{adoption, file_system, format, print_line};
 
 /// Bytes of a file and its copy that are compared at a time.
@@ -119,6 +119,9 @@ pub(super) fn check_owner(dir: &Path) -> anyhow::Result<()> {
 /// Refuses to empty the blocks directory `path` while its rescue copy may have the only small blocks or
 /// names. The next start writes a new copy from the data directory.
 pub(super) fn check_originals(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
+    if let Some(note) = blocks_dir::read_id(path)?.and_then(|id| guard::note(data_dir, &id)) {
+        anyhow::bail!("{} must keep its rescue copy. {note}", path.display());
+    }
     let has_originals =
         ["index/CURRENT", "metadata/CURRENT"].iter().all(|it| data_dir.join(it).is_file())
             && index_marked_corrupt(data_dir).is_none()

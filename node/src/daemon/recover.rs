@@ -50,7 +50,8 @@ Recovered. Next:
      Replace each lost peer in the same way, with --join TICKET. It adopts surviving blocks disks.
   3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
      rest for good with `shoal fsck --delete-lost`.
-  4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.";
+  4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.
+     It refuses if a blocks disk has newer names, and `shoal doctor` then says how to get them back.";
 
 /// The arguments of the command.
 #[derive(Debug)]
@@ -107,6 +108,7 @@ async fn from_survivor(
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
         live_members::check_stopped(&found.members, true).await?;
         print_line(&describe_survivor(&found, peer))?;
+        warn_of_newer_names(config, "data directory", found.last_index)?;
         if is_confirmed {
             format::record(dir, found.settings.cluster, FeatureLevel::LATEST)?;
             recovery::recover(&disk, survivor(settings, &disk, peer).await?).await?;
@@ -173,13 +175,13 @@ async fn names_in(config: &Config, path: &Path, keys: &BackupKeys) -> anyhow::Re
     Ok(last)
 }
 
-/// Warns if this peer's disks name files that the backup may lack.
-fn warn_of_newer_names(config: &Config, header: &BackupHeader) -> anyhow::Result<()> {
+/// Warns if this peer's disks may name files that `source`, which ends at `last_index`, lacks.
+fn warn_of_newer_names(config: &Config, source: &str, last_index: u64) -> anyhow::Result<()> {
     match newest_names(config.blocks_dirs.iter().map(PathBuf::as_path)).as_deref() {
-        Ok([(position, path), ..]) if *position > header.index + 1 => print_line(&format!(
-            "WARNING: {} is newer than this backup.\n\
-             `shoal gc --resume` deletes the files that only it names. To keep them, first run\n\
-             `shoald export`, or give the blocks directory to --from.\n",
+        Ok([(position, path), ..]) if *position > last_index + 1 => print_line(&format!(
+            "WARNING: {} is newer than this {source}.\n\
+             To recover the files that only it names, give its blocks directory to --from. Otherwise\n\
+             garbage collection waits until you give them up.\n",
             path.display()
         )),
         Ok(_) => Ok(()),
@@ -222,9 +224,9 @@ async fn from_backup(
     live_members::check_stopped(&members, was_member).await?;
     print_line(&describe_backup(&header, dir))?;
     if !is_rescue_copy {
-        warn_of_newer_names(config, &header)?;
+        warn_of_newer_names(config, "backup", header.index)?;
     }
-    if is_rescue_copy && keys.data_key.is_none() {
+    if path.parent().is_some_and(|dir| dir.ends_with(RESCUE)) && keys.data_key.is_none() {
         print_line(LOST_SECRETS)?;
     }
     if !request.is_confirmed {
@@ -245,6 +247,7 @@ async fn from_backup(
     }
     let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config, cipher))?;
     let outcome = async {
+        rescue::import::run(&disk, dir).await?;
         let store = async |rows: Rows| {
             Ok(recovery::restore_rows(&disk, reissue_secrets(rows, fill)?).await?)
         };
@@ -283,7 +286,8 @@ fn describe_survivor(found: &Inspection, own: PeerId) -> String {
          Objects:           {objects}\n\
          Members to remove: {others}\n\n\
          Changes that never reached this peer are lost, even acknowledged ones. If several peers\n\
-         survive, recover the one with the highest log index.\n\n{CONSEQUENCES}\n",
+         survive, recover the one with the highest log index. Compare the blocks disks of lost peers\n\
+         too: --from describes one.\n\n{CONSEQUENCES}\n",
         settings.name, settings.cluster
     )
 }

@@ -96,7 +96,8 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     adoption::complete(data_dir.path())?;
     update_format(&node, &config, is_member).await?;
     startup::start_maintenance(&node, &config, blocks_dir);
-    let rescue_copies = RescueCopies::start(&node, &config, &key)?;
+    let mut rescue_copies = RescueCopies::start(&node, &config, &key)?;
+    rescue_copies.until_compared().await;
     // Scripts may depend on the token of a peer that was started by hand, so that one stays unbound.
     let is_from_setup = config_file.is_some_and(super::setup::has_written);
     admin_token::start(&node, data_dir.path(), config.reset_admin_token, is_from_setup).await;

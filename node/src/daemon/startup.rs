@@ -44,7 +44,27 @@ pub(super) async fn check_directories(config: &Config) -> anyhow::Result<Encrypt
         }
     }
     blocks_dir::check(config)?;
+    check_peer_exists(config)?;
     Ok(encryption)
+}
+
+/// Refuses an option for an existing peer if there is none, as under the wrong user.
+fn check_peer_exists(config: &Config) -> anyhow::Result<()> {
+    let (settings, dir) = (&config.settings, &config.settings.data_dir);
+    let is_founding = settings.join.is_none();
+    let options = [
+        ("--rejoin", config.rejoin),
+        ("--moved", settings.moved && is_founding),
+        ("--reset-admin-token", config.reset_admin_token && is_founding),
+    ];
+    match options.iter().find(|(_, is_set)| *is_set) {
+        Some((option, _)) if !blocks_dir::holds_a_peer(dir) && !adoption::is_pending(dir) => bail!(
+            "{option} applies to an existing peer, but there is none in {}. Run the command with sudo or as the \
+             peer's user, or set --data-dir. Nothing was changed",
+            std::path::absolute(dir)?.display()
+        ),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Returns the configured capacity, or the default for the disks that are not being drained.
@@ -76,6 +96,8 @@ pub(super) fn start_network(
     let mut net_options = NetOptions::default();
     net_options.announce.clone_from(&config.announce);
     net_options.upnp = config.upnp;
+    net_options.relays.clone_from(&config.relays);
+    net_options.relay_for.clone_from(&config.relay_for);
     net_options.runtime = Some(tokio::runtime::Handle::current());
     let net_settings = NetSettings {
         key: key.clone(),
@@ -156,6 +178,7 @@ pub(super) async fn start_node(
     start_options.rejoin = config.rejoin || adoption::is_pending(data_dir);
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
+    start_options.rescue_copies = blocks_dir::read_records(data_dir)?.len();
     start_options.memory = super::machine_memory::budget(config);
     let started = node_api::peer::start(
         env,

@@ -69,6 +69,15 @@ pub(super) fn assert_serves_objects(dir: &Path, flags: &[&str]) {
 }
 
 #[test]
+fn an_option_for_an_existing_peer_founds_no_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = dir.path().canonicalize().unwrap().join("data");
+    for option in ["--reset-admin-token", "--moved"] {
+        assert_start_refused(dir.path(), &[option], &format!("none in {}", place.display()));
+    }
+}
+
+#[test]
 fn a_new_peer_needs_an_existing_empty_directory() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

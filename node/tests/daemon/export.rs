@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use super::blocks_dir::{ON_HDD, assert_command_refused, offline, peer_with_objects, tree};
-use super::damage::{objects, put_objects, stop};
+use super::damage::{flip, json, objects, put_objects, stop};
 use super::encryption::{WITH_KEY, workspace};
 use super::login::{Laptop, address};
 use super::process::{Daemon, shoald};
@@ -126,6 +126,43 @@ fn a_running_peer_copies_new_content_and_removes_deleted_content() {
     // The next start repairs files that a power cut has torn.
     stop(Daemon::start(dir, "truncate -s -3 hdd/rescue/*.blocks", &flags));
     assert!(export(dir, &["hdd"], 0).contains("Exported 40 files"));
+}
+
+#[test]
+fn a_scrub_repairs_the_copy() {
+    let dir = peer_with_objects(ON_HDD);
+    let dir = dir.path();
+    let shard = copies_of(dir, "97\n98\n99\n").pop().unwrap();
+    let modified = shard.metadata().unwrap().modified().unwrap();
+    // A bad sector changes neither the length of a file nor its time.
+    flip(&shard, 200);
+    File::options().write(true).open(&shard).unwrap().set_modified(modified).unwrap();
+    assert!(export(dir, &["hdd"], 1).contains(r#"not restored: "box/small""#));
+
+    let daemon = Daemon::start(dir, "true", ON_HDD);
+    daemon.retry("POST /api/v1/repair/scrub", "");
+    daemon.wait_for("repairing a damaged file of the rescue copy");
+    stop(daemon);
+    assert_exports_objects(dir, &["hdd"]);
+}
+
+#[test]
+fn an_export_states_its_last_change_and_what_it_left_out() {
+    let dir = workspace();
+    let dir = dir.path();
+    let daemon = Daemon::start(dir, "true", ON_HDD);
+    daemon.retry("PUT /api/v1/objects/box/file", "first");
+    daemon.retry("PATCH /api/v1/buckets/box", r#"{"keep_versions": 5}"#);
+    let saved = json(&daemon.retry("PUT /api/v1/objects/box/file", "second"))["modified"].take();
+    let seconds = || std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let second = seconds();
+    daemon.wait_until("a later time for the snapshot", || seconds() > second);
+    stop(daemon);
+    let time = format!("after {} UTC", saved.as_str().unwrap()[..19].replace('T', " "));
+    assert!(export(dir, &["hdd"], 0).contains(&time));
+    for source in ["hdd", "data"] {
+        assert!(export(dir, &[source], 0).contains("Left out 1 older versions"));
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::HeaderMap;
 use futures::future::join_all;
 use node_peer::cluster::all_members;
@@ -14,9 +14,10 @@ use protocol_base::limits::{GRACE_MS_MAX, REPLICAS_MAX};
 use protocol_base::topology::ReplicaCount;
 use protocol_metadata::metadata::{ControlOp, FeatureLevel, Member, Op, Refusal, Source, query};
 
-use super::{propose, proposed, request_id};
+use super::{gc, propose, proposed, request_id};
 use crate::common::Api;
 use crate::common::auth::Caller;
+use crate::common::params::Params;
 use crate::common::problem::Failure;
 
 type Settings = Result<Json<api::ClusterSettings>, Failure>;
@@ -82,16 +83,25 @@ pub(super) async fn upgrade(
 
 /// Pauses or resumes garbage collection on every peer.
 ///
-/// Requires an administrator.
+/// Resuming fails with 409 while a disk names files that the cluster lacks, unless
+/// `give_up_newer_names` gives those up for good. Requires an administrator.
 #[utoipa::path(put, path = "/api/v1/cluster/gc", request_body = api::SetGc,
+    params(("give_up_newer_names" = Option<bool>, Query)),
     responses((status = 200, body = api::ClusterSettings)))]
 pub(super) async fn set_gc(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
+    Query(query): Query<Vec<(String, String)>>,
     Json(api::SetGc { paused }): Json<api::SetGc>,
 ) -> Settings {
     caller.must_be_admin()?;
+    match (paused, Params::new(query).flag("give_up_newer_names")?.unwrap_or(false)) {
+        (true, true) => return Err(Failure::invalid("give_up_newer_names applies when resuming")),
+        (true, false) => {}
+        (false, true) => gc::give_up_newer_names(&api).await?,
+        (false, false) => gc::check_resume(&api).await?,
+    }
     proposed(&api, &caller, &headers, Op::Control(ControlOp::PauseGc { paused })).await?;
     describe(&api, Freshness::Latest).await
 }

@@ -228,6 +228,12 @@ impl<E: Env> Node<E> {
         self.scrub.begin_pass().await
     }
 
+    /// Returns a count that grows whenever a scrub pass ends.
+    #[doc(hidden)]
+    pub fn scrub_passes(&self) -> u64 {
+        self.scrub.metrics().passes.get()
+    }
+
     /// Checks up to `limit` versions and pins after the cursor for missing blocks and fragments.
     ///
     /// # Errors

@@ -69,6 +69,9 @@ pub struct StartOptions {
     /// Whether the peer is a witness. Its settings must then have no capacity and no index.
     #[doc(hidden)]
     pub witness: bool,
+    /// The number of volumes with a rescue copy. The store starts with a hold for each.
+    #[doc(hidden)]
+    pub rescue_copies: usize,
 }
 
 impl Default for StartOptions {
@@ -79,6 +82,7 @@ impl Default for StartOptions {
             memory: MemoryBudget::default(),
             timeouts: TimeoutPreset::Lan,
             witness: false,
+            rescue_copies: 0,
         }
     }
 }

@@ -49,6 +49,7 @@ pub async fn start<E: Env>(
     let record = cluster::load_or_create_record(&env, &settings.entry).await?;
     let cluster = record.cluster;
     let store = store::start(env.clone(), settings.store_settings()).await?;
+    (0..options.rescue_copies).for_each(|volume| store.hold_for(volume, true));
     let rpc = Rpc::new(env.clone(), RpcMetrics::default());
     let mut meta_settings = settings.meta_settings(cluster);
     meta_settings.observer = settings.meta.observer.clone();

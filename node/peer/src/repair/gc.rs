@@ -241,6 +241,7 @@ async fn release<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Re
         if context.store.owned_after(owner, None, 1).await?.is_empty() {
             continue;
         }
+        context.store.until_unheld().await;
         let (blocks, bytes) = context.store.release(owner).await?;
         if blocks > 0 {
             debug!(%owner, blocks, bytes, "unreferenced blocks freed");

@@ -54,6 +54,9 @@ impl RecoveryGate {
 
 /// Returns whether this peer may delete replicas once other peers hold its references to them.
 pub(super) async fn may_hand_over<E: Env>(context: &RepairContext<E>) -> Result<bool, Fault> {
+    if context.store.is_held() {
+        return Ok(false);
+    }
     Ok(context.recovery.has_walked.load(Ordering::Acquire)
         || context.meta.read(Freshness::Local, query::recovery).await?.is_none())
 }

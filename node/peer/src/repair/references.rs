@@ -113,6 +113,9 @@ async fn attempt<E: Env>(
     if is_paused || context.meta.read(Freshness::Latest, |state| query::gc_paused(state)).await? {
         return wait("garbage collection is paused");
     }
+    if context.store.is_held() {
+        return wait("a disk may have newer names than the cluster");
+    }
     if has_lost_node {
         return wait(LOST_NODE);
     }

@@ -71,6 +71,12 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
         sum(|it| it.renamed),
         sum(|it| it.failed),
     ))?;
+    if names.left_out > 0 {
+        print_line(&format!(
+            "Left out {} older versions and files in the trash. They need `shoald recover`.",
+            names.left_out
+        ))?;
+    }
     ensure!(
         sum(|it| it.failed) == 0,
         "some files were not restored. If blocks are missing, add the other disks of this peer or of its cluster"

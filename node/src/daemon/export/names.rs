@@ -14,6 +14,7 @@ use protocol_base::index::key_after;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, WallTime};
 use protocol_metadata::backup::Rows;
+use protocol_metadata::metadata::lineage::NameRow;
 use protocol_metadata::metadata::rescue::NAME_TABLES;
 use protocol_metadata::metadata::s3::{self, Attributes};
 use protocol_metadata::metadata::{
@@ -56,6 +57,32 @@ pub(super) struct Names {
     pub(super) origin: String,
     /// False if a place that may have newer names was unreadable.
     pub(super) are_newest: bool,
+    /// The number of versions with content that are not current.
+    pub(super) left_out: u64,
+}
+
+/// What the rows of the names add up to.
+#[derive(Default)]
+struct Tally {
+    objects: u64,
+    versions: u64,
+    last_change: Option<WallTime>,
+}
+
+impl Tally {
+    /// A row that cannot be decoded is skipped, because the export may not need it.
+    fn add(&mut self, page: &Rows) {
+        for row in page.iter().filter_map(|(key, value)| NameRow::decode(key, value).ok()?) {
+            match row {
+                NameRow::Current => self.objects += 1,
+                NameRow::Version(version) => {
+                    self.versions += u64::from(!version.is_delete_marker());
+                    self.last_change = self.last_change.max(Some(version.modified));
+                }
+                NameRow::Pin(pin) => self.last_change = self.last_change.max(Some(pin.created)),
+            }
+        }
+    }
 }
 
 impl Names {
@@ -72,13 +99,16 @@ impl Names {
         };
         for (position, candidate) in &candidates {
             let rows = OfflineDatabase::temporary(dir, &[Map::Metadata])?;
+            let tally = &mut Tally::default();
             let (path, loaded) = match candidate {
-                Candidate::Database(source) => (&source.path, copy_database(source, &rows)),
-                Candidate::Backup(path) => (path, copy_backup(path, sources, keys, &rows)),
+                Candidate::Database(source) => (&source.path, copy_database(source, &rows, tally)),
+                Candidate::Backup(path) => (path, copy_backup(path, sources, keys, &rows, tally)),
             };
             match loaded.with_context(|| format!("cannot read the names in {}", path.display())) {
                 Ok(origin) => {
-                    return Ok(Self { rows, origin, are_newest: *position == candidates[0].0 });
+                    let are_newest = *position == candidates[0].0;
+                    let left_out = tally.versions.saturating_sub(tally.objects);
+                    return Ok(Self { rows, origin, are_newest, left_out });
                 }
                 Err(error) if candidates.len() == 1 => return Err(error),
                 Err(error) => warn!("{error:#}"),
@@ -127,15 +157,25 @@ fn read_database<T>(
     recovery::read_latest(&database, read)?
 }
 
-fn copy_database(source: &SourceDir, rows: &OfflineDatabase) -> anyhow::Result<String> {
+fn copy_database(
+    source: &SourceDir,
+    rows: &OfflineDatabase,
+    tally: &mut Tally,
+) -> anyhow::Result<String> {
     read_database(source, |state, _| {
-        for table in NAME_TABLES {
+        let mut copy = |table: u8| -> anyhow::Result<()> {
             let mut from = Some(Bytes::from(vec![table]));
             while let Some(start) = from {
                 let page = state.scan(&start, Some(&[table + 1]), LIST_ROWS_MAX)?;
                 from = page.last().map(|(key, _)| key_after(key));
+                tally.add(&page);
                 store(rows, &page)?;
             }
+            Ok(())
+        };
+        NAME_TABLES.into_iter().try_for_each(&mut copy)?;
+        if let Err(error) = copy(NameRow::VERSION_TABLE) {
+            warn!("cannot count the older versions: {error:#}");
         }
         Ok(format!("The names are from the metadata in {}.", source.path.display()))
     })
@@ -146,11 +186,13 @@ fn copy_backup(
     sources: &[SourceDir],
     keys: &[KeyFile],
     rows: &OfflineDatabase,
+    tally: &mut Tally,
 ) -> anyhow::Result<String> {
-    let read = |secret, data_key| {
+    let mut read = |secret, data_key| {
         let keys = BackupKeys { secret, data_key, is_required: false };
         let consume = async |page: Rows| {
             recovery::check_rows(&page, true)?;
+            tally.add(&page);
             Ok(store(rows, &page)?)
         };
         block_on(backup_file::read(&File::open(path)?, &keys, consume))
@@ -168,10 +210,11 @@ fn copy_backup(
         sources.iter().filter_map(|source| source.cluster).all(|it| it == header.cluster),
         "they belong to another cluster than the disks"
     );
+    // A peer that is out of date writes old names into a new snapshot, so the header's time would mislead.
     Ok(format!(
         "The names are from {}. Changes after {} are not included.",
         path.display(),
-        time_text(header.created)
+        time_text(tally.last_change.unwrap_or(header.created))
     ))
 }
 

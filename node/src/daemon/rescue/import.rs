@@ -1,4 +1,4 @@
-//! Restores small blocks from the rescue copies into a block index that is new or has lost rows.
+//! Restores small blocks from the rescue copies into a block index that is new, outdated or has lost rows.
 //!
 //! This must finish before the copies are updated, because a block without a row counts as deleted.
 //! Like all blocks of a rebuilt index, the restored ones have the placeholder owner.
@@ -9,23 +9,26 @@ use std::path::Path;
 use anyhow::Context;
 use bytes::Bytes;
 use node_drivers::disk::RealDisk;
+use node_parsers::disk_list::Record;
 use node_parsers::records::RecordScan;
-use node_runtime::env::{Batch, Disk, Durability, Map};
+use node_runtime::env::{Batch, Database, Disk, Durability, Map, MapReader};
+use node_services::meta::recovery;
 use protocol_base::OwnerId;
 use protocol_base::index::{self, BlockLocation, COMPLETE_KEY, TOTALS_KEY, Totals};
 use protocol_base::record::StoredHeader;
 use tracing::{error, info};
 
-use super::{BLOCKS_EXTENSION, RESCUE, files_in};
+use super::{BLOCKS_EXTENSION, RESCUE, files_in, names};
 use crate::daemon::{blocks_dir, now, timestamp};
 
 /// The start of the name of a file that was set aside. Imports and exports still read it.
 const DAMAGED_PREFIX: &str = "damaged-";
 
-/// Call this before the store starts. It does nothing if the index is complete, and can be repeated.
+/// Call this before the store starts. It can be repeated, and does nothing if the index is complete and the
+/// metadata is as recent as the copies.
 pub(crate) async fn run(disk: &RealDisk, data_dir: &Path) -> anyhow::Result<()> {
     let records = blocks_dir::read_records(data_dir)?;
-    if records.is_empty() || is_complete(disk).await? {
+    if records.is_empty() || (is_complete(disk).await? && !is_outdated(disk, &records).await) {
         return Ok(());
     }
     let mut blocks = 0;
@@ -41,6 +44,11 @@ pub(crate) async fn run(disk: &RealDisk, data_dir: &Path) -> anyhow::Result<()> 
         }
     }
     if blocks > 0 {
+        // After a recovery, the next start cannot tell that the index is outdated.
+        let mut batch = Batch::default();
+        let totals = disk.get(Map::Segments, TOTALS_KEY.into()).await?;
+        batch.put(Map::Segments, TOTALS_KEY, totals.unwrap_or_default());
+        disk.write(batch, Durability::Synced).await?;
         info!(blocks, "small blocks restored from the rescue copy");
     }
     Ok(())
@@ -52,7 +60,16 @@ async fn is_complete(disk: &RealDisk) -> anyhow::Result<bool> {
         && disk.scan(Map::References, from, until, 1).await?.is_empty())
 }
 
-/// Returns the number of blocks that the index lacked. The store syncs them when it starts.
+/// Returns whether a copy is ahead of this peer's log, so that the data directory may have been rolled back.
+async fn is_outdated(disk: &RealDisk, records: &[Record]) -> bool {
+    let read = |reader: &dyn MapReader| Ok(recovery::read_latest(reader, |_, last| last + 1).ok());
+    let position = disk.query(Database::Metadata, read).await.ok().flatten().unwrap_or(0);
+    let present = records.iter().zip(disk.volumes()).filter(|(_, it)| it.missing.is_none());
+    let listed = present.filter_map(|(record, _)| names::list(&record.path.join(RESCUE)).ok());
+    listed.flatten().any(|(other, _)| other > position)
+}
+
+/// Returns the number of blocks that the index lacked.
 async fn import_file(disk: &RealDisk, path: &Path) -> anyhow::Result<u64> {
     let file = File::open(path)?;
     let (length, cipher) = (file.metadata()?.len(), disk.cipher().cloned());

@@ -4,6 +4,8 @@
 //! `rescue/` in each blocks directory, so that `export` and `adoption` work after the data directory
 //! is lost. `docs/internals/protocol.md` specifies the files.
 
+mod comparison;
+pub(super) mod guard;
 pub(super) mod import;
 pub(super) mod manifest;
 pub(super) mod names;

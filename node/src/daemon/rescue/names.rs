@@ -49,20 +49,11 @@ impl StagedNames {
         Ok(Self(staged))
     }
 
-    /// Replaces the earlier snapshots. While garbage collection is paused, the oldest stays: after a
-    /// recovery, it may name files that the recovered metadata lacks.
-    pub(super) fn publish(
-        self,
-        rescue_dir: &Path,
-        position: u64,
-        is_gc_paused: bool,
-    ) -> anyhow::Result<()> {
+    /// Replaces the earlier snapshots.
+    pub(super) fn publish(self, rescue_dir: &Path, position: u64) -> anyhow::Result<()> {
         let name = format!("names-{position:020}.{EXTENSION}");
         self.0.rename(&name)?;
-        let mut others = list(rescue_dir)?;
-        others.retain(|(other, _)| *other != position);
-        let kept = others.first().map(|(oldest, _)| *oldest).filter(|_| is_gc_paused);
-        for (_, path) in others.into_iter().filter(|(other, _)| Some(*other) != kept) {
+        for (_, path) in list(rescue_dir)?.into_iter().filter(|(other, _)| *other != position) {
             fs::remove_file(path)?;
         }
         let mut duplicate = StagedFile::create(&rescue_dir.join("names.new"), Headroom::Growing)?;

@@ -24,6 +24,7 @@ use protocol_base::placement::Partition;
 use protocol_base::record::StoredHeader;
 use protocol_base::{Cid, OwnerId};
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, StagedFile};
 use crate::daemon::file_system::{self, is_missing};
@@ -65,14 +66,22 @@ struct Stamp {
 }
 
 /// Updates the copies of the `changed` partitions, which are sorted. Returns whether garbage remains.
-pub(super) fn update(disk: &RealDisk, dir: &Path, changed: &[Partition]) -> anyhow::Result<bool> {
+/// If it `verifies`, it reads every record of their shards, and replaces the corrupt ones.
+/// `on_damage` gets a name for each damaged file.
+pub(super) fn update(
+    disk: &RealDisk,
+    dir: &Path,
+    changed: &[Partition],
+    verifies: bool,
+    on_damage: &dyn Fn(&str),
+) -> anyhow::Result<bool> {
     let shard_of = |partition: &Partition| partition.index() / SHARD_PARTITIONS;
     let mut outcome = Ok(false);
     // A failed shard does not stop the others, whose deletions may free the space that it needs.
     for changed in changed.chunk_by(|a, b| shard_of(a) == shard_of(b)) {
-        let shard = Shard { disk, dir, number: shard_of(&changed[0]) };
+        let shard = Shard { disk, dir, number: shard_of(&changed[0]), on_damage };
         let updated = shard
-            .update(changed)
+            .update(changed, verifies)
             .with_context(|| format!("cannot update {}", shard.path().display()));
         outcome = outcome.and_then(|has_garbage| Ok(updated? || has_garbage));
     }
@@ -83,6 +92,7 @@ struct Shard<'a> {
     disk: &'a RealDisk,
     dir: &'a Path,
     number: usize,
+    on_damage: &'a dyn Fn(&str),
 }
 
 impl Shard<'_> {
@@ -112,12 +122,15 @@ impl Shard<'_> {
         self.number * SHARD_PARTITIONS..(self.number + 1) * SHARD_PARTITIONS
     }
 
-    fn update(&self, changed: &[Partition]) -> anyhow::Result<bool> {
+    fn update(&self, changed: &[Partition], verifies: bool) -> anyhow::Result<bool> {
         let (stamp, now_ms) = (self.stamp()?, now().as_unix_millis());
         let saved = fs::read(self.listing_path()).unwrap_or_default();
-        let cached = super::decode::<Listing>(&saved).ok().filter(|listing| {
+        let decoded = super::decode::<Listing>(&saved).ok();
+        let listed_length = decoded.as_ref().map(|listing| listing.stamp.length);
+        let cached = decoded.filter(|listing| {
             listing.stamp == stamp && now_ms.abs_diff(listing.verified_ms) < VERIFY_INTERVAL_MS
         });
+        let cached = cached.filter(|_| !verifies);
         let is_cached = cached.is_some();
         let mut listing = cached.unwrap_or(Listing { verified_ms: now_ms, ..Listing::default() });
         let mut missing = Vec::new();
@@ -127,10 +140,17 @@ impl Shard<'_> {
                 missing.extend(self.compare(&mut listing, first..first + run.len())?);
             }
         } else {
-            self.for_each_intact(|header, _| {
+            let is_whole = self.for_each_intact(|header, _| {
                 listing.records.insert(key_of(&header.record.cid), header.record_bytes());
                 Ok(())
             })?;
+            if !is_whole {
+                warn!(path = %self.path().display(), "repairing a damaged file of the rescue copy");
+                // A power cut during an append leaves another length, and is not the disk's fault.
+                if listed_length == Some(stamp.length) {
+                    (self.on_damage)(&format!("{} {:?}", self.name(), stamp.modified));
+                }
+            }
             missing = self.compare(&mut listing, self.partitions())?;
         }
 

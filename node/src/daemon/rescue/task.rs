@@ -1,7 +1,7 @@
 //! Updates the rescue copy on each blocks disk: periodically, and when the peer stops.
 //!
 //! Each disk has its own task, so a hung disk delays no other. A *pass* touches its disk only if something
-//! has changed, and leaves no file open.
+//! has changed or a scrub has ended, and leaves no file open. It needs the permission of the disk's `guard`.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,16 +19,18 @@ use node_peer::Node;
 use node_peer::cluster::seal_peer_key;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use node_services::store::ReadFailure;
 use protocol_api::DiskState;
 use protocol_base::WallTime;
 use protocol_base::placement::Partition;
 use protocol_metadata::metadata::{FeatureLevel, Source, query};
 use tokio::runtime::Handle;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error, warn};
 
+use super::guard::{Access, Guard};
 use super::manifest::Manifest;
 use super::names::StagedNames;
 use super::{BLOCKS_EXTENSION, RESCUE, files_in, small_blocks};
@@ -50,6 +52,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(20 * 60);
 /// How long a stopping follower waits to learn of the last commits.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long a start or a stop waits for the comparison of the copies with the cluster's history.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long a stop waits for the last pass. With the rest of the shutdown, this stays within the 90 s
 /// that systemd allows.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(45);
@@ -58,6 +63,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(45);
 pub(crate) struct RescueCopies {
     node: Node<RealEnv>,
     disks: Vec<Arc<Mutex<RescueCopy>>>,
+    accesses: Vec<watch::Receiver<Access>>,
     tasks: JoinSet<()>,
 }
 
@@ -70,8 +76,20 @@ impl RescueCopies {
         let data_dir = &config.settings.data_dir;
         // The records are in the order of the volumes.
         let records = blocks_dir::read_records(data_dir)?;
-        let mut copies = Self { node: node.clone(), disks: Vec::new(), tasks: JoinSet::new() };
+        let (disks, accesses, tasks) = Default::default();
+        let mut copies = Self { node: node.clone(), disks, accesses, tasks };
         for (volume, record) in records.iter().enumerate() {
+            let (sender, access) = watch::channel(Access::Comparing);
+            let guard = Guard {
+                node: node.clone(),
+                peer_name: config.settings.name.clone(),
+                data_dir: data_dir.clone(),
+                records: records.clone(),
+                volume,
+                access: sender,
+            };
+            copies.tasks.spawn(guard.run());
+            copies.accesses.push(access.clone());
             let copy = Arc::new(Mutex::new(RescueCopy {
                 node: node.clone(),
                 key: key.clone(),
@@ -79,6 +97,8 @@ impl RescueCopies {
                 all_disks: disk_list::format(&records),
                 volume,
                 record: record.clone(),
+                access,
+                verified_scrubs: node.scrub_passes(),
                 store_version: None,
                 names_position: None,
                 purge_at: None,
@@ -90,8 +110,19 @@ impl RescueCopies {
         Ok(copies)
     }
 
+    /// Waits briefly until it is known which copies are held.
+    pub(crate) async fn until_compared(&mut self) {
+        let accesses = self.accesses.iter_mut();
+        let waits =
+            accesses.map(|it| async { _ = it.wait_for(|it| *it != Access::Comparing).await });
+        timeout(COMPARE_TIMEOUT, join_all(waits)).await.ok();
+    }
+
     /// Runs a last pass, unless the peer has failed. Call it after the last request and before the node stops.
     pub(crate) async fn stop(mut self, is_healthy: bool) {
+        if is_healthy {
+            self.until_compared().await;
+        }
         self.tasks.abort_all();
         if self.disks.is_empty() || !is_healthy {
             return;
@@ -108,13 +139,15 @@ impl RescueCopies {
 
 async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
     let node = copy.lock().await.node.clone();
-    loop {
+    let mut access = copy.lock().await.access.clone();
+    while access.wait_for(|access| *access == Access::Granted).await.is_ok() {
         let (started, mut most_blocks) = (Instant::now(), node.usage().blocks);
+        let scrubs = node.scrub_passes();
         // Renewals alone must not keep the disk awake.
         let is_current = run_pass(&copy, node.meta().idle_from()).await;
         let pause = if is_current { interval } else { interval.min(SHORT_INTERVAL) };
         let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
-        while Instant::now() < due {
+        while Instant::now() < due && node.scrub_passes() == scrubs {
             tokio::time::sleep_until(due.min(Instant::now() + SHORT_INTERVAL)).await;
             // On a full disk, uploads are waiting for the space of the deleted blocks.
             let blocks = node.usage().blocks;
@@ -130,7 +163,8 @@ async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
 async fn run_pass(copy: &Arc<Mutex<RescueCopy>>, idle_from: u64) -> bool {
     let mut copy = Arc::clone(copy).lock_owned().await;
     let state = copy.disk_state().await;
-    if state.is_absent() || state == DiskState::ReadOnly {
+    let is_granted = *copy.access.borrow() == Access::Granted;
+    if !is_granted || state.is_absent() || state == DiskState::ReadOnly {
         return false;
     }
     let pass = move || {
@@ -163,6 +197,9 @@ struct RescueCopy {
     all_disks: String,
     volume: usize,
     record: Record,
+    access: watch::Receiver<Access>,
+    /// The number of scrub passes after which the copy was last verified.
+    verified_scrubs: u64,
     /// The store's change version that the small blocks reflect. `None` compares all of them.
     store_version: Option<u64>,
     /// The log position that the names reflect.
@@ -182,17 +219,21 @@ impl RescueCopy {
         let (runtime, node) = (Handle::current(), self.node.clone());
         let position = runtime.block_on(snapshots::last_change(&node));
         let raft_id = node.meta().raft_id().0;
-        let read = move |state: &dyn Source| {
-            Ok((query::level(state)?, query::member(state, raft_id)?, query::gc_paused(state)?))
-        };
-        let (level, member, is_gc_paused) =
-            runtime.block_on(node.meta().read(Freshness::Local, read))?;
+        let read =
+            move |state: &dyn Source| Ok((query::level(state)?, query::member(state, raft_id)?));
+        let (level, member) = runtime.block_on(node.meta().read(Freshness::Local, read))?;
         // A peer that has not applied its own join would replace the names with older ones.
         if level < FeatureLevel::RESILIENCE || member.is_none() {
             return Ok(false);
         }
         if self.purge_at.take_if(|at| *at <= now()).is_some() {
             self.store_version = None;
+        }
+        let scrubs = node.scrub_passes();
+        let verifies = scrubs != self.verified_scrubs;
+        if verifies {
+            // Writing the names and the manifest again costs about as much as verifying them.
+            (self.store_version, self.names_position) = (None, None);
         }
         let has_new_names = self.names_position < Some(position.min(idle_from));
         if !has_new_names && self.changes().1.is_empty() {
@@ -207,16 +248,19 @@ impl RescueCopy {
             StagedNames::write(&node, &dir)
         });
         let (version, changed) = self.changes();
-        let blocks = small_blocks::update(node.env().disk(), &dir, &changed);
+        let (store, volume) = (&node.objects().store, Some(self.volume));
+        let on_damage =
+            |file: &str| store.count_disk_error(volume, file.as_bytes(), ReadFailure::Corrupt);
+        let blocks = small_blocks::update(node.env().disk(), &dir, &changed, verifies, &on_damage);
         self.note_copied_bytes(&dir)?;
         if let Ok(has_garbage) = blocks {
-            self.store_version = Some(version);
+            (self.store_version, self.verified_scrubs) = (Some(version), scrubs);
             let purge_at = now().after_millis(small_blocks::VERIFY_INTERVAL_MS);
             self.purge_at = self.purge_at.or(has_garbage.then_some(purge_at));
         }
         // Even if blocks are missing, current names let an export report the files that it lacks.
         if let Some(names) = names {
-            let published = names.and_then(|names| names.publish(&dir, position, is_gc_paused));
+            let published = names.and_then(|names| names.publish(&dir, position));
             published.context("cannot save the names")?;
             self.names_position = Some(position);
         }

@@ -12,6 +12,7 @@ use super::local_api::LocalApi;
 use super::machine::Machine;
 use super::service::Service;
 use crate::daemon::blocks_dir::{self, SEGMENTS};
+use crate::daemon::rescue::guard;
 use crate::daemon::{format, print_line};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -46,7 +47,7 @@ pub(super) fn until_ready(
             }
             return Err(error);
         }
-        let Err(reason) = readiness else { return Ok(()) };
+        let Err(reason) = readiness else { return report_newer_names(&config.settings.data_dir) };
         // With automatic TLS, a joining peer serves nothing until it has the metadata, so only its
         // files show progress. A compaction or a restarted transfer makes them shrink.
         let bytes = file_bytes(&metadata);
@@ -69,6 +70,13 @@ pub(super) fn until_ready(
         }
         sleep(POLL_INTERVAL);
     }
+}
+
+/// Warns if an adopted disk has turned out to be ahead of the cluster.
+fn report_newer_names(data_dir: &Path) -> anyhow::Result<()> {
+    let records = blocks_dir::read_records(data_dir)?;
+    let mut notes = records.iter().filter_map(|record| guard::note(data_dir, &record.id));
+    notes.try_for_each(|note| print_line(&format!("WARNING: {note}")))
 }
 
 /// Returns the total size of the readable files in a directory.

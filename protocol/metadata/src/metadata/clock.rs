@@ -161,7 +161,7 @@ pub(super) fn clock_key() -> Vec<u8> {
     Key::of(letter::CLOCK).bytes(b"c").end()
 }
 
-fn checkpoints() -> Key {
+pub(super) fn checkpoints() -> Key {
     Key::of(letter::CLOCK).bytes(b"t")
 }
 

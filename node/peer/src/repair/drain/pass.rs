@@ -43,6 +43,10 @@ pub(super) async fn pass<E: Env>(
         let detail = "block references are still being restored after an index rebuild";
         return Err(Fault::new(Kind::Unavailable, detail));
     }
+    if context.store.is_held() {
+        let detail = "a disk may have newer names than the cluster; run `shoal doctor`";
+        return Err(Fault::new(Kind::Unavailable, detail));
+    }
     if !recovered::may_hand_over(context).await? {
         return Err(Fault::new(Kind::Unavailable, recovered::PENDING));
     }
