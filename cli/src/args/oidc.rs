@@ -75,6 +75,9 @@ pub(crate) struct OidcChanges {
     /// Add the scopes `groups` and `offline_access` if the provider offers them; it must allow them for this client
     #[arg(long)]
     pub(crate) discover_scopes: bool,
+    /// Make the provider ask for consent at each sign-in, which some need to issue a refresh token [default: turned on and off with the scope `offline_access`]
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) ask_consent: Option<bool>,
     /// Claim that names a new user [default for a new provider: preferred_username]
     #[arg(long, value_name = "CLAIM")]
     pub(crate) name_claim: Option<String>,

@@ -108,6 +108,7 @@ fn request_body(changes: &OidcChanges) -> Result<SetOidcProvider, Fault> {
         label: changes.label.clone(),
         scopes: changes.scopes.clone(),
         discover_scopes: changes.discover_scopes,
+        ask_consent: changes.ask_consent,
         name_claim: changes.name_claim.clone(),
         groups_claim: changes.groups_claim.clone(),
         mappings: sets_mappings.then(|| changes.map_group.clone()),
@@ -151,6 +152,7 @@ fn show(settings: OidcSettings, json: bool) -> Result<(), Failure> {
         ("lifetime", duration::format(Duration::from_millis(provider.lifetime_ms))),
         ("trusts", provider.ca_cert.map_or("the system's roots", |_| "its own CA").to_owned()),
     ];
+    fields.extend(provider.ask_consent.then(|| ("consent", "asked at each sign-in".to_owned())));
     for mapping in provider.mappings {
         fields.push(("mapping", format!("{}={}", mapping.provider_group, mapping.group)));
     }
@@ -158,6 +160,10 @@ fn show(settings: OidcSettings, json: bool) -> Result<(), Failure> {
     fields.extend(
         settings.last_refusal.map(|it| ("last refusal", format!("{} {}", it.time, it.detail))),
     );
+    for (user, links) in settings.warnings.iter().flat_map(|warning| &warning.accounts) {
+        let note = if links.is_empty() { "" } else { ", with live links " };
+        fields.push(("unconfirmed", format!("{user}{note}{}", links.join(", "))));
+    }
     output::fields(&fields)?;
     for warning in settings.warnings {
         output::warning(&output::plain(&format!("{}. {}", warning.message, warning.remedy)));

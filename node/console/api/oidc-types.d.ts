@@ -16,6 +16,7 @@ export interface OidcProvider {
   has_client_secret: boolean;
   label: string;
   scopes: string;
+  ask_consent: boolean;
   name_claim: string;
   groups_claim: string;
   mappings: GroupMapping[];

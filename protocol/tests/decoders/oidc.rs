@@ -1,7 +1,8 @@
 //! Checks of an OpenID Connect provider's responses. Node.js signed the tokens in `oidc.json`.
 
 use protocol_api::oidc::{
-    Discovery, FLOW_LIFETIME_MS, ProviderTokens, SignInFlow, TokenError, VerifiedClaims,
+    Discovery, FLOW_LIFETIME_MS, Prompt, ProviderTokens, SignInFlow, TokenError, VerifiedClaims,
+    may_need_consent,
 };
 use protocol_base::WallTime;
 use protocol_metadata::metadata::accounts::oidc::OidcProvider;
@@ -62,7 +63,8 @@ fn a_flow_resumes_only_with_its_own_cookie_and_in_time() {
     provider.secrets.client_secret = Some("a&b".to_owned());
     let discovery = Discovery::parse(&discovery_documents()[0], ISSUER).unwrap();
     let flow = SignInFlow::start(&provider, "seed", Some(7), NOW);
-    let url = flow.authorization_url(&discovery, "https://files.example/", "openid", false);
+    let url =
+        flow.authorization_url(&discovery, "https://files.example/", "openid", Prompt::default());
     assert!(url.starts_with("https://id.example/auth?tenant=1&response_type=code&"), "{url}");
     let state = url.split('&').find_map(|field| field.strip_prefix("state=")).unwrap();
 
@@ -75,6 +77,14 @@ fn a_flow_resumes_only_with_its_own_cookie_and_in_time() {
     assert!(SignInFlow::resume(&provider, &other_session, state, NOW).is_err());
     let late = NOW.after_millis(FLOW_LIFETIME_MS);
     assert!(SignInFlow::resume(&provider, flow.cookie(), state, late).is_err());
+}
+
+#[test]
+fn entra_is_never_asked_for_consent_by_default() {
+    for (issuer, may_need) in [(ISSUER, true), ("https://login.microsoftonline.com/1/v2.0", false)]
+    {
+        assert_eq!(may_need_consent(&OidcProvider::new(issuer, "shoal")), may_need);
+    }
 }
 
 #[test]

@@ -29,9 +29,13 @@ async fn a_rotating_token_survives_failures_and_only_a_refusal_disables() {
     office.renew_until("oidc/provider", "UserInfo").await;
     provider().refresh_error = Some((400, ""));
     office.renew_until("users/ann/oidc", "no reason").await;
+    // A peer whose clock is behind cannot see an outage, so it does not act on a refusal.
+    provider().error_date = Some("Fri, 01 Jan 2100 00:00:00 GMT");
+    provider().refresh_error = Some((400, r#"{"error":"invalid_grant"}"#));
+    office.renew_until("users/ann/oidc", "clock is behind").await;
     whoami().expect(200).await;
 
-    provider().refresh_error = Some((400, r#"{"error":"invalid_grant"}"#));
+    provider().error_date = None;
     office.renew_until("users/ann", r#""disabled_by":"provider""#).await;
     assert!(whoami().expect(401).await.body.contains("sign in again"));
     provider().user_info = json!({ "sub": "1", "groups": [], "name": "Ольга" });

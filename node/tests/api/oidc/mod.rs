@@ -1,6 +1,7 @@
 //! Single sign-on against a mock provider.
 
 mod credential_table;
+mod findings;
 mod following;
 mod provider;
 mod scopes;

@@ -32,10 +32,14 @@ pub(super) struct ProviderState {
     pub(super) refused_scope: &'static str,
     /// Whether a sign-in without `offline_access` also gets a refresh token.
     pub(super) renews_sessions: bool,
+    /// Words that the parameters of a sign-in must have for it to get a refresh token.
+    pub(super) token_needs: Vec<(&'static str, &'static str)>,
     /// The only valid refresh token. Each use rotates it.
     pub(super) refresh_token: u64,
     /// The status and the body with which to reject refresh tokens.
     pub(super) refresh_error: Option<(u16, &'static str)>,
+    /// The `Date` header of that rejection, instead of the current time.
+    pub(super) error_date: Option<&'static str>,
 }
 
 #[derive(Clone, Default)]
@@ -101,7 +105,8 @@ async fn respond(
             let form = parameters(&format!("{issuer}/?{body}"));
             if let Some(token) = form.get("refresh_token") {
                 if let Some((status, body)) = state.refresh_error {
-                    return Err((StatusCode::from_u16(status).unwrap(), body).into());
+                    let date = state.error_date.map(|date| [("date", date)]);
+                    return Err((StatusCode::from_u16(status).unwrap(), date, body).into());
                 }
                 assert_eq!(*token, state.refresh_token.to_string(), "a used token came back");
                 state.refresh_token += 1;
@@ -113,8 +118,12 @@ async fn respond(
             let challenge = URL_SAFE_NO_PAD.encode(&Sha256::digest(&form["code_verifier"])[..]);
             assert_eq!(challenge, request["code_challenge"]);
             assert_eq!(form["redirect_uri"], request["redirect_uri"]);
-            let token = (state.renews_sessions || request["scope"].contains("offline_access"))
-                .then(|| state.refresh_token.to_string());
+            let has = |name: &str, word: &str| {
+                request.get(name).is_some_and(|words| words.split(' ').any(|it| it == word))
+            };
+            let issues_token = (state.renews_sessions || has("scope", "offline_access"))
+                && state.token_needs.iter().all(|(name, word)| has(name, word));
+            let token = issues_token.then(|| state.refresh_token.to_string());
             json!({ "id_token": id_token, "access_token": "access", "refresh_token": token })
         }
         _ => return Err(StatusCode::UNAUTHORIZED.into()),

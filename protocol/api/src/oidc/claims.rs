@@ -164,8 +164,21 @@ impl<'a> VerifiedClaims<'a> {
         ClaimDetails { groups_claim, display_name, summary: summary_of(&summary) }
     }
 
+    /// Returns whether the provider sent the name claim, a display name or an email address.
+    #[must_use]
+    pub fn has_profile(&self) -> bool {
+        // The subject is in every response, so it proves nothing as a name claim.
+        let names = [self.provider.name_claim.as_str(), "email"];
+        names.into_iter().any(|name| name != "sub" && self.text(name).is_some())
+            || self.display_name().is_some()
+    }
+
+    fn text(&self, name: &str) -> Option<&str> {
+        self.claim(name)?.as_str().filter(|text| !text.trim().is_empty())
+    }
+
     fn display_name(&self) -> Option<String> {
-        let text = |name: &str| self.claim(name)?.as_str().filter(|text| !text.trim().is_empty());
+        let text = |name: &str| self.text(name);
         let parts = ["given_name", "family_name"].into_iter().filter_map(text);
         let joined = Some(parts.collect::<Vec<_>>().join(" ")).filter(|it| !it.is_empty());
         // A name that a user name cannot spell is better than none.

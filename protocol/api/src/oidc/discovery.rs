@@ -10,6 +10,16 @@ pub const GROUPS_SCOPE: &str = "groups";
 /// The scope for a refresh token that outlives the person's session at the provider.
 pub const OFFLINE_SCOPE: &str = "offline_access";
 
+/// Domains of Microsoft Entra's issuers.
+const ENTRA_DOMAINS: [&str; 3] = ["login.microsoftonline.", "sts.windows.net", ".ciamlogin.com"];
+
+/// Returns whether `prompt=consent` may help to get a refresh token. Entra never needs it, and
+/// then refuses everyone who lacks the right to consent.
+#[must_use]
+pub fn may_need_consent(provider: &OidcProvider) -> bool {
+    !ENTRA_DOMAINS.iter().any(|domain| provider.issuer.contains(domain))
+}
+
 /// The endpoints of a provider.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Discovery {
@@ -60,8 +70,7 @@ impl Discovery {
     /// A sign-in that could succeed therefore requests only the configured scopes.
     #[must_use]
     pub fn offers_extra(&self, provider: &OidcProvider, scope: &str) -> bool {
-        self.scopes_supported.iter().flatten().any(|it| it == scope)
-            && !provider.scopes.split(' ').any(|it| it == scope)
+        self.scopes_supported.iter().flatten().any(|it| it == scope) && !provider.has_scope(scope)
     }
 
     /// Returns the configured scopes, followed by those of `wanted` that the provider advertises.

@@ -27,6 +27,15 @@ pub fn redirect_uri(cluster_url: &str) -> String {
     format!("{cluster_url}/")
 }
 
+/// The pages that the provider must show, even if it could skip them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Prompt {
+    /// Ignores the provider's own session, which on a shared computer may be another person's.
+    pub login: bool,
+    /// Asks for consent, without which some providers issue no refresh token.
+    pub consent: bool,
+}
+
 /// A sign-in that has started.
 #[derive(Debug)]
 pub struct SignInFlow<'a> {
@@ -88,15 +97,14 @@ impl<'a> SignInFlow<'a> {
         self.derive("nonce")
     }
 
-    /// Returns the provider's page for this sign-in. With `reauthenticate`, the provider ignores its
-    /// own session, which on a shared computer may be another person's.
+    /// Returns the provider's page for this sign-in.
     #[must_use]
     pub fn authorization_url(
         &self,
         discovery: &Discovery,
         redirect_uri: &str,
         scopes: &str,
-        reauthenticate: bool,
+        prompt: Prompt,
     ) -> String {
         let challenge = digest::digest(&digest::SHA256, self.derive("verifier").as_bytes());
         let query = encode_form(&[
@@ -108,8 +116,15 @@ impl<'a> SignInFlow<'a> {
             ("nonce", self.nonce().as_str()),
             ("code_challenge", URL_SAFE_NO_PAD.encode(challenge).as_str()),
             ("code_challenge_method", "S256"),
+            // Google's form of the scope `offline_access`. Others must ignore it (RFC 6749, 3.1).
+            ("access_type", "offline"),
         ]);
-        let prompt = if reauthenticate { "&prompt=login" } else { "" };
+        let prompt = match (prompt.login, prompt.consent) {
+            (true, true) => "&prompt=login%20consent",
+            (true, false) => "&prompt=login",
+            (false, true) => "&prompt=consent",
+            (false, false) => "",
+        };
         let endpoint = &discovery.authorization_endpoint;
         let separator = if endpoint.contains('?') { '&' } else { '?' };
         format!("{endpoint}{separator}{query}{prompt}")

@@ -13,8 +13,8 @@ mod types;
 use protocol_base::{Fault, Kind};
 
 pub use claims::VerifiedClaims;
-pub use discovery::{Discovery, GROUPS_SCOPE, OFFLINE_SCOPE};
-pub use flow::{FLOW_LIFETIME_MS, SignInFlow, redirect_uri};
+pub use discovery::{Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, may_need_consent};
+pub use flow::{FLOW_LIFETIME_MS, Prompt, SignInFlow, redirect_uri};
 pub use token::{ProviderTokens, TokenError, TokenRequest};
 pub use types::{
     FinishOidc, OidcGroupMapping, OidcIdentity, OidcLink, OidcOffer, OidcProviderInfo,

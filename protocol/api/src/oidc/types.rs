@@ -74,6 +74,10 @@ pub struct SetOidcProvider {
     /// Whether to add `groups` and `offline_access` to the scopes, if the provider now advertises them.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub discover_scopes: bool,
+    /// Whether a sign-in sends `prompt=consent`. Needs feature level 6. If omitted, it is turned on
+    /// or off together with the scope `offline_access`, except for Microsoft Entra.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ask_consent: Option<bool>,
     /// The claim that names a new user. The default is `preferred_username`.
     pub name_claim: Option<String>,
     /// The claim that lists a person's groups; dots select a nested one. The default is `groups`.
@@ -109,6 +113,9 @@ pub struct OidcProviderInfo {
     pub label: String,
     /// The requested scopes, separated by spaces.
     pub scopes: String,
+    /// Whether a sign-in sends `prompt=consent`.
+    #[serde(default)]
+    pub ask_consent: bool,
     /// The claim that names a new user.
     pub name_claim: String,
     /// The claim that lists a person's groups.
@@ -154,6 +161,12 @@ pub struct OidcRefusal {
 /// A problem with single sign-on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OidcWarning {
+    /// The kind of problem, which stays the same while it lasts. Empty from an older peer.
+    #[serde(default)]
+    pub subject: String,
+    /// The users who may have left unnoticed, each with the ids of up to ten of their live links.
+    #[serde(default)]
+    pub accounts: BTreeMap<String, Vec<String>>,
     /// What is wrong, and for whom.
     pub message: String,
     /// What an administrator can do.

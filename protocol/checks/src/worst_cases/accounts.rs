@@ -141,7 +141,8 @@ fn single_sign_on(world: &mut World, session: u64) {
     let details = || ClaimDetails { display_name: label(), ..ClaimDetails::default() };
     let link = sign_in(world, 0, Some(session));
     world.measure(Actor::System, [oidc(OidcOp::SignIn(Box::new(link.clone())))]);
-    let verdict = Verdict::Confirmed { groups: link.groups.clone(), details: details() };
+    let verdict =
+        Verdict::Renewed { groups: link.groups.clone(), details: details(), has_profile: true };
     let admission = OidcAdmission { sign_in: link, details: details(), refresh_token: token() };
     let version = world.measure_and_run(Actor::System, oidc(OidcOp::Admit(Box::new(admission))));
     world.elapsed_ms += 1000;
@@ -157,7 +158,8 @@ fn single_sign_on(world: &mut World, session: u64) {
     let other = OidcSignIn { name: user(GRANTS_MAX + 1), ..sign_in(world, 10, None) };
     world.measure_and_run(Actor::System, oidc(OidcOp::SignIn(Box::new(other))));
     let relink = OidcOp::Relink { user: user(GRANTS_MAX + 1), from: Some(user(1)) };
-    world.measure(admin(), [relink, OidcOp::SetDefaultQuota(Some(1))].map(oidc));
+    let changes = [relink, OidcOp::SetDefaultQuota(Some(1)), OidcOp::SetAskConsent(true)];
+    world.measure(admin(), changes.map(oidc));
     world.measure(
         admin(),
         [world.token_op(user(1)), oidc(OidcOp::Unlink { user: user(1) }), oidc(OidcOp::Remove)],

@@ -1,4 +1,4 @@
-//! Tests of the single sign-on commands of feature level 5.
+//! Tests of the single sign-on commands of feature levels 5 and 6.
 
 use protocol_metadata::metadata::Outcome;
 use protocol_metadata::metadata::accounts::oidc::{
@@ -23,8 +23,12 @@ fn admit(cluster: &Cluster, mut sign_in: OidcSignIn) -> Op {
 
 /// Returns a cluster that requires the group `Staff`, in which `cy` has signed in.
 fn cluster() -> Cluster {
+    cluster_at(FeatureLevel::RESILIENCE)
+}
+
+fn cluster_at(level: FeatureLevel) -> Cluster {
     let mut cluster = super::cluster();
-    cluster.raise_level(FeatureLevel::RESILIENCE);
+    cluster.raise_level(level);
     let required_group = Some("Staff".to_owned());
     cluster.admin(configure(OidcProvider { required_group, ..stored(&cluster) }));
     cluster.admin(op(OidcOp::SetDefaultQuota(Some(500))));
@@ -52,6 +56,27 @@ fn finish_with(lease: u64, refresh_token: Option<RefreshToken>, verdict: Verdict
 fn confirmed(groups_claim: GroupsClaim) -> Verdict {
     let groups = if groups_claim == GroupsClaim::Present { staff().groups } else { [].into() };
     Verdict::Confirmed { groups, details: ClaimDetails { groups_claim, ..Default::default() } }
+}
+
+fn renewed(has_profile: bool) -> Verdict {
+    Verdict::Renewed { groups: staff().groups, details: ClaimDetails::default(), has_profile }
+}
+
+/// Renews `cy` at a time in minutes. Only a success brings the next token.
+fn renew(cluster: &mut Cluster, minute: u64, verdict: Verdict) {
+    let lease = start(cluster, minute * 60_000).unwrap();
+    let is_success = matches!(verdict, Verdict::Confirmed { .. } | Verdict::Renewed { .. });
+    let token = secret(lease).filter(|_| is_success);
+    cluster.apply(Actor::System, finish_with(lease, token, verdict)).unwrap();
+}
+
+/// Returns a cluster that renews every five minutes and requires no group.
+fn office(level: FeatureLevel) -> Cluster {
+    let mut cluster = cluster_at(level);
+    let provider =
+        OidcProvider { required_group: None, lifetime_ms: 86_400_000, ..stored(&cluster) };
+    cluster.admin(configure(provider));
+    cluster
 }
 
 fn state(cluster: &Cluster) -> AccountState {
@@ -92,10 +117,10 @@ fn the_account_follows_each_verdict_but_not_against_an_administrator() {
 
 #[test]
 fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
-    let renewed = |token| Some((token, confirmed(GroupsClaim::Present)));
+    let rotated = |token| Some((token, confirmed(GroupsClaim::Present)));
     let expiring = |at_ms| {
         let expires = Some(WallTime::from_unix_millis(at_ms));
-        renewed(Some(RefreshToken { expires, ..RefreshToken::new("next".to_owned()) }))
+        rotated(Some(RefreshToken { expires, ..RefreshToken::new("next".to_owned()) }))
     };
     let oversized = Some(RefreshToken::new("x".repeat(REFRESH_TOKEN_BYTES_MAX + 1)));
     let session_bound = secret(1).map(|token| RefreshToken { is_session_bound: true, ..token });
@@ -104,13 +129,13 @@ fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
     for (case, results, stays_active) in [
         ("expired", vec![expiring(120_000)], true),
         ("not yet expired", vec![expiring(120_001)], false),
-        ("sliding expiry", vec![expiring(1), renewed(None)], false),
-        ("oversized", vec![renewed(oversized)], true),
-        ("session-bound", vec![renewed(session_bound)], true),
-        ("crash", vec![renewed(secret(1)), None], true),
-        ("timeout", vec![renewed(secret(1)), timeout()], true),
-        ("no rotation", vec![renewed(secret(0)), None, timeout()], false),
-        ("recovered", vec![renewed(secret(1)), None, renewed(secret(2))], false),
+        ("sliding expiry", vec![expiring(1), rotated(None)], false),
+        ("oversized", vec![rotated(oversized)], true),
+        ("session-bound", vec![rotated(session_bound)], true),
+        ("crash", vec![rotated(secret(1)), None], true),
+        ("timeout", vec![rotated(secret(1)), timeout()], true),
+        ("no rotation", vec![rotated(secret(0)), None, timeout()], false),
+        ("recovered", vec![rotated(secret(1)), None, rotated(secret(2))], false),
     ] {
         let mut cluster = cluster();
         for (result, round) in results.into_iter().chain([Some((None, Verdict::Refused))]).zip(0..)
@@ -122,6 +147,93 @@ fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
         }
         assert_eq!(state(&cluster) == AccountState::Active, stays_active, "{case}");
     }
+}
+
+#[test]
+fn a_refusal_after_an_outage_disables_nobody_from_level_6() {
+    let (success, refused) = (|| confirmed(GroupsClaim::Present), || Verdict::Refused);
+    let down = || Verdict::Failed("down".to_owned());
+    let withheld = || confirmed(GroupsClaim::Withheld);
+    // Cluster time replaces a date in 1970, and never goes back.
+    let in_2027 = 30_000_000;
+    for (case, results, is_departure) in [
+        ("the next renewal", vec![(0, success()), (5, refused())], true),
+        ("a reboot", vec![(0, success()), (15, refused())], true),
+        ("a longer gap", vec![(0, success()), (16, refused())], false),
+        ("a night, before any renewal", vec![(600, refused())], false),
+        ("the provider is off", vec![(0, success()), (595, down()), (600, refused())], false),
+        ("the clock went back", vec![(in_2027 + 600, success()), (in_2027, refused())], false),
+        ("the token survived", vec![(600, success()), (605, refused())], true),
+        ("it works but confirms nothing", vec![(600, withheld()), (605, refused())], true),
+        ("a leaver stays disabled", vec![(0, success()), (5, refused()), (600, refused())], true),
+    ] {
+        for level in [FeatureLevel::RESILIENCE, FeatureLevel::EVIDENCE] {
+            let mut cluster = cluster_at(level);
+            cluster.admin(configure(OidcProvider { lifetime_ms: 86_400_000, ..stored(&cluster) }));
+            for (minute, verdict) in results.clone() {
+                renew(&mut cluster, minute, verdict);
+            }
+            let is_disabled = is_departure || level == FeatureLevel::RESILIENCE;
+            assert_eq!(state(&cluster) != AccountState::Active, is_disabled, "{case}, {level:?}");
+            let evidence = oidc::query::evidence(&cluster.state, &name("cy")).unwrap();
+            assert_eq!(evidence.is_some(), level == FeatureLevel::EVIDENCE);
+        }
+    }
+}
+
+#[test]
+fn a_token_from_level_5_survives_an_outage_after_the_upgrade() {
+    let mut cluster = office(FeatureLevel::RESILIENCE);
+    let lease = start(&mut cluster, 0).unwrap();
+    assert!(cluster.apply(Actor::System, finish(lease, renewed(true))).is_err());
+    assert!(cluster.apply(Actor::System, op(OidcOp::SetAskConsent(true))).is_err());
+    cluster.apply(Actor::System, finish(lease, confirmed(GroupsClaim::Present))).unwrap();
+    cluster.raise_level(FeatureLevel::EVIDENCE);
+    renew(&mut cluster, 600, Verdict::Refused);
+    assert_eq!(state(&cluster), AccountState::Active);
+}
+
+#[test]
+fn only_a_profile_that_disappears_is_a_departure() {
+    let mut cluster = office(FeatureLevel::EVIDENCE);
+    for (case, minute, has_profile, is_active, confirmed_minute) in [
+        ("never sent", 0, false, true, 0),
+        ("still not sent", 5, false, true, 5),
+        ("sent", 10, true, true, 10),
+        ("lost", 15, false, false, 10),
+        ("still lost after an outage", 600, false, false, 10),
+        ("back", 605, true, true, 605),
+        ("lost during an outage", 1200, false, true, 605),
+        ("the directory is still off", 1205, false, true, 605),
+        ("the directory is back", 1210, true, true, 1210),
+    ] {
+        renew(&mut cluster, minute, renewed(has_profile));
+        assert_eq!(state(&cluster) == AccountState::Active, is_active, "{case}");
+        let renewal = oidc::query::renewal(&cluster.state, &name("cy")).unwrap().unwrap();
+        assert_eq!(renewal.confirmed.as_unix_millis(), confirmed_minute * 60_000, "{case}");
+        assert_eq!(renewal.error.is_none(), minute == confirmed_minute, "{case}");
+    }
+}
+
+#[test]
+fn a_sign_in_or_another_name_claim_explains_a_missing_profile() {
+    let rename = |cluster: &mut Cluster, claim: &str| {
+        cluster.admin(configure(OidcProvider { name_claim: claim.to_owned(), ..stored(cluster) }));
+    };
+    let mut cluster = office(FeatureLevel::EVIDENCE);
+    renew(&mut cluster, 0, renewed(true));
+    rename(&mut cluster, "login");
+    renew(&mut cluster, 5, renewed(false));
+    assert_eq!(state(&cluster), AccountState::Active);
+
+    renew(&mut cluster, 10, renewed(true));
+    renew(&mut cluster, 15, renewed(false));
+    rename(&mut cluster, "nickname");
+    renew(&mut cluster, 20, renewed(false));
+    assert_eq!(state(&cluster), AccountState::Disabled(DisabledBy::Provider));
+    cluster.apply(Actor::System, admit(&cluster, staff())).unwrap();
+    renew(&mut cluster, 20, renewed(false));
+    assert_eq!(state(&cluster), AccountState::Active);
 }
 
 #[test]
@@ -173,4 +285,19 @@ fn encodings_are_unchanged() {
     let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 24..=27, ..]));
     lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
     assert_golden(&lines, include_str!("renewal_golden.txt"));
+}
+
+#[test]
+fn encodings_of_level_6_are_unchanged() {
+    let mut cluster = cluster_at(FeatureLevel::EVIDENCE);
+    cluster.admin(op(OidcOp::SetAskConsent(true)));
+    renew(&mut cluster, 1, renewed(true));
+    let mut lines = Vec::new();
+    for command in [finish_with(7, None, renewed(true)), op(OidcOp::SetAskConsent(true))] {
+        assert_eq!(command.required_level(), FeatureLevel::EVIDENCE);
+        lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
+    }
+    let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 28 | 29, ..]));
+    lines.extend(rows.map(|(key, value)| format!("row {} {}", hex(key), hex(value))));
+    assert_golden(&lines, include_str!("evidence_golden.txt"));
 }

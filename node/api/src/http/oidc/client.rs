@@ -1,6 +1,6 @@
 //! The HTTP client for the provider, with limits on time and size. It follows no redirect.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::header;
 use node_drivers::env::{https_client, root_cause};
@@ -17,6 +17,9 @@ use crate::common::Api;
 
 /// The time for one request, including the response's body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How far this peer's clock may be behind the provider's for a refusal to count.
+const CLOCK_LAG_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Clone)]
 pub(super) struct ProviderClient(Client);
@@ -70,23 +73,33 @@ impl ProviderClient {
             request = request.header(header::AUTHORIZATION, value);
         }
         let sent = api.node.env().wall();
-        let (status, body) = send(request)
+        let (status, date, body) = send(request)
             .await
             .map_err(|reason| TokenError::Unanswered(failed("token endpoint", &reason)))?;
-        ProviderTokens::parse(status, &body, sent)
+        let now = Duration::from_millis(sent.as_unix_millis());
+        let is_behind = date.is_some_and(|date| date > now + CLOCK_LAG_MAX);
+        match ProviderTokens::parse(status, &body, sent) {
+            // A machine without a clock battery resumes at the time at which it lost power, so it
+            // would take a token that expired meanwhile for a departure.
+            Err(TokenError::Refused | TokenError::Unexplained) if is_behind => {
+                let reason = "it refused the request, and this peer's clock is behind its clock";
+                Err(TokenError::Failed(failed("token endpoint", reason)))
+            }
+            parsed => parsed,
+        }
     }
 }
 
 async fn fetch(what: &str, request: RequestBuilder) -> Result<Vec<u8>, Fault> {
     match send(request).await {
-        Ok((200, body)) => Ok(body),
-        Ok((status, _)) => Err(failed(what, &format!("it responded with HTTP {status}"))),
+        Ok((200, _, body)) => Ok(body),
+        Ok((status, ..)) => Err(failed(what, &format!("it responded with HTTP {status}"))),
         Err(reason) => Err(failed(what, &reason)),
     }
 }
 
-/// Returns the response's status and body.
-async fn send(request: RequestBuilder) -> Result<(u16, Vec<u8>), String> {
+/// Returns the response's status, its date as the time since the Unix epoch, and its body.
+async fn send(request: RequestBuilder) -> Result<(u16, Option<Duration>, Vec<u8>), String> {
     let request = request.header(header::ACCEPT, "application/json").timeout(REQUEST_TIMEOUT);
     let mut response = request.send().await.map_err(root_cause)?;
     let mut body = Vec::new();
@@ -96,7 +109,10 @@ async fn send(request: RequestBuilder) -> Result<(u16, Vec<u8>), String> {
         }
         body.extend_from_slice(&chunk);
     }
-    Ok((response.status().as_u16(), body))
+    let date = response.headers().get(header::DATE).and_then(|date| {
+        httpdate::parse_http_date(date.to_str().ok()?).ok()?.duration_since(UNIX_EPOCH).ok()
+    });
+    Ok((response.status().as_u16(), date, body))
 }
 
 fn failed(what: &str, reason: &str) -> Fault {

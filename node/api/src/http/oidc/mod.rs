@@ -1,14 +1,17 @@
 //! `/api/v1/oidc`: single sign-on through an OpenID Connect provider.
 
 mod client;
+mod findings;
 mod renewal;
 mod settings;
 mod sign_in;
 mod status;
+mod warnings;
 
-use protocol_metadata::metadata::accounts::oidc::OidcProvider;
+use protocol_metadata::metadata::accounts::oidc::{self, OidcProvider};
 use protocol_metadata::metadata::{FeatureLevel, Source, SourceError, accounts, query};
 
+pub(super) use findings::SignOnFacts;
 pub use renewal::renew_accounts;
 pub(super) use settings::routes;
 pub(super) use sign_in::anonymous_routes;
@@ -22,14 +25,20 @@ struct StoredSettings {
     cluster_url: Option<String>,
     /// Whether the feature level allows accounts to follow the provider.
     can_renew: bool,
+    /// Whether the feature level has `RenewalEvidence` and the setting `asks_consent`.
+    has_evidence: bool,
+    asks_consent: bool,
 }
 
 impl StoredSettings {
     fn read(state: &dyn Source) -> Result<Self, SourceError> {
+        let level = query::level(state)?;
         Ok(Self {
             provider: accounts::query::oidc_provider(state)?,
             cluster_url: query::cluster_url(state)?,
-            can_renew: query::level(state)? >= FeatureLevel::RESILIENCE,
+            can_renew: level >= FeatureLevel::RESILIENCE,
+            has_evidence: level >= FeatureLevel::EVIDENCE,
+            asks_consent: oidc::query::asks_consent(state)?,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Shows and changes the provider's settings and the links of users.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::oidc::{
     Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings,
-    OidcWarning, RelinkOidc, SetOidcProvider,
+    OidcWarning, RelinkOidc, SetOidcProvider, may_need_consent,
 };
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcOp, OidcProvider};
@@ -26,8 +27,8 @@ use crate::common::problem::Failure;
 use crate::common::route::routes;
 use crate::http::{documents, named, proposed};
 
-/// How long the provider may delay a description of the settings, which `shoal doctor` waits for.
-const ADVICE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the provider may delay a description of the settings, which the status waits for.
+pub(super) const ADVICE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(in crate::http) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -57,9 +58,11 @@ async fn configure(
 ) -> Result<Json<OidcSettings>, Failure> {
     caller.must_be_admin()?;
     let (default_quota, discover_scopes) = (set.default_quota_bytes, set.discover_scopes);
+    let ask_consent = set.ask_consent;
     let level = default_quota.map_or(FeatureLevel::FILES, |_| FeatureLevel::RESILIENCE);
+    let level = ask_consent.map_or(level, |_| FeatureLevel::EVIDENCE);
     api.node.meta().require_level(level).await?;
-    let StoredSettings { provider: old, cluster_url, .. } =
+    let StoredSettings { provider: old, cluster_url, has_evidence, asks_consent, .. } =
         api.node.meta().read(Freshness::Latest, StoredSettings::read).await?;
     let mut provider = changed(old.clone().unwrap_or_else(|| OidcProvider::new("", "")), set)?;
     if cluster_url.is_none() {
@@ -81,13 +84,18 @@ async fn configure(
     let op = LoginOp::Oidc(OidcOp::Configure(Box::new(provider.clone())));
     // A client's idempotency key is not used: each attempt has another flow key.
     proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
-    if let Some(bytes) = default_quota {
-        let op = LoginOp::Oidc(OidcOp::SetDefaultQuota(bytes));
-        proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
+    let ask_consent = ask_consent
+        .or_else(|| default_consent(old.as_ref(), &provider))
+        .filter(|asks| has_evidence && *asks != asks_consent);
+    let ops = [default_quota.map(OidcOp::SetDefaultQuota), ask_consent.map(OidcOp::SetAskConsent)];
+    for op in ops.into_iter().flatten() {
+        proposed(&api, &caller, &HeaderMap::new(), Op::Login(LoginOp::Oidc(op))).await?;
     }
     let mut settings = document(&api, Freshness::Latest).await?;
     if old.is_some_and(|old| old.client_id != provider.client_id) {
         settings.warnings.push(OidcWarning {
+            subject: "client-id".to_owned(),
+            accounts: BTreeMap::new(),
             message: "with a new client ID, some providers identify everyone as a new person"
                 .to_owned(),
             remedy: "If ann then signs in as ann-2, run `shoal oidc relink ann --from ann-2`."
@@ -180,6 +188,14 @@ async fn unlink(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// OpenID Connect Core (section 11) requires consent for offline access. Returns `None` unless that
+/// scope or the issuer changes, so that sign-ins which work without consent stay as they are.
+fn default_consent(old: Option<&OidcProvider>, new: &OidcProvider) -> Option<bool> {
+    let is_offline = new.has_scope(OFFLINE_SCOPE);
+    old.is_none_or(|old| old.issuer != new.issuer || old.has_scope(OFFLINE_SCOPE) != is_offline)
+        .then(|| is_offline && may_need_consent(new))
+}
+
 /// Applies a request to the settings, and validates the result.
 fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvider, Failure> {
     if provider.revision == 0 && (set.issuer.is_none() || set.client_id.is_none()) {
@@ -225,7 +241,7 @@ fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvi
     Ok(provider)
 }
 
-async fn discover(api: &Api, provider: &OidcProvider) -> Result<Discovery, Fault> {
+pub(super) async fn discover(api: &Api, provider: &OidcProvider) -> Result<Discovery, Fault> {
     ProviderClient::new(api, provider).await?.discover(&provider.issuer).await
 }
 

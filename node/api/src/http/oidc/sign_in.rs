@@ -16,8 +16,8 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_api::oidc::{
-    FLOW_LIFETIME_MS, FinishOidc, GROUPS_SCOPE, OFFLINE_SCOPE, OidcOffer, OidcRedirect, SignInFlow,
-    StartOidc, VerifiedClaims, redirect_uri,
+    FLOW_LIFETIME_MS, FinishOidc, GROUPS_SCOPE, OFFLINE_SCOPE, OidcOffer, OidcRedirect, Prompt,
+    SignInFlow, StartOidc, VerifiedClaims, redirect_uri,
 };
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
@@ -66,6 +66,7 @@ struct ProviderAccess {
     redirect_uri: String,
     client: ProviderClient,
     can_renew: bool,
+    asks_consent: bool,
     _slot: Claim,
 }
 
@@ -84,6 +85,7 @@ impl SignInResources {
             redirect_uri: redirect_uri(&url),
             client,
             can_renew: stored.can_renew,
+            asks_consent: stored.asks_consent,
             _slot: slot,
         })
     }
@@ -173,15 +175,16 @@ async fn start(
     let lifetime = Duration::from_millis(FLOW_LIFETIME_MS);
     let cookie = cookie::set(&request, &flow_cookie_name(&services), flow.cookie(), lifetime);
     // A browser that signs in a second time was signed out, and may now serve another person.
-    let reauthenticate =
+    let login =
         start.link || cookie::value_in(&request.headers, &used_cookie_name(&services)).is_some();
     let ProviderAccess { provider, redirect_uri, .. } = &access;
-    let url = flow.authorization_url(&discovery, redirect_uri, &provider.scopes, reauthenticate);
+    let prompt = Prompt { login, consent: access.asks_consent };
+    let url = flow.authorization_url(&discovery, redirect_uri, &provider.scopes, prompt);
     let can_retry =
         provider.required_group.is_some() && discovery.offers_extra(provider, GROUPS_SCOPE);
     let retry_url = can_retry.then(|| {
         let scopes = discovery.scopes_with(provider, &[GROUPS_SCOPE]);
-        flow.authorization_url(&discovery, redirect_uri, &scopes, false)
+        flow.authorization_url(&discovery, redirect_uri, &scopes, Prompt { login: false, ..prompt })
     });
     let redirect = OidcRedirect { url, retry_url };
     Ok(([cookie], Json(redirect)).into_response())

@@ -62,6 +62,10 @@ pub(in crate::metadata) enum Section {
     OidcState = 26,
     /// User: the display name that the provider last sent.
     OidcDisplayName = 27,
+    /// User: `RenewalEvidence`.
+    OidcEvidence = 28,
+    /// Nothing: whether a sign-in asks for consent.
+    OidcAskConsent = 29,
     /// Nothing: the `Binding` of the `admin-token` file.
     TokenFile = 40,
 }

@@ -57,6 +57,9 @@ impl Step<'_> {
             OidcOp::SetDefaultQuota(bytes) => {
                 self.change_oidc_state(|state| state.default_quota = *bytes)?;
             }
+            OidcOp::SetAskConsent(asks) => {
+                self.set(Section::OidcAskConsent.prefix().end(), asks)?;
+            }
         }
         self.audit(Op::Login(LoginOp::Oidc(op.clone()).redacted()))?;
         Ok(Outcome::Done)
@@ -373,6 +376,9 @@ impl Step<'_> {
         if self.level()? >= FeatureLevel::RESILIENCE {
             self.delete(Section::OidcDisplayName.of(user.as_str()));
             self.delete_renewal(user);
+        }
+        if self.level()? >= FeatureLevel::EVIDENCE {
+            self.delete(Section::OidcEvidence.of(user.as_str()));
         }
         Ok(())
     }

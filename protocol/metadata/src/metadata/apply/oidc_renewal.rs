@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::WallTime;
+
 use super::step::{Step, Stop, invalid};
 use crate::metadata::accounts::keys::Section;
 use crate::metadata::accounts::oidc::{
-    self, ClaimDetails, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, RefreshToken, Renewal,
-    RenewalResult, Verdict, summary_of,
+    self, ClaimDetails, GroupsClaim, OidcAdmission, OidcOp, OidcProvider, PROFILE_LOST,
+    ProfileHistory, RefreshToken, Renewal, RenewalEvidence, RenewalResult, Verdict, is_outage,
+    summary_of,
 };
 use crate::metadata::accounts::{DisabledBy, GroupName, clean_display_name, query};
+use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 
@@ -21,6 +25,7 @@ impl Step<'_> {
         admission: &OidcAdmission,
     ) -> Result<(), Stop> {
         let earlier = oidc::query::renewal(&self.draft, user)?.filter(|it| it.belongs_to(provider));
+        let mut token_accepted = Some(self.at);
         let renewal = match (&admission.refresh_token, earlier) {
             (Some(token), earlier) if token.is_storable() => Renewal {
                 user: user.clone(),
@@ -40,13 +45,21 @@ impl Step<'_> {
             (None, Some(earlier))
                 if !query::is_disabled_by(&self.draft, user, DisabledBy::Provider)? =>
             {
+                token_accepted = Some(self.token_accepted(&earlier)?);
                 Renewal { version: self.index, confirmed: self.at, ..earlier }
             }
             _ => {
                 self.delete_renewal(user);
-                return Ok(());
+                return self.change_evidence(user, |it| *it = RenewalEvidence::default());
             }
         };
+        self.change_evidence(user, |evidence| {
+            evidence.token_accepted = token_accepted;
+            // The provider may have stopped sending profiles, which must not disable the user again.
+            if matches!(evidence.profile, ProfileHistory::Sent(_)) {
+                evidence.profile = ProfileHistory::Unknown;
+            }
+        })?;
         self.set_renewal(&renewal, admission.refresh_token.as_ref())
     }
 
@@ -77,10 +90,15 @@ impl Step<'_> {
             .ok_or_else(|| invalid(format!("the sender has no lease on the renewal of {user}")))?;
         renewal.lease = None;
         let sent = oidc::query::refresh_token(&self.draft, user)?;
+        let is_renewed = matches!(verdict, Verdict::Confirmed { .. } | Verdict::Renewed { .. });
+        if is_renewed || refresh_token.is_some() {
+            let at = self.at;
+            self.change_evidence(user, |evidence| evidence.token_accepted = Some(at))?;
+        }
         if let Some(next) = refresh_token {
             renewal.rotates |= sent.as_ref().is_some_and(|sent| sent.secret != next.secret);
             renewal.may_be_spent = !next.is_storable();
-        } else if matches!(verdict, Verdict::Confirmed { .. }) {
+        } else if is_renewed {
             renewal.may_be_spent = false;
         } else if matches!(verdict, Verdict::Unanswered(_)) {
             renewal.may_be_spent |= renewal.rotates;
@@ -97,10 +115,19 @@ impl Step<'_> {
         let has_expired = sent
             .and_then(|token| token.expires)
             .is_some_and(|expires| renewal.confirmed < expires && expires <= self.at);
+        // Most providers state no expiry, and refuse an expired token as they refuse a leaver's.
+        let may_have_expired = self.level()? >= FeatureLevel::EVIDENCE
+            && is_outage(&provider, self.token_accepted(&renewal)?, self.at);
+        let is_unusable = has_expired || may_have_expired || renewal.may_be_spent;
         renewal.error = None;
         match verdict {
             Verdict::Confirmed { groups, details } => {
                 self.confirm(&mut renewal, &provider, groups, details)?;
+            }
+            Verdict::Renewed { groups, details, has_profile } => {
+                if self.check_profile(&mut renewal, &provider, *has_profile)? {
+                    self.confirm(&mut renewal, &provider, groups, details)?;
+                }
             }
             // The person may only have signed out at the provider.
             Verdict::Refused if !was_disabled && is_session_bound => {
@@ -110,7 +137,7 @@ impl Step<'_> {
             }
             // The provider would refuse this token for anyone. Devices and links keep working, as
             // without a token, and the next visit to the console fetches a new one.
-            Verdict::Refused if !was_disabled && (has_expired || renewal.may_be_spent) => {
+            Verdict::Refused if !was_disabled && is_unusable => {
                 self.delete_renewal(user);
                 self.sign_out_everywhere(user)?;
                 self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
@@ -133,6 +160,53 @@ impl Step<'_> {
             self.audit_for(user, OidcOp::FinishRenewal(Box::new(result.clone())))?;
         }
         Ok(Outcome::Done)
+    }
+
+    /// Returns when the provider last issued or accepted the stored token.
+    fn token_accepted(&self, renewal: &Renewal) -> Result<WallTime, Stop> {
+        let evidence = oidc::query::evidence(&self.draft, &renewal.user)?;
+        Ok(evidence.and_then(|it| it.token_accepted).unwrap_or(renewal.confirmed))
+    }
+
+    /// Does nothing below feature level 6.
+    fn change_evidence(
+        &mut self,
+        user: &UserName,
+        change: impl FnOnce(&mut RenewalEvidence),
+    ) -> Result<(), Stop> {
+        if self.level()? >= FeatureLevel::EVIDENCE {
+            let mut evidence = oidc::query::evidence(&self.draft, user)?.unwrap_or_default();
+            change(&mut evidence);
+            self.set(Section::OidcEvidence.of(user.as_str()), &evidence)?;
+        }
+        Ok(())
+    }
+
+    /// Compares a renewal with the earlier ones. Returns false if the profile has disappeared.
+    fn check_profile(
+        &mut self,
+        renewal: &mut Renewal,
+        provider: &OidcProvider,
+        has_profile: bool,
+    ) -> Result<bool, Stop> {
+        let user = &renewal.user;
+        let sent = ProfileHistory::Sent(provider.name_claim.clone());
+        let history = oidc::query::evidence(&self.draft, user)?.unwrap_or_default().profile;
+        // Another name claim may explain a missing profile, but must not let a leaver back in.
+        let was_sent = history == sent
+            || (matches!(history, ProfileHistory::Sent(_))
+                && query::is_disabled_by(&self.draft, user, DisabledBy::Provider)?);
+        if has_profile || !was_sent {
+            let profile = if has_profile { sent } else { ProfileHistory::NeverSent };
+            self.change_evidence(user, |evidence| evidence.profile = profile)?;
+            return Ok(true);
+        }
+        // After a power cut, the provider may be running before its directory of users is.
+        if !is_outage(provider, renewal.confirmed, self.at) {
+            self.withdraw_access(user, provider)?;
+        }
+        renewal.error = Some(PROFILE_LOST.to_owned());
+        Ok(false)
     }
 
     /// Returns whether the provider has disabled a user, and their groups.

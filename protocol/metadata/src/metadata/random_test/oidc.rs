@@ -15,9 +15,10 @@ use crate::metadata::{FeatureLevel, Label, Op, Role, query, table};
 impl Generator {
     /// Returns a command that creates no user, so that it suits the tests with a fixed set of users.
     pub(super) fn provider_op(&mut self, world: &World) -> OidcOp {
-        match self.below(5) {
+        match self.below(6) {
             0 => return OidcOp::Remove,
             1 => return OidcOp::Unlink { user: self.user_name() },
+            2 if has_evidence(world) => return OidcOp::SetAskConsent(self.one_in(2)),
             _ => {}
         }
         let issuer = self.pick(&["https://a.example", "https://a.example", "https://b.example"]);
@@ -52,7 +53,12 @@ impl Generator {
         let Some(oidc::Renewal { user, version, lease, .. }) = renewal else {
             return OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token }));
         };
-        let confirmed = Verdict::Confirmed { groups: sign_in.groups, details };
+        let groups = sign_in.groups;
+        let confirmed = if has_evidence(world) {
+            Verdict::Renewed { groups, details, has_profile: self.one_in(2) }
+        } else {
+            Verdict::Confirmed { groups, details }
+        };
         let verdict = if self.one_in(3) { Verdict::Refused } else { confirmed };
         match lease {
             _ if self.one_in(4) => {
@@ -83,17 +89,26 @@ impl Generator {
     }
 }
 
+fn has_evidence(world: &World) -> bool {
+    query::level(&world.map).unwrap() >= FeatureLevel::EVIDENCE
+}
+
 fn revision(world: &World) -> u64 {
     accounts::query::oidc_provider(&world.map).unwrap().map_or(0, |provider| provider.revision)
 }
 
 fn check(world: &World) {
     let map = &world.map;
-    let mut linked = 0;
+    let (mut linked, mut with_evidence) = (0, 0);
     for user in query::users(map, None, 1000).unwrap() {
         let name = &user.name;
         let Some(account) = accounts::query::oidc_account(map, name).unwrap() else { continue };
         linked += 1;
+        if let Some(evidence) = oidc::query::evidence(map, name).unwrap() {
+            with_evidence += 1;
+            let has_token = oidc::query::renewal(map, name).unwrap().is_some();
+            assert!(has_evidence(world) && (evidence.token_accepted.is_some() || !has_token));
+        }
         let indexed = accounts::query::oidc_user(map, &account.issuer, &account.subject).unwrap();
         assert_eq!(indexed.as_ref(), Some(name));
         assert_eq!(user.role, Role::User);
@@ -109,6 +124,7 @@ fn check(world: &World) {
     let rows =
         |section: Section| table::rows(map, &section.prefix().end(), None, 1000).unwrap().len();
     assert_eq!([Section::OidcAccount, Section::OidcSubject].map(rows), [linked; 2]);
+    assert_eq!(rows(Section::OidcEvidence), with_evidence);
     assert_eq!(rows(Section::OidcRenewal), rows(Section::OidcRefreshToken));
     for renewal in oidc::query::renewals(map).unwrap() {
         let account = accounts::query::oidc_account(map, &renewal.user).unwrap();
@@ -125,7 +141,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn no_credential_of_a_linked_user_outlives_their_sign_in(seed: u64, level in 4..=5_u32) {
+    fn no_credential_of_a_linked_user_outlives_their_sign_in(seed: u64, level in 4..=6_u32) {
         let (mut world, mut generator) = Generator::start_at(seed, FeatureLevel(level));
         for _ in 0..400 {
             world.pass(generator.below(1000));

@@ -20,10 +20,15 @@ use super::group::GroupName;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 pub use provider::{GroupMapping, OidcProvider, OidcSecrets, is_provider_text, is_secure_url};
+pub(in crate::metadata) use renewal::is_outage;
 pub use renewal::{
-    ClaimDetails, GroupsClaim, REFRESH_TOKEN_BYTES_MAX, RefreshToken, Renewal, RenewalResult,
-    SUMMARY_BYTES_MAX, Verdict, summary_of,
+    ClaimDetails, GroupsClaim, ProfileHistory, REFRESH_TOKEN_BYTES_MAX, RefreshToken, Renewal,
+    RenewalEvidence, RenewalResult, SUMMARY_BYTES_MAX, Verdict, summary_of,
 };
+
+/// Why a renewal without a profile does not confirm an account. See [`ProfileHistory`].
+pub(in crate::metadata) const PROFILE_LOST: &str =
+    "the provider no longer sends a name or an email address";
 
 /// What feature level 5 adds to the provider's settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,15 +107,25 @@ pub enum OidcOp {
     Relink { user: UserName, from: Option<UserName> },
     /// Sets [`OidcState::default_quota`]. For administrators.
     SetDefaultQuota(Option<u64>),
+    /// Sets whether a sign-in sends `prompt=consent`. For administrators, from feature level 6.
+    SetAskConsent(bool),
 }
 
 impl OidcOp {
     pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
-        if matches!(self, Self::Configure(_) | Self::Remove | Self::SignIn(_) | Self::Unlink { .. })
-        {
-            FeatureLevel::FILES
-        } else {
-            FeatureLevel::RESILIENCE
+        match self {
+            Self::Configure(_) | Self::Remove | Self::SignIn(_) | Self::Unlink { .. } => {
+                FeatureLevel::FILES
+            }
+            Self::FinishRenewal(result) if matches!(result.verdict, Verdict::Renewed { .. }) => {
+                FeatureLevel::EVIDENCE
+            }
+            Self::Admit(_)
+            | Self::StartRenewal { .. }
+            | Self::FinishRenewal(_)
+            | Self::Relink { .. }
+            | Self::SetDefaultQuota(_) => FeatureLevel::RESILIENCE,
+            Self::SetAskConsent(_) => FeatureLevel::EVIDENCE,
         }
     }
 
@@ -128,7 +143,8 @@ impl OidcOp {
             | Self::Unlink { .. }
             | Self::StartRenewal { .. }
             | Self::Relink { .. }
-            | Self::SetDefaultQuota(_) => {}
+            | Self::SetDefaultQuota(_)
+            | Self::SetAskConsent(_) => {}
         }
     }
 
@@ -160,7 +176,12 @@ impl OidcOp {
             }
             Self::FinishRenewal(result) => {
                 let reason = match &result.verdict {
-                    Verdict::Confirmed { details, .. } => &details.summary,
+                    Verdict::Renewed { details, has_profile: false, .. } => {
+                        &format!("it sent no name or email address, and {}", details.summary)
+                    }
+                    Verdict::Confirmed { details, .. } | Verdict::Renewed { details, .. } => {
+                        &details.summary
+                    }
                     Verdict::Refused => "it refused the refresh token",
                     Verdict::Failed(reason) | Verdict::Unanswered(reason) => reason,
                 };
@@ -177,6 +198,10 @@ impl OidcOp {
                 let quota =
                     bytes.map_or("no quota".to_owned(), |it| format!("a quota of {it} bytes"));
                 ("oidc.set", format!("give new single sign-on users {quota}"))
+            }
+            Self::SetAskConsent(asks) => {
+                let verb = if *asks { "ask" } else { "stop asking" };
+                ("oidc.set", format!("{verb} for consent at each single sign-on"))
             }
         }
     }

@@ -86,6 +86,11 @@ impl OidcProvider {
         self.mappings.iter().map(|mapping| &mapping.provider_group).chain(&self.required_group)
     }
 
+    #[must_use]
+    pub fn has_scope(&self, scope: &str) -> bool {
+        self.scopes.split(' ').any(|it| it == scope)
+    }
+
     /// Returns whether a member of these groups at the provider may have access.
     #[must_use]
     pub fn admits(&self, groups: &BTreeSet<String>) -> bool {
@@ -119,7 +124,7 @@ impl OidcProvider {
         if !is_secure_url(&self.issuer) || self.issuer.contains('?') {
             return Err("the issuer must be an https:// URL without a query".to_owned());
         }
-        if !self.scopes.split(' ').any(|scope| scope == "openid") {
+        if !self.has_scope("openid") {
             return Err("the scopes must be separated by spaces and include openid".to_owned());
         }
         if self.mappings.len() > OIDC_MAPPINGS_MAX {

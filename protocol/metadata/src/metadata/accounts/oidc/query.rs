@@ -3,7 +3,7 @@
 use protocol_base::WallTime;
 use protocol_base::limits::USERS_MAX;
 
-use super::{OidcProvider, OidcState, RefreshToken, Renewal};
+use super::{OidcProvider, OidcState, RefreshToken, Renewal, RenewalEvidence};
 use crate::metadata::accounts::keys::Section;
 use crate::metadata::accounts::{AccountRefusal, LoginSession, query};
 use crate::metadata::name::UserName;
@@ -19,6 +19,18 @@ pub fn state(source: &dyn Source) -> Result<OidcState, SourceError> {
 
 pub fn renewal(source: &dyn Source, user: &UserName) -> Result<Option<Renewal>, SourceError> {
     Ok(table::get(source, &Section::OidcRenewal.of(user.as_str()))?)
+}
+
+/// Returns `None` until the user's first sign-in or renewal at feature level 6.
+pub fn evidence(
+    source: &dyn Source,
+    user: &UserName,
+) -> Result<Option<RenewalEvidence>, SourceError> {
+    Ok(table::get(source, &Section::OidcEvidence.of(user.as_str()))?)
+}
+
+pub fn asks_consent(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(table::get(source, &Section::OidcAskConsent.prefix().end())?.unwrap_or(false))
 }
 
 /// Returns the renewal state of every user who has a refresh token.

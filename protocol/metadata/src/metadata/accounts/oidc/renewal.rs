@@ -21,6 +21,9 @@ pub const SUMMARY_BYTES_MAX: usize = 1024;
 /// The time between renewals. With one failed attempt, a leaver still loses access in 15 minutes.
 const INTERVAL_MS: u64 = 5 * 60_000;
 
+/// The intervals without a successful renewal after which a token may have expired from disuse.
+const OUTAGE_INTERVALS: u64 = 3;
+
 /// How long a lease excludes other peers. It far exceeds the timeouts of one renewal's requests.
 const LEASE_MS: u64 = 2 * 60_000;
 
@@ -93,13 +96,47 @@ impl Renewal {
         let wait_ms = match self.lease {
             Some(_) => LEASE_MS,
             None if self.version < provider.revision => 0,
-            None => INTERVAL_MS.min(provider.lifetime_ms / 4),
+            None => interval_ms(provider),
         };
         // A time that a wrong clock put in the future must not suspend renewals.
         let has_waited =
             |at: WallTime| now.as_unix_millis().abs_diff(at.as_unix_millis()) >= wait_ms;
         self.belongs_to(provider) && self.attempted.is_none_or(has_waited)
     }
+}
+
+fn interval_ms(provider: &OidcProvider) -> u64 {
+    INTERVAL_MS.min(provider.lifetime_ms / 4)
+}
+
+/// Returns whether renewals have stopped for too long since `last`, or the clock has jumped as far.
+pub(in crate::metadata) fn is_outage(
+    provider: &OidcProvider,
+    last: WallTime,
+    now: WallTime,
+) -> bool {
+    now.as_unix_millis().abs_diff(last.as_unix_millis()) > OUTAGE_INTERVALS * interval_ms(provider)
+}
+
+/// What tells a linked user's departure from an outage or a provider's habit, from feature level 6.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewalEvidence {
+    /// When the provider last issued or accepted a refresh token. `None` if a sign-in left none.
+    pub token_accepted: Option<WallTime>,
+    pub profile: ProfileHistory,
+}
+
+/// Whether renewals have carried a *profile*: the name claim, a display name or an email address.
+///
+/// Authelia renews a disabled person's tokens without one. Other providers omit it from every
+/// renewal, so only a profile that disappears means a departure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProfileHistory {
+    #[default]
+    Unknown,
+    NeverSent,
+    /// A renewal since the last sign-in had a profile, while the settings had this name claim.
+    Sent(String),
 }
 
 /// Whether the provider listed a person's groups.
@@ -135,6 +172,12 @@ pub enum Verdict {
     Failed(String),
     /// No response arrived, for this reason. The provider may still have rotated the token.
     Unanswered(String),
+    /// Replaces `Confirmed` from feature level 6. See [`ProfileHistory`] for `has_profile`.
+    Renewed {
+        groups: BTreeSet<String>,
+        details: ClaimDetails,
+        has_profile: bool,
+    },
 }
 
 /// The result of one renewal.

@@ -6,12 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::WallTime;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_metadata::metadata::accounts::oidc::{
-    self, OidcOp, OidcProvider, OidcSignIn, RefreshToken, Renewal, RenewalResult, Verdict,
+    self, OidcOp, OidcProvider, OidcSignIn, ProfileHistory, RefreshToken, Renewal, RenewalEvidence,
+    RenewalResult, Verdict,
 };
 use protocol_metadata::metadata::accounts::{
     self, DisabledBy, GroupName, GroupOp, LoginOp, LoginSession,
 };
-use protocol_metadata::metadata::{Command, Op, Principal, Source, SourceError, UserName, query};
+use protocol_metadata::metadata::{
+    ClusterClock, Command, FeatureLevel, Op, Principal, Source, SourceError, UserName, query,
+};
+
+use crate::scenario::storage::timeline::timestamp;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct LinkedUser {
@@ -26,12 +31,16 @@ struct LinkedUser {
     disabled_by_admin: bool,
     renewal: Option<Renewal>,
     refresh_token: Option<RefreshToken>,
+    evidence: Option<RenewalEvidence>,
 }
 
 /// The state of single sign-on after one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OidcView {
     provider: Option<OidcProvider>,
+    asks_consent: bool,
+    level: FeatureLevel,
+    clock: Option<ClusterClock>,
     users: BTreeSet<UserName>,
     linked: BTreeMap<UserName, LinkedUser>,
     sessions: Vec<LoginSession>,
@@ -41,6 +50,9 @@ impl OidcView {
     pub(super) fn read(state: &dyn Source) -> Result<Self, SourceError> {
         let mut view = Self {
             provider: accounts::query::oidc_provider(state)?,
+            asks_consent: oidc::query::asks_consent(state)?,
+            level: query::level(state)?,
+            clock: query::cluster_clock(state)?,
             users: BTreeSet::new(),
             linked: BTreeMap::new(),
             sessions: accounts::query::sessions(state, None, None, LIST_ROWS_MAX)?,
@@ -70,6 +82,7 @@ impl OidcView {
                 )?,
                 renewal: oidc::query::renewal(state, &name)?,
                 refresh_token: oidc::query::refresh_token(state, &name)?,
+                evidence: oidc::query::evidence(state, &name)?,
             };
             view.linked.insert(name, linked);
         }
@@ -101,6 +114,13 @@ pub(super) fn check(
     if before.provider != after.provider && !may_set_provider {
         return Err("the provider changed without an administrator's request".to_owned());
     }
+    let asks_consent = match op {
+        Some(Op::Login(LoginOp::Oidc(OidcOp::SetAskConsent(asks)))) if is_admin => *asks,
+        _ => before.asks_consent,
+    };
+    if after.asks_consent != asks_consent {
+        return Err("the request for consent is not as an administrator set it".to_owned());
+    }
     let affected = match op {
         Some(Op::Login(LoginOp::Oidc(OidcOp::SignIn(sign_in)))) if is_peer => {
             Some(check_sign_in(sign_in, before, after)?)
@@ -116,7 +136,7 @@ pub(super) fn check(
             None
         }
         Some(Op::Login(LoginOp::Oidc(OidcOp::FinishRenewal(result)))) if is_peer => {
-            check_renewal(result, before, after)?
+            check_renewal(result, timestamp(command.at, after.clock), before, after)?
         }
         Some(
             Op::Login(LoginOp::Oidc(OidcOp::Unlink { user } | OidcOp::Relink { user, .. }))
@@ -201,6 +221,7 @@ fn check_admission<'a>(
 /// Returns the user if the verdict may change their account.
 fn check_renewal<'a>(
     result: &'a RenewalResult,
+    at: WallTime,
     before: &OidcView,
     after: &OidcView,
 ) -> Result<Option<&'a UserName>, String> {
@@ -213,14 +234,37 @@ fn check_renewal<'a>(
         return Err(format!("a renewal of {name} had no lease, or lost the next token"));
     }
     let provider = before.provider.as_ref().filter(|it| it.revision < result.lease);
+    let has_evidence = before.level >= FeatureLevel::EVIDENCE;
+    let is_accepted = result.refresh_token.is_some()
+        || matches!(result.verdict, Verdict::Confirmed { .. } | Verdict::Renewed { .. });
+    let accepted = |user: &LinkedUser| user.evidence.as_ref().and_then(|it| it.token_accepted);
+    if accepted(new) != if has_evidence && is_accepted { Some(at) } else { accepted(old) } {
+        return Err(format!("{:?} left the evidence {:?}", result.verdict, new.evidence));
+    }
+    let confirmed = old.renewal.as_ref().map_or(at, |it| it.confirmed);
+    let follows_outage = |provider: &OidcProvider, last: WallTime| {
+        let gap_ms = at.as_unix_millis().abs_diff(last.as_unix_millis());
+        has_evidence && gap_ms > (provider.lifetime_ms / 4 * 3).min(15 * 60_000)
+    };
+    let had_profile =
+        old.evidence.as_ref().is_some_and(|it| matches!(it.profile, ProfileHistory::Sent(_)));
     let is_refused = match (&result.verdict, provider) {
         (Verdict::Failed(_) | Verdict::Unanswered(_), _) | (_, None) => return Ok(None),
-        (Verdict::Refused, _) => {
+        (Verdict::Refused, Some(provider)) => {
             let is_session_bound = old.refresh_token.as_ref().is_some_and(|it| it.is_session_bound);
             let may_be_spent = old.renewal.as_ref().is_some_and(|it| it.may_be_spent);
-            old.is_refused || !(is_session_bound || may_be_spent)
+            let may_have_expired = follows_outage(provider, accepted(old).unwrap_or(confirmed));
+            old.is_refused || !(is_session_bound || may_be_spent || may_have_expired)
         }
-        (Verdict::Confirmed { groups, .. }, Some(provider)) => !provider.admits(groups),
+        (Verdict::Renewed { has_profile: false, .. }, Some(provider)) if had_profile => {
+            if new.expires != old.expires {
+                return Err(format!("a renewal that lost the profile extended {name}"));
+            }
+            old.is_refused || !follows_outage(provider, confirmed)
+        }
+        (Verdict::Confirmed { groups, .. } | Verdict::Renewed { groups, .. }, Some(provider)) => {
+            !provider.admits(groups)
+        }
     };
     if new.is_refused != is_refused || (is_refused && new.expires != old.expires) {
         return Err(format!("{:?} left {name} as {new:?}", result.verdict));

@@ -45,10 +45,11 @@ async fn configure(client: &mut Client) -> Result<(), Fault> {
 }
 
 pub(super) async fn change_provider(mut client: Client) -> Result<(), Fault> {
-    let op = match client.prng.below(5) {
+    let op = match client.prng.below(6) {
         0 => OidcOp::Remove,
         1 => OidcOp::Unlink { user: client.user()? },
         2 => OidcOp::Relink { user: client.user()?, from: None },
+        3 => OidcOp::SetAskConsent(client.one_in(2)),
         _ => return configure(&mut client).await,
     };
     send(&mut client, op).await.map(drop)
@@ -127,11 +128,16 @@ pub(super) async fn follow_provider(mut client: Client) -> Result<(), Fault> {
     drop(client.commit(Actor::User(UserName::admin()), change.into(), None).await);
     let start = OidcOp::StartRenewal { user: user.clone(), version, revision };
     let lease = created(send(&mut client, start).await?);
-    let verdict = match client.prng.below(5) {
+    let verdict = match client.prng.below(7) {
         0 => Verdict::Refused,
         1 => Verdict::Failed("wrong client".to_owned()),
         2 => Verdict::Unanswered("timeout".to_owned()),
-        _ => Verdict::Confirmed { groups: groups(&mut client), details: details() },
+        3 => Verdict::Confirmed { groups: groups(&mut client), details: details() },
+        _ => Verdict::Renewed {
+            groups: groups(&mut client),
+            details: details(),
+            has_profile: !client.one_in(3),
+        },
     };
     let refresh_token = token(&mut client)
         .filter(|_| !matches!(verdict, Verdict::Refused | Verdict::Unanswered(_)));
