@@ -142,6 +142,11 @@ fn a_scrub_repairs_the_copy() {
     let daemon = Daemon::start(dir, "true", ON_HDD);
     daemon.retry("POST /api/v1/repair/scrub", "");
     daemon.wait_for("repairing a damaged file of the rescue copy");
+    daemon.wait_until("the repair of the names", || {
+        fs::write(dir.join("hdd/rescue/names-1.backup"), "damage").unwrap();
+        daemon.retry("POST /api/v1/repair/scrub", "");
+        daemon.output().contains("repairing the names")
+    });
     stop(daemon);
     assert_exports_objects(dir, &["hdd"]);
 }

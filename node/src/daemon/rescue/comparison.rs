@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use node_drivers::env::real::RealEnv;
-use node_runtime::env::{Disk, Env};
 use node_services::meta::Freshness::{Latest, Local};
 use node_services::meta::{Meta, recovery};
 use protocol_base::{Fault, WallTime};
@@ -17,8 +16,7 @@ use protocol_metadata::metadata::lineage::Lineage;
 use tracing::warn;
 
 use super::names;
-use crate::daemon::backup_file::{self, BackupKeys};
-use crate::daemon::time_text;
+use crate::daemon::{backup_file, time_text};
 
 /// A snapshot that must be kept.
 pub(super) struct Ahead {
@@ -75,8 +73,7 @@ async fn compare(
     path: &Path,
     was_ahead: bool,
 ) -> anyhow::Result<Option<String>> {
-    let data_key = meta.env().disk().cipher().map(|cipher| cipher.data_key().clone());
-    let keys = BackupKeys { secret: None, data_key, is_required: false };
+    let keys = names::keys(meta.env());
     let mut lineage = Lineage::default();
     let collect = async |rows: Rows| {
         recovery::check_rows(&rows, true).map_err(|fault| anyhow::anyhow!(fault.detail))?;

@@ -15,7 +15,8 @@ use protocol_base::sealing::BackupEncryptor;
 use tokio::runtime::Handle;
 
 use super::{Headroom, StagedFile, files_in};
-use crate::daemon::random;
+use crate::daemon::backup_file::{self, BackupKeys};
+use crate::daemon::{file_system, random};
 
 const EXTENSION: &str = "backup";
 
@@ -24,6 +25,23 @@ pub(crate) fn list(rescue_dir: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let paths = files_in(rescue_dir, EXTENSION)?.into_iter();
     let position = |path: &Path| path.file_prefix()?.to_str()?.strip_prefix("names-")?.parse().ok();
     Ok(paths.filter_map(|path| Some((position(&path)?, path))).collect())
+}
+
+/// Returns the keys that open this peer's snapshots.
+pub(super) fn keys(env: &RealEnv) -> BackupKeys {
+    let data_key = env.disk().cipher().map(|cipher| cipher.data_key().clone());
+    BackupKeys { secret: None, data_key, is_required: false }
+}
+
+/// Reads the snapshot and its duplicate from the device, and returns whether both are intact.
+pub(super) fn are_intact(env: &RealEnv, rescue_dir: &Path) -> anyhow::Result<bool> {
+    let verify = |path: &Path| {
+        let file = File::open(path)?;
+        file_system::evict(&file)?;
+        Handle::current().block_on(backup_file::read(&file, &keys(env), async |_| Ok(())))
+    };
+    let snapshots = list(rescue_dir)?;
+    Ok(snapshots.len() >= 2 && snapshots.iter().all(|(_, path)| verify(path).is_ok()))
 }
 
 /// A snapshot that is written but not yet in place.

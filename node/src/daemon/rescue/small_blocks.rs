@@ -130,9 +130,11 @@ impl Shard<'_> {
         let cached = decoded.filter(|listing| {
             listing.stamp == stamp && now_ms.abs_diff(listing.verified_ms) < VERIFY_INTERVAL_MS
         });
+        // A scrub that finds nothing must not write to the disk, so the listing keeps its time.
+        let verified_ms = cached.as_ref().map_or(now_ms, |listing| listing.verified_ms);
         let cached = cached.filter(|_| !verifies);
         let is_cached = cached.is_some();
-        let mut listing = cached.unwrap_or(Listing { verified_ms: now_ms, ..Listing::default() });
+        let mut listing = cached.unwrap_or(Listing { verified_ms, ..Listing::default() });
         let mut missing = Vec::new();
         if is_cached {
             for run in changed.chunk_by(|a, b| a.index() + 1 == b.index()) {

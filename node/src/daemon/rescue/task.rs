@@ -32,7 +32,7 @@ use tracing::{debug, error, warn};
 
 use super::guard::{Access, Guard};
 use super::manifest::Manifest;
-use super::names::StagedNames;
+use super::names::{self, StagedNames};
 use super::{BLOCKS_EXTENSION, RESCUE, files_in, small_blocks};
 use crate::daemon::blocks_dir::{self, MARKER};
 use crate::daemon::{encryption, now, snapshots};
@@ -232,8 +232,11 @@ impl RescueCopy {
         let scrubs = node.scrub_passes();
         let verifies = scrubs != self.verified_scrubs;
         if verifies {
-            // Writing the names and the manifest again costs about as much as verifying them.
-            (self.store_version, self.names_position) = (None, None);
+            self.store_version = None;
+            if !self.are_names_intact()? {
+                warn!(path = %self.record.path.display(), "repairing the names of the rescue copy");
+                self.names_position = None;
+            }
         }
         let has_new_names = self.names_position < Some(position.min(idle_from));
         if !has_new_names && self.changes().1.is_empty() {
@@ -267,6 +270,16 @@ impl RescueCopy {
         blocks?;
         debug!(path = %dir.display(), "rescue copy updated");
         Ok(true)
+    }
+
+    /// Reads the names and the manifest, and repairs the data key.
+    fn are_names_intact(&mut self) -> anyhow::Result<bool> {
+        let (_mounted, dir) = self.open()?;
+        if self.node.env().is_encrypted() {
+            encryption::copy_data_key(&self.data_dir, &dir)?;
+        }
+        let has_manifest = blocks_dir::has_rescue_copy(&self.record.path);
+        Ok(has_manifest && names::are_intact(self.node.env(), &dir)?)
     }
 
     /// Makes the store leave room for the small blocks that the copy lacks.
