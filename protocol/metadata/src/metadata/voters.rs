@@ -6,13 +6,16 @@
 //! demotions unless that would endanger the quorum.
 //!
 //! The choice is a pure function of the leader's view. No change may leave the live voters without
-//! a majority, and [`is_confirmed`] checks liveness again before a demotion.
+//! a majority, and [`is_confirmed`] checks liveness again before each change.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::limits::{VOTER_AWAY, VOTER_LAG_MAX};
 use protocol_base::topology::Zone;
+
+/// The longest silence of a learner that is promoted, however long the promotion has been pending.
+const PROMOTION_SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// A member, as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,12 +108,12 @@ pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -
     plan.candidates().into_iter().find(|change| plan.is_safe(*change))
 }
 
-/// Returns whether a change that has been pending for `wanted_for` may proceed. The leader must
-/// have heard from a majority of both the old and the new voters during that time.
+/// Returns whether a change that has been pending for `wanted_for` may proceed. During that time,
+/// the leader must have heard from the learner that it promotes and, if it demotes a voter, from a
+/// majority of both the old and the new voters.
 ///
 /// A member that just crashed counts as live for [`VOTER_AWAY`]. That is good enough to keep its
-/// vote, but not to justify demoting another voter. A promotion adds a live voter and needs no
-/// confirmation.
+/// vote, but not to give it one or to justify demoting another voter.
 #[must_use]
 pub fn is_confirmed(
     change: Change,
@@ -122,8 +125,13 @@ pub fn is_confirmed(
         members.iter().filter(|view| view.away < wanted_for).map(|view| view.raft_id).collect();
     let has_majority =
         |voters: &BTreeSet<u64>| voters.intersection(&responsive).count() > voters.len() / 2;
-    matches!(change, Change::Promote(_))
-        || (has_majority(voters) && has_majority(&change.applied(voters)))
+    let after = change.applied(voters);
+    let answers_now = |id: &u64| {
+        let silence_max = wanted_for.min(PROMOTION_SILENCE_MAX);
+        members.iter().any(|view| view.raft_id == *id && view.away < silence_max)
+    };
+    after.difference(voters).all(answers_now)
+        && (change.demoted().is_none() || (has_majority(voters) && has_majority(&after)))
 }
 
 /// Returns whether the other live voters keep a quorum if this member stops before it is demoted.

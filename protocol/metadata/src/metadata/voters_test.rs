@@ -209,5 +209,19 @@ fn a_demotion_waits_for_fresh_contact_with_a_quorum() {
     assert!(is_confirmed(change, &members, &voters, second));
     let replace = Change::Replace { promote: 6, demote: 3 };
     assert!(!is_confirmed(replace, &members[..4], &voters, Duration::ZERO));
-    assert!(is_confirmed(Change::Promote(6), &members, &voters, Duration::ZERO));
+}
+
+#[test]
+fn only_a_learner_that_answers_now_is_promoted() {
+    let seconds = Duration::from_secs;
+    let voters = BTreeSet::from([1]);
+    // The learner's silence, the age of the change, and whether it proceeds.
+    for (away, wanted_for, expected) in [(0, 0, false), (0, 1, true), (2, 1, false), (9, 20, false)]
+    {
+        let learner = VoterView { away: seconds(away), ..view(2, "z") };
+        let members = [view(1, "z"), learner, VoterView { lag: 1, ..view(3, "z") }];
+        let change = next_change(&members, &voters, 1).expect("three members need three voters");
+        assert_eq!(change, Change::Promote(2));
+        assert_eq!(is_confirmed(change, &members, &voters, seconds(wanted_for)), expected);
+    }
 }
