@@ -11,6 +11,7 @@ use cli_base::target::Name;
 use cli_base::value::Match;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
+use cli_transfer::upload::checked::{hashable, with_digest};
 use cli_transfer::upload::send::StreamUpload;
 use cli_transfer::upload::source::Source;
 use protocol_api::Object;
@@ -49,7 +50,14 @@ async fn run(
     request: &ApiRequest,
     json: bool,
 ) -> Result<(), Failure> {
-    let source = &Source::open(path).await?;
+    let source = Source::open(path).await?;
+    let (source, request) = &match hashable(endpoints, &source).await? {
+        Some(source) => {
+            let request = with_digest(request.clone(), source.sha256().await?);
+            (source, request)
+        }
+        None => (source, request.clone()),
+    };
     let bar = Progress::start(&source.name(), source.bytes());
     let upload = StreamUpload { endpoints, source, request, chunker: None, progress: &bar };
     let sent = upload.run().await;

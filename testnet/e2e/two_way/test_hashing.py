@@ -66,3 +66,16 @@ def test_flipped_byte(fixture: Fixture) -> None:
         refused = laptop.shoal("upload", laptop.home / "new", "--to", f"{fixture.remote}/file", status=None)
         assert refused.returncode != 0 and "hash" in refused.stderr, refused.stderr
         assert fixture.history("file") == history
+    name = f"{fixture.remote}/file"
+    for size in (1000, 3 * MIB):
+        text = mark.decode() * (size // len(mark))
+        (laptop.home / "new").write_text(text)
+        for source in ("-", str(laptop.home / "new")):
+            for command in (
+                ["append", name, source],
+                ["write", name, source, "--offset", "0"],
+                ["upload", source, "--to", name, "--replicas", "1"],
+            ):
+                refused = laptop.shoal(*command, stdin=text, status=None)
+                assert refused.returncode != 0 and re.search("hash|checksum", refused.stderr), refused.stderr
+                assert fixture.history("file") == history, command

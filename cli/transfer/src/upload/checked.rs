@@ -3,10 +3,24 @@
 use std::sync::atomic::Ordering;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use cli_client::endpoint::Endpoints;
+use cli_client::endpoint::{Endpoint, Endpoints};
 use cli_client::request::ApiRequest;
 use protocol_base::sha256::Digest;
 use protocol_base::{Cid, Fault, Kind};
+
+use super::source::Source;
+
+/// Returns `source` in a form that can be hashed before it is sent. Returns `None` for a long stream on
+/// connections that cannot alter it, where a temporary copy would gain nothing.
+pub async fn hashable(endpoints: &Endpoints, source: &Source) -> Result<Option<Source>, Fault> {
+    if !source.is_long_stream() {
+        return Ok(Some(source.clone()));
+    }
+    if endpoints.uses_socket() || endpoints.all().iter().all(Endpoint::is_https) {
+        return Ok(None);
+    }
+    source.spooled().await.map(Some)
+}
 
 /// Calls `send` with `request` and the CID that its body must have, which the peer computes anyway.
 /// An older peer rejects that parameter, and gets the body's `sha256` instead.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -188,8 +188,33 @@ impl Source {
         matches!(self.input, Input::Stream { rest: Some(_), .. })
     }
 
+    /// Copies a stream to an unnamed temporary file, which can be read repeatedly.
+    pub(crate) async fn spooled(&self) -> Result<Self, Fault> {
+        let source = self.clone();
+        blocking(move || {
+            let failed = |error| {
+                let mut fault =
+                    io_fault("cannot buffer the input in", &std::env::temp_dir(), &error);
+                fault.detail += "; set TMPDIR to a directory with room for it, or use https://";
+                fault
+            };
+            let mut file = tempfile::tempfile().map_err(failed)?;
+            let (mut bytes, mut written) = (0, Ok(()));
+            source.for_each_piece(|piece| {
+                bytes += piece.len() as u64;
+                written = file.write_all(&piece);
+                written.is_ok()
+            })?;
+            written.map_err(failed)?;
+            let (attributes, input) =
+                (source.attributes().ok(), Input::File { file: Arc::new(file), bytes });
+            Ok(Self { opened: None, attributes, input, ..source })
+        })
+        .await
+    }
+
     /// Returns the SHA-256 of the input.
-    pub(crate) async fn sha256(&self) -> Result<Digest, Fault> {
+    pub async fn sha256(&self) -> Result<Digest, Fault> {
         let source = self.clone();
         blocking(move || {
             let mut hasher = sha256::Hasher::default();

@@ -1,7 +1,8 @@
 //! Stores one source as an object or as pinned content.
 //!
 //! The content is always verified before the commit. A short input goes in one request that
-//! names its CID. A large file or a long stream is staged first and committed by its CID.
+//! names its CID. A large file or a long stream is staged first and committed by its CID. An upload
+//! that sets its replica count cannot be staged, so it always goes in one request.
 
 use std::path::Path;
 
@@ -17,7 +18,7 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::Value;
 
-use super::checked::send_checked;
+use super::checked::{hashable, send_checked};
 pub use super::delta::Basis;
 use super::lease::{Lease, commit_timeout};
 use super::resumable;
@@ -104,6 +105,8 @@ impl Uploader<'_> {
         {
             return Ok(None);
         }
+        let hashable = hashable(endpoints, source).await?;
+        let source = hashable.as_ref().unwrap_or(source);
         let send = async |request: ApiRequest| {
             let (request, chunker) = (&request, Some(storage.chunker));
             let upload = StreamUpload { endpoints, source, request, chunker, progress };
@@ -111,7 +114,7 @@ impl Uploader<'_> {
             Ok(Some((sent.root.expect("a chunker was given"), sent.response)))
         };
         let request = storage.apply(request);
-        if source.is_long_stream() {
+        if hashable.is_none() {
             return send(request).await;
         }
         let root = source.hash(storage.chunker).await?;
