@@ -9,7 +9,7 @@ use protocol_api::{RepairReport, RepairStatus, ScrubProgress};
 use reqwest::Method;
 
 use crate::args::{RepairCommand, ScrubCommand};
-use crate::commands::queue;
+use crate::commands::{cluster, queue};
 
 /// Shows the cluster's repair progress.
 pub(crate) async fn run(
@@ -47,7 +47,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Shows or starts the scrub of the first peer that responds.
+/// Shows or starts the scrub of the first peer that responds, or acknowledges a disk's errors.
 pub(crate) async fn scrub(
     endpoints: &Endpoints,
     subcommand: &ScrubCommand,
@@ -62,6 +62,18 @@ pub(crate) async fn scrub(
             } else {
                 output::line("scrub started on this peer; follow it with `shoal scrub status`")
             }
+        }
+        ScrubCommand::Acknowledge { peer, disk } => {
+            let subject = format!("{} on {peer}", disk.as_deref().unwrap_or("the data directory"));
+            let peer_id = cluster::find(endpoints, peer).await?.peer_id;
+            let operation = format!("reset the error counts of {subject}");
+            let request = ApiRequest::write(Method::DELETE, "repair/disk-errors", operation);
+            let request = request.parameter("peer", &peer_id).parameter_if("disk", disk.as_ref());
+            request.execute(endpoints).await?;
+            if json {
+                return output::json(&serde_json::json!({ "peer_id": peer_id, "disk": disk }));
+            }
+            output::line(&output::plain(&format!("Reset the error counts of {subject}.")))
         }
         ScrubCommand::Status => {
             let progress = report(endpoints, Scope::Peer).await?.status.scrub;

@@ -130,6 +130,10 @@ fn corruption_found_after_opening_restarts_the_peer() {
             .is_some_and(|(_, log)| log.contains("daemon started"))
     });
     check_objects(&daemon, "box");
+    daemon.wait_until("the error count", || {
+        let status = daemon.retry("GET /api/v1/status", "");
+        status.contains(r#""errors":{"read_errors":0,"corrupt_blocks":1}"#)
+    });
 }
 
 #[test]

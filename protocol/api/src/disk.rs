@@ -68,4 +68,19 @@ pub struct DiskStatus {
     pub free_bytes: Option<u64>,
     /// Size of its file system in bytes, shared in the same way.
     pub total_bytes: Option<u64>,
+    /// Identifies a blocks directory, whatever its path is. Null for the data directory, and from older peers.
+    pub id: Option<String>,
+    /// Null from older peers, which do not count errors.
+    pub errors: Option<DiskErrors>,
+}
+
+/// The bad blocks of a disk since it was added or its counts were acknowledged. Each block is in one count, once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DiskErrors {
+    /// Blocks whose read failed.
+    pub read_errors: u64,
+    /// Blocks that were read with the wrong content.
+    pub corrupt_blocks: u64,
 }

@@ -203,7 +203,7 @@ impl ReplaceCommand {
                     "  sudo shoald setup --replace-disk {} --with NEW_DIR",
                     shell_word(path)
                 ));
-                self.say("If the old disk has failed, unmount it first. If it is only disconnected, reconnect it and mount it again instead.");
+                self.say("If the old disk has failed or cannot be read, unmount it first. If it is only disconnected, reconnect it and mount it again instead.");
             }
             Step::Wait(condition) => self.say(&format!("Waiting until {condition}.")),
             Step::Drain => self.say(&format!("Moving the data off {old}. Keep it running.")),

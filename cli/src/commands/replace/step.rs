@@ -24,6 +24,9 @@ pub(super) struct Replacement {
     pub(super) disk: Option<String>,
     /// Whether that directory has been out of service. A new disk can then have the same path.
     pub(super) disk_failed: bool,
+    /// The old directory's id, which tells it from a new disk at the same path.
+    #[serde(default)]
+    pub(super) disk_id: Option<String>,
 }
 
 /// What the operator asked for.
@@ -87,8 +90,12 @@ impl Replacement {
                     new_id: None,
                     disk: selection.disk.map(str::to_owned),
                     disk_failed: false,
+                    disk_id: None,
                 };
                 plan.check_disk(snapshot)?;
+                let old_disk =
+                    selection.disk.and_then(|path| find_disk(plan.disks(snapshot), path));
+                plan.disk_id = old_disk.and_then(|disk| disk.id.clone());
                 plan.disk_failed = plan.disk.is_some() && plan.disks(snapshot).is_empty();
                 plan
             }
@@ -163,7 +170,10 @@ impl Replacement {
     /// Returns `None` once the peer runs without the old disk.
     fn disk_step(&mut self, path: String, snapshot: &Snapshot) -> Option<Step> {
         let disks = self.disks(snapshot);
-        let state = find_disk(disks, &path).map(|disk| disk.state);
+        let is_new = |disk: &&DiskStatus| {
+            disk.id.as_ref().zip(self.disk_id.as_ref()).is_some_and(|(id, old)| id != old)
+        };
+        let state = find_disk(disks, &path).filter(|disk| !is_new(disk)).map(|disk| disk.state);
         if disks.is_empty() || state.is_some_and(|it| it.is_absent() || it == DiskState::ReadOnly) {
             // A peer that goes offline during the replacement may only be restarting.
             self.disk_failed |= state.is_some();

@@ -113,6 +113,18 @@ fn a_disk_is_replaced_once_it_is_gone_or_works_again() {
     assert_eq!(plan.disk_in_use(&working), Some("/a/"));
     assert_eq!(plan.disk_in_use(&with_disk("/a/shoal", DiskState::Online)), Some("/a/"));
     assert_eq!(plan.disk_in_use(&with_disk("/b", DiskState::Online)), None);
+
+    // A disk that is still online is swapped for one at the same path while the peer is off.
+    let with_id = |id: &str| {
+        let mut snapshot = with_disk("/a", DiskState::Online);
+        snapshot.status.peers[0].stats.as_mut().unwrap().disks[0].id = Some(id.into());
+        snapshot
+    };
+    let mut plan = start(Selection { disk: Some("/a"), ..ATTIC }, &with_id("old"));
+    for snapshot in [&restarting, &with_id("old")] {
+        assert_eq!(plan.step(snapshot), Step::SwapDisk("/a".into()));
+    }
+    assert_eq!(plan.step(&with_id("new")), Step::Done);
 }
 
 /// Draws each member's liveness and the cluster's health. In calm times, only the old peer fails.

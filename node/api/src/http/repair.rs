@@ -1,16 +1,21 @@
 //! `/api/v1/repair`: repair progress, scrubbing and garbage collection.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use protocol_api as api;
+use protocol_base::wire::{Class, PeerRequest};
+use protocol_base::{Fault, Kind, PeerId};
 
 use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
+
+const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns repair and scrub progress, and known data loss.
 ///
@@ -45,6 +50,41 @@ pub(super) async fn scrub(
     caller.must_be_admin()?;
     api.node.begin_scrub().await?;
     Ok(StatusCode::ACCEPTED)
+}
+
+/// Acknowledges the errors of a disk, which resets their counts.
+///
+/// `peer` is a member's id, by default this peer's. `disk` is the path of one of its disks, by default
+/// its data directory. Requires an administrator.
+#[utoipa::path(delete, path = "/api/v1/repair/disk-errors",
+    params(("peer" = Option<String>, Query), ("disk" = Option<String>, Query)),
+    responses((status = 204), (status = 404, body = api::Problem)))]
+pub(super) async fn acknowledge(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Result<StatusCode, Failure> {
+    caller.must_be_admin()?;
+    let mut params = Params::new(query);
+    let view = api.node.peers().view();
+    let peer: PeerId = params.parse("peer", "a peer id")?.unwrap_or(view.own());
+    let path = params.take("disk")?.unwrap_or_default();
+    let objects = api.node.objects();
+    if peer == view.own() {
+        objects.store.reset_disk_errors(&path)?;
+    } else if view.peers().contains_key(&peer) {
+        let request = PeerRequest::ResetDiskErrors { path: path.into() }.into_wire();
+        let reply = objects.rpc.call(peer, Class::Control, request, PEER_TIMEOUT).await;
+        if reply.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
+            return Err(Failure::invalid("the peer runs an older version, which counts no errors"));
+        }
+        reply?;
+    } else {
+        return Err(Fault::new(Kind::NotFound, format!("{peer} is not a member")).into());
+    }
+    services.monitor.expire().await;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Starts garbage collection on every online peer.

@@ -1,4 +1,4 @@
-//! Stops a peer whose block index was found corrupt, because a rebuild needs a restart.
+//! Watches for corruption: saves the disks' error counts, and stops a peer whose block index needs a rebuild.
 
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
@@ -6,11 +6,19 @@ use node_runtime::env::Env;
 use protocol_metadata::metadata::voters::may_leave;
 
 use super::INTERVAL;
+use super::disk_errors::ErrorFile;
 
-pub(super) async fn stop_when_corrupt(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
+pub(super) async fn watch(
+    node: Node<RealEnv>,
+    mut errors: ErrorFile,
+    is_stopping: impl Fn() -> bool,
+) {
     let env = node.env();
     while !is_stopping() {
-        if let Some(reason) = env.disk().index_corruption().filter(|_| may_stop(&node)) {
+        let corruption = env.disk().index_corruption();
+        // The read that found the corruption may have been counted, so save before stopping.
+        errors.save().await;
+        if let Some(reason) = corruption.filter(|_| may_stop(&node)) {
             return node.objects().store.fail(reason);
         }
         env.sleep_until(env.now().after(INTERVAL)).await;

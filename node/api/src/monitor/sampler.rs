@@ -82,6 +82,7 @@ fn machine_id(node: &Node<RealEnv>) -> String {
 fn details(node: &Node<RealEnv>) -> PeerDetails {
     let mut details = node.peers().stats().details();
     details.verified_stamp = node.verified_stamp();
+    details.data_dir_errors = node.objects().store.data_dir_errors();
     details.copy_report = Some(node.copy_report());
     details.supported_level = Some(FeatureLevel::LATEST.0);
     if let Some(extractor) = node.env().extractor() {

@@ -32,6 +32,6 @@ pub use file::RealFile;
 pub use index::TABLE_FILES_MAX;
 pub use offline::OfflineDatabase;
 pub use options::{DiskOptions, VolumeOptions};
-pub use rebuild::index_marked_corrupt;
+pub use rebuild::{index_marked_corrupt, take_rebuild_reason};
 pub use view::RealView;
 pub use writer::deletion_floor_bytes;

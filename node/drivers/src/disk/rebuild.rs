@@ -19,6 +19,9 @@ use super::salvage;
 /// A file in the index directory that requests a rebuild. It contains the error.
 const CORRUPT_MARKER_FILE: &str = "corrupt";
 
+/// A file in a new index directory with the reason for the rebuild, until [`take_rebuild_reason`] reads it.
+const REBUILT_MARKER_FILE: &str = "rebuilt";
+
 /// The directory of the corrupt database while its small blocks are salvaged.
 pub(super) const SALVAGING_DIR: &str = "index.salvaging";
 
@@ -29,6 +32,13 @@ const RETAINED_DIR: &str = "index.corrupt";
 #[must_use]
 pub fn index_marked_corrupt(data_dir: &Path) -> Option<SystemTime> {
     fs::metadata(data_dir.join("index").join(CORRUPT_MARKER_FILE)).ok()?.modified().ok()
+}
+
+/// Returns why the block index in a data directory was rebuilt, once for each rebuild.
+#[must_use]
+pub fn take_rebuild_reason(data_dir: &Path) -> Option<Vec<u8>> {
+    let path = data_dir.join("index").join(REBUILT_MARKER_FILE);
+    fs::read(&path).ok().filter(|_| fs::remove_file(&path).is_ok())
 }
 
 /// Requests a rebuild at the next start. It needs no sync: the corruption would be found again.
@@ -78,6 +88,8 @@ pub(super) fn open(dir: &Path, resources: &Resources) -> Result<Recovered, OpenE
             fs::rename(dir, unused_name(dir, SALVAGING_DIR)?)?;
             fs::create_dir(dir)?;
             sync_parent(dir)?;
+            // The marker only feeds an error count, so it must not stop the rebuild.
+            fs::write(dir.join(REBUILT_MARKER_FILE), reason).ok();
             open()?
         }
     };

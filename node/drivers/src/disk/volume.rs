@@ -66,6 +66,7 @@ impl VolumeDir {
     pub(super) fn separate(options: &VolumeOptions) -> Self {
         let VolumeOptions { mut volume, segments_dir, marker, id, sharers } = options.clone();
         volume.is_separate = true;
+        volume.id.clone_from(&id);
         let health = Health::default();
         if let Some(reason) = &volume.missing {
             health.fail(reason.clone());

@@ -209,6 +209,8 @@ pub struct Space {
 pub struct Volume {
     /// The path by which operators know the volume.
     pub path: String,
+    /// Identifies a separate volume, whatever its path is. Empty for the data directory.
+    pub id: String,
     /// The volume's size when it was last seen. Set only if there are several volumes.
     pub size_bytes: u64,
     /// Whether the volume's contents are to move to the other volumes.

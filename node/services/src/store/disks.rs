@@ -134,6 +134,8 @@ impl<E: Env> Store<E> {
             let own = figures.volumes[index];
             let mut disk = DiskStatus::default();
             disk.path.clone_from(&volume.path);
+            disk.id = Some(volume.id.clone()).filter(|id| !id.is_empty());
+            disk.errors = Some(self.shared.error_ledger().counts(&volume.id));
             disk.error = volumes.failure(index);
             disk.state = match space {
                 _ if disk.error.is_some() && disk.error == volume.missing => DiskState::Missing,

@@ -1,5 +1,6 @@
 //! [`Store`], the handle to the block store, and the state that it shares with the writer task.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -19,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::changes::ChangeTracker;
 use super::command::{Claim, Command, Put};
+use super::disk_errors::ErrorLedger;
 use super::error::StoreError;
 use super::metrics::StoreMetrics;
 use super::progress::Progress;
@@ -50,12 +52,15 @@ pub(super) struct Shared<E: Env> {
     pub(super) has_unknown_references: AtomicBool,
     /// See [`Store::begin_reference_walk`].
     pub(super) has_late_placeholder: AtomicBool,
+    /// See [`Store::hold_for`].
+    pub(super) held_volumes: Mutex<BTreeSet<usize>>,
     /// Segments open for reading, by number.
     pub(super) files: Mutex<LruCache<u32, <E::Disk as Disk>::File>>,
     pub(super) metrics: StoreMetrics,
     pub(super) progress: Progress,
     pub(super) recent: Mutex<RecentBlocks>,
     pub(super) changes: ChangeTracker,
+    pub(super) errors: Mutex<ErrorLedger>,
     /// Reports corrupt blocks to repair.
     found: mpsc::Sender<Cid>,
     /// The receiver of corrupt block reports, until [`Store::take_corrupt`] takes it.
@@ -159,11 +164,13 @@ pub async fn start<E: Env>(env: E, settings: StoreSettings) -> Result<Store<E>, 
         returns: AtomicU64::new(0),
         has_unknown_references: AtomicBool::new(false),
         has_late_placeholder: AtomicBool::new(false),
+        held_volumes: Mutex::default(),
         files: Mutex::new(LruCache::new(FILES_OPEN_MAX)),
         metrics,
         progress: Progress::default(),
         recent: Mutex::default(),
         changes: ChangeTracker::new(),
+        errors: Mutex::default(),
         found,
         corrupt: Mutex::new(Some(corrupt)),
         failure: OnceLock::new(),
@@ -349,14 +356,15 @@ impl<E: Env> Store<E> {
     pub async fn release(&self, owner: OwnerId) -> Result<(u64, u64), StoreError> {
         let mut blocks = 0;
         let mut bytes = 0;
-        loop {
+        while !self.is_held() {
             let step = self.call_writer(|reply| Command::Release { owner, reply }).await?;
             blocks += step.blocks;
             bytes += step.bytes;
             if !step.more {
-                return Ok((blocks, bytes));
+                break;
             }
         }
+        Ok((blocks, bytes))
     }
 
     /// Returns up to [`STORE_OWNERS_MAX`] owners that reference `cid` as their root.

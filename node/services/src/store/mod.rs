@@ -27,6 +27,7 @@ mod compression_test;
 mod delete;
 #[cfg(test)]
 mod delete_test;
+mod disk_errors;
 mod disks;
 #[cfg(test)]
 mod disks_test;
@@ -39,6 +40,7 @@ mod gaps;
 mod garbage;
 mod group;
 mod handle;
+mod hold;
 mod holes;
 mod inventory;
 #[cfg(test)]
@@ -83,6 +85,7 @@ mod verified_test;
 mod volumes;
 
 pub use delete::{DeletedPartitions, DeletionGuard};
+pub use disk_errors::{ErrorLedger, ReadFailure};
 pub use disks::DiskReport;
 pub use error::StoreError;
 pub use handle::{Store, start};

@@ -9,6 +9,7 @@ use protocol_base::index::{BlockEntry, BlockLocation, block_key, small_checksum}
 use protocol_base::record::StoredHeader;
 
 use super::command::Command;
+use super::disk_errors::ReadFailure;
 use super::error::StoreError;
 use super::handle::{Shared, Store};
 use super::recent::RecentBlocks;
@@ -160,7 +161,7 @@ impl<E: Env> Shared<E> {
                 Some((bytes, sum)) => {
                     ReadResult::Intact(LoadedBlock { location, checksum: Some(sum), bytes })
                 }
-                None => ReadResult::Corrupt,
+                None => self.failed_read(cid, entry, ReadFailure::Corrupt).await,
             },
             ReadResult::Corrupt => ReadResult::Corrupt,
             ReadResult::Absent => ReadResult::Absent,
@@ -199,13 +200,25 @@ impl<E: Env> Shared<E> {
                 Ok(ReadResult::Absent)
             }
             _ if self.volumes.absent().covers(location) => Ok(ReadResult::Absent),
-            Ok(None) | Err(DiskError::Missing { .. } | DiskError::Corrupt { .. }) => {
-                Ok(ReadResult::Corrupt)
+            Ok(None) => Ok(self.failed_read(cid, entry, ReadFailure::Corrupt).await),
+            Err(DiskError::Missing { .. } | DiskError::Corrupt { .. }) => {
+                Ok(self.failed_read(cid, entry, ReadFailure::Unreadable).await)
             }
             Err(error @ (DiskError::Full | DiskError::Failed { .. } | DiskError::Closed)) => {
                 Err(self.disk_error(error))
             }
         }
+    }
+
+    async fn failed_read<T>(
+        &self,
+        cid: &Cid,
+        entry: BlockEntry,
+        how: ReadFailure,
+    ) -> ReadResult<T> {
+        // Boxed, so that the rare case does not enlarge the future of every read.
+        Box::pin(self.count_failed_read(cid, entry, how)).await;
+        ReadResult::Corrupt
     }
 
     /// Reads a block as it is stored. Retries once, so that a single error does not start a repair.
@@ -227,7 +240,7 @@ impl<E: Env> Shared<E> {
                 return Ok(read);
             }
         }
-        Ok(ReadResult::Corrupt)
+        Ok(self.failed_read(cid, entry, ReadFailure::Corrupt).await)
     }
 
     async fn read_small(

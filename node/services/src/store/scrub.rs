@@ -7,6 +7,7 @@ use protocol_base::Cid;
 use protocol_base::index::{self, BlockEntry, BlockLocation};
 
 use super::command::Command;
+use super::disk_errors::ReadFailure;
 use super::error::StoreError;
 use super::handle::Store;
 use super::read::{LoadedBlock, PageCache};
@@ -53,8 +54,14 @@ impl<E: Env> Store<E> {
 
     async fn take_from_run(&self, run: &ScrubRun, block: &ScrubBlock) -> Option<LoadedBlock> {
         let record = run.record(block)?;
-        let (header, payload) = self.shared.parse_record(&block.cid, block.entry, &record)?;
-        let (bytes, checksum) = self.shared.unpack(header, payload).await?;
+        let unpacked = match self.shared.parse_record(&block.cid, block.entry, &record) {
+            Some((header, payload)) => self.shared.unpack(header, payload).await,
+            None => None,
+        };
+        let Some((bytes, checksum)) = unpacked else {
+            self.shared.count_failed_read(&block.cid, block.entry, ReadFailure::Corrupt).await;
+            return None;
+        };
         self.shared.metrics.read_bytes.inc_by(bytes.len() as u64);
         Some(LoadedBlock { location: block.entry.location(), checksum: Some(checksum), bytes })
     }

@@ -227,3 +227,46 @@ async fn a_disk_without_room_for_compaction_frees_garbage_in_place() {
     fixture.disk.crash_losing_all();
     assert_all_intact(&fixture.restart().await, &kept).await;
 }
+
+#[tokio::test]
+async fn each_bad_block_counts_once_against_its_disk() {
+    for (misread, expected) in [(Misread::Error, (2, 0)), (Misread::Zeros, (0, 2))] {
+        let (fixture, _, kept) = filled().await;
+        fixture.disk.change_volume(0, |it| it.volume.id = "old".into());
+        let mut store = fixture.restart().await;
+        let counts = async |store: &TestStore| {
+            let errors = store.disk_report().await.disks[0].errors.unwrap();
+            (errors.read_errors, errors.corrupt_blocks)
+        };
+        // The two blocks fail and recover repeatedly, across restarts.
+        for _ in 0..3 {
+            fixture.disk.misread(Some((misread, 0..4 * RECORD_BYTES)));
+            for (cid, _) in [&kept[0], &kept[1], &kept[0]] {
+                assert!(store.get(*cid).await.is_err());
+            }
+            retry_all(&store).await;
+            fixture.disk.misread(None);
+            assert_all_intact(&store, &kept).await;
+            let saved = store.disk_errors();
+            store = fixture.restart().await;
+            store.restore_disk_errors(saved);
+            assert_eq!(counts(&store).await, expected);
+        }
+        assert_eq!(store.data_dir_errors(), Some(Default::default()));
+
+        // A block that stays unreadable does not undo an acknowledgement.
+        let saved = store.disk_errors();
+        fixture.disk.misread(Some((misread, 0..RECORD_BYTES)));
+        assert!(store.get(kept[0].0).await.is_err());
+        assert!(store.reset_disk_errors("/elsewhere").is_err());
+        store.reset_disk_errors(&store.disk_report().await.disks[0].path).unwrap();
+        retry_all(&store).await;
+        assert_eq!(counts(&store).await, (0, 0));
+
+        fixture.disk.misread(None);
+        fixture.disk.change_volume(0, |it| it.volume.id = "new".into());
+        let store = fixture.restart().await;
+        store.restore_disk_errors(saved);
+        assert_eq!(store.disk_errors(), Default::default());
+    }
+}
