@@ -263,6 +263,9 @@ pub(crate) struct Remove {
     /// Permanently remove objects that are in the trash, with all their versions
     #[arg(long, conflicts_with_all = ["version", "if_match"])]
     pub(crate) deleted: bool,
+    /// Permanently remove the older versions of objects, and keep the current ones and the trash
+    #[arg(long, conflicts_with_all = ["version", "if_match", "deleted"])]
+    pub(crate) old_versions: bool,
     /// Also remove every object below KEY/ or in the bucket
     #[arg(short, long)]
     pub(crate) recursive: bool,

@@ -2,12 +2,12 @@
 
 use cli_base::failure::Failure;
 use cli_base::output::{self, JsonRows};
-use cli_base::target::{BucketPrefix, Name, Target};
+use cli_base::target::{BucketPrefix, Name, Target, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request};
 use cli_client::request::ApiRequest;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{Deleted, Listing, TrashRequest};
+use protocol_api::{Deleted, Listing, TrashRequest, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 use serde::Serialize;
@@ -45,6 +45,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
             Job::Content(cid) => remove_pin(endpoints, *cid, &mut report).await,
             Job::Folder(location) => remove_folder(endpoints, location, &mut report).await,
             Job::Trash(location) => purge(endpoints, location, args.recursive, &mut report).await,
+            Job::OldVersions(location) => {
+                remove_history(endpoints, location, args.recursive, &mut report).await
+            }
         };
         if result.is_err() {
             break;
@@ -78,6 +81,8 @@ enum Job {
     Folder(BucketPrefix),
     /// The deleted object with this key, and with `--recursive` those below `KEY/`.
     Trash(BucketPrefix),
+    /// The older versions of the object with this key, and with `--recursive` of those below `KEY/`.
+    OldVersions(BucketPrefix),
 }
 
 fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
@@ -87,10 +92,13 @@ fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
         Ok(Target::Content(_)) if args.deleted => {
             Err(invalid("--deleted requires BUCKET/KEY; a CID has no trash".to_owned()))
         }
-        Ok(Target::Name(_)) | Err(_) if args.deleted => {
+        Ok(Target::Content(_)) if args.old_versions => {
+            Err(invalid("--old-versions requires BUCKET/KEY; a CID has no versions".to_owned()))
+        }
+        Ok(Target::Name(_)) | Err(_) if args.deleted || args.old_versions => {
             let location: BucketPrefix = text.parse().map_err(invalid)?;
             trash::check_target(&location, args.recursive).map_err(invalid)?;
-            Ok(Job::Trash(location))
+            Ok(if args.deleted { Job::Trash(location) } else { Job::OldVersions(location) })
         }
         Ok(Target::Content(cid)) => {
             object::reject_version(cid, args.version.as_deref())?;
@@ -213,6 +221,70 @@ async fn purge(
         }
     }
     status.map_or(Ok(()), |status| Err(Failure::Status(status)))
+}
+
+/// Removes the older versions of objects. As in [`purge`], a locked one does not stop the others.
+async fn remove_history(
+    endpoints: &Endpoints,
+    location: &BucketPrefix,
+    is_recursive: bool,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let invalid = |reason| Fault::new(Kind::Invalid, format!("cannot remove {location}: {reason}"));
+    let path = format!("objects/{}", segment(&location.bucket));
+    let listing = ApiRequest::get(path, format!("list {location}"));
+    let pages: Vec<Listing> = trash::fetch(endpoints, listing, location, is_recursive).await?;
+    let mut keys: Vec<String> =
+        pages.into_iter().flat_map(|page| page.objects).filter_map(|object| object.key).collect();
+    keys.retain(|key| trash::covers(location, is_recursive, key));
+    keys.dedup();
+    if keys.is_empty() {
+        let detail =
+            format!("cannot remove the old versions of {location}: there is no such object");
+        return Err(Fault::new(Kind::NotFound, detail).into());
+    }
+    let removals = stream::iter(keys).map(|key| async move {
+        let name = Name::new(&location.bucket, &key).map_err(invalid)?;
+        remove_older(endpoints, &name).await
+    });
+    let (mut removals, mut status) = (removals.buffered(REQUESTS_IN_FLIGHT), None);
+    while let Some(removed) = removals.next().await {
+        for removal in removed.unwrap_or_else(|fault| vec![Err(fault)]) {
+            match removal {
+                Ok(row) => report.add(row)?,
+                Err(fault) if fault.kind == Kind::Unavailable => return Err(fault.into()),
+                Err(fault) => {
+                    output::fault(&fault);
+                    status = status.or(Some(fault.kind.exit_status()));
+                }
+            }
+        }
+    }
+    status.map_or(Ok(()), |status| Err(Failure::Status(status)))
+}
+
+/// Removes the versions behind an object's current one, and returns the result for each.
+async fn remove_older(
+    endpoints: &Endpoints,
+    name: &Name,
+) -> Result<Vec<Result<RemovedRow, Fault>>, Fault> {
+    let request = ApiRequest::get(name.path("versions"), format!("list the versions of {name}"));
+    let (mut pages, mut versions) = (Pages::new(endpoints, request, None, None), Vec::new());
+    while let Some(page) = pages.next::<Versions>().await? {
+        versions.extend(page.versions);
+    }
+    // An object that was deleted since the listing belongs to the trash.
+    let is_live = versions.first().is_some_and(|newest| !newest.deleted);
+    let mut results = Vec::new();
+    for version in versions.into_iter().skip(1).filter(|_| is_live).filter_map(|it| it.version) {
+        let operation = format!("remove version {version} of {name}");
+        let request = ApiRequest::write(Method::DELETE, name.path("objects"), operation);
+        results.push(request.parameter("version", version).send(endpoints).await.map(row_of));
+        if matches!(results.last(), Some(Err(fault)) if fault.kind == Kind::Unavailable) {
+            break;
+        }
+    }
+    Ok(results)
 }
 
 /// Removes an object if it exists.

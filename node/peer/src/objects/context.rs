@@ -29,6 +29,7 @@ use super::edit::EditQueues;
 use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
+use super::reclaimable::HistoryCache;
 use super::redundancy::RedundancyState;
 use super::thumbnails::Thumbnails;
 use super::upload::{InFlight, ReplicaLag};
@@ -105,6 +106,7 @@ pub(crate) struct TransferState {
     pub(super) degraded: DegradedCount,
     pub(super) redundancy: RedundancyState,
     pub(super) thumbnails: Thumbnails,
+    pub(super) history: tokio::sync::Mutex<HistoryCache>,
 }
 
 impl Default for TransferState {
@@ -119,6 +121,7 @@ impl TransferState {
         Self {
             renewed: RenewalCache::default(),
             edit_queues: EditQueues::default(),
+            history: Default::default(),
             lost: LostContent::default(),
             coding: CodingMetrics::default(),
             direct: DirectState::default(),

@@ -20,6 +20,7 @@ pub(crate) mod presence;
 mod propose;
 mod provenance;
 mod quota;
+mod reclaimable;
 mod redundancy;
 mod release;
 pub(crate) mod replica;

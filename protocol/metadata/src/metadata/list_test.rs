@@ -7,8 +7,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::command::{Op, Precondition};
-use super::query::{self, ListQuery, list};
-use super::testing::{World, bucket, object, put, upload, user};
+use super::query::{self, HistoryBytes, HistoryCount, ListQuery, list};
+use super::testing::{World, bucket, content, object, put, upload, user};
 use super::{Source, SourceError};
 
 /// Returns a cluster with `keys` in `docs`, written alternately by `ann` and `admin`.
@@ -165,4 +165,41 @@ fn owner_and_bucket_listings_paginate() {
         last = Some(bucket.name.clone());
     }
     assert_eq!(names, ["doc", "docs", "docs-a", "docs.b"]);
+}
+
+#[test]
+fn history_is_counted_in_bounded_pages() {
+    let (mut world, session) = World::founded();
+    world.user("ann", Op::CreateBucket { name: bucket("plain") }).unwrap();
+    let write = |world: &mut World, bucket: &str, key: &str, number: u64| {
+        let op = put(&object(bucket, key), upload(session, number), Precondition::default());
+        world.user("ann", op).unwrap();
+        content(upload(session, number)).size
+    };
+    write(&mut world, "plain", "file", 5000);
+    let mut expected = HistoryBytes::default();
+    // With three or four rows each, some objects span two pages.
+    for number in 0..400 {
+        let name = object("docs", &number.to_string());
+        let sizes =
+            [0, 1, 2].map(|it| write(&mut world, "docs", name.key.as_str(), 3 * number + it));
+        if number % 3 == 0 {
+            let precondition = Precondition::default();
+            world
+                .user("ann", Op::Delete { bucket: name.bucket, key: name.key, precondition })
+                .unwrap();
+            expected.trash += sizes.iter().sum::<u64>();
+        } else {
+            expected.old_versions += sizes[0] + sizes[1];
+        }
+    }
+    let mut count = HistoryCount::default();
+    for _ in 0..2 {
+        assert!(!count.is_complete());
+        let source = CountingSource { base: &world.map, rows: Cell::new(0), calls: Cell::new(0) };
+        count = count.advance(&source).unwrap();
+        assert!(source.rows.get() <= protocol_base::limits::LIST_ROWS_MAX);
+    }
+    assert!(count.is_complete());
+    assert_eq!((count.total, count.largest), (expected, vec![(bucket("docs"), expected)]));
 }

@@ -47,7 +47,7 @@ impl<E: Env> UploadTask<E> {
         let mut reads: FuturesUnordered<BoxFuture<BlockRead>> = FuturesUnordered::new();
         let mut is_ended = false;
         loop {
-            if let Some(fault) = self.failed.take() {
+            if let Some(fault) = self.take_failure().await {
                 return Err(fault);
             }
             if let Some(audited) = audit.found() {

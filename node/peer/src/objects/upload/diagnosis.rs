@@ -8,6 +8,7 @@ use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind, PeerId};
 
 use super::UploadTask;
+use crate::objects::ObjectContext;
 
 /// Peer names listed in one message.
 const NAMES_MAX: usize = 5;
@@ -23,10 +24,9 @@ impl<E: Env> UploadTask<E> {
                 "not enough space: {needed}, but {full} full and {offline} offline; start the \
                  offline peers or add capacity"
             ),
-            (Some(full), None) if fault.kind == Kind::Full => format!(
-                "not enough space: {needed}, but {full} full; add capacity, or delete objects and \
-                 wait for the grace period (`shoal cluster status` shows the usable space)"
-            ),
+            (Some(full), None) if fault.kind == Kind::Full => {
+                format!("not enough space: {needed}, but {full} full; add capacity")
+            }
             (_, Some(offline)) if fault.kind == Kind::Unavailable => format!(
                 "no write quorum: {needed}, but {offline} offline; start the offline peers{}; \
                  nothing was acknowledged",
@@ -35,6 +35,15 @@ impl<E: Env> UploadTask<E> {
             _ => return fault,
         };
         Fault { detail, ..fault }
+    }
+
+    /// Takes the error that has ended the upload. If full peers caused it, it says how to free space.
+    pub(super) async fn take_failure(&mut self) -> Option<Fault> {
+        let mut fault = self.failed.take()?;
+        if std::mem::take(&mut self.lacks_space) {
+            fault.detail += &Box::pin(space_advice(&self.context)).await;
+        }
+        Some(fault)
     }
 
     /// Returns what else would help, if too few storage peers are online.
@@ -56,6 +65,13 @@ impl<E: Env> UploadTask<E> {
              fewer copies until the peers return (`shoal cluster config --replicas {online}` would \
              also delete copies of all existing data)"
         )
+    }
+}
+
+async fn space_advice<E: Env>(context: &ObjectContext<E>) -> String {
+    match context.reclaimable().await {
+        Ok(reclaimable) => format!(", or {}", reclaimable.advice()),
+        Err(_) => ", or run `shoal doctor` to see what can be freed".to_owned(),
     }
 }
 

@@ -78,7 +78,7 @@ impl<E: Env> UploadTask<E> {
                 let marked = Box::pin(mark_holders(&self.context, holders)).await;
                 self.failed = self.failed.take().or(marked.err());
             }
-            if let Some(fault) = self.failed.take()
+            if let Some(fault) = self.take_failure().await
                 && let Some(report) = report.take()
             {
                 self.abandon(&fault).await;

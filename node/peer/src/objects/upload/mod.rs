@@ -221,6 +221,8 @@ struct UploadTask<E: Env> {
     durable_at: Option<Instant>,
     complete: bool,
     failed: Option<Fault>,
+    /// Whether full peers caused `failed`, as opposed to a quota.
+    lacks_space: bool,
 }
 
 impl<E: Env> UploadTask<E> {
@@ -265,6 +267,7 @@ impl<E: Env> UploadTask<E> {
             durable_at: None,
             complete: false,
             failed: None,
+            lacks_space: false,
         }
     }
 
@@ -322,7 +325,7 @@ impl<E: Env> UploadTask<E> {
             }
         }
         drop(source);
-        if let Some(fault) = self.failed.take() {
+        if let Some(fault) = self.take_failure().await {
             self.abandon(&fault).await;
             drop(acknowledge.send(Err(fault)));
             return;
@@ -464,7 +467,10 @@ impl<E: Env> UploadTask<E> {
                 // `ReplicaLag` decides, and never waits longer than the state machine would.
                 UploadOutput::Acknowledge => {}
                 UploadOutput::Complete => self.complete = true,
-                UploadOutput::FailedUpload { fault } => self.failed = Some(self.diagnose(fault)),
+                UploadOutput::FailedUpload { fault } => {
+                    self.lacks_space = fault.kind == Kind::Full;
+                    self.failed = Some(self.diagnose(fault));
+                }
             }
         }
         self.dispatch();

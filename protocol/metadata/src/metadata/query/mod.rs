@@ -9,6 +9,7 @@ mod class;
 mod cluster;
 mod content;
 mod control;
+mod history_count;
 mod indexed_buckets;
 mod list;
 mod lock;
@@ -43,6 +44,7 @@ pub use control::{
     allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
     single_copies, timeouts, waits_for_zones,
 };
+pub use history_count::{HistoryBytes, HistoryCount};
 pub use indexed_buckets::{content_buckets, indexes_contents};
 pub use list::{ListQuery, Listing, list};
 pub use lock::{leases, lock, lock_waiters, locks, uploads_of};
