@@ -24,6 +24,9 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// The longest error detail to show from a peer.
 const DETAIL_CHARS_MAX: usize = 500;
 
+/// The limit for a detail that ends with the reply to a friend's ticket, which must stay whole.
+const DETAIL_WITH_REPLY_CHARS_MAX: usize = 5_000;
+
 /// The remedy for a request that a peer does not understand.
 pub const OLDER_PEER: &str =
     "this peer runs an older version, so upgrade it or use another endpoint";
@@ -147,7 +150,9 @@ fn fault_of(status: StatusCode, document: &[u8]) -> Fault {
         _ => Kind::Internal,
     });
     let message = problem.detail.or(problem.title).unwrap_or_else(|| status.to_string());
-    let mut detail: String = message.chars().take(DETAIL_CHARS_MAX).collect();
+    let has_reply = message.contains(protocol_base::invite::REPLY_PREFIX);
+    let chars_max = if has_reply { DETAIL_WITH_REPLY_CHARS_MAX } else { DETAIL_CHARS_MAX };
+    let mut detail: String = message.chars().take(chars_max).collect();
     if detail.starts_with("no route matches") || detail.starts_with("unknown query parameter") {
         detail += &format!("; {OLDER_PEER}");
     } else if detail.contains("unknown field `") {

@@ -8,9 +8,11 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::{
-    AddFriend, Audience, FriendInfo, FriendList, InviteFriend, Invited, RenameFriend,
+    AddFriend, AddedFriend, Audience, FriendInfo, FriendList, FriendTicket, InviteFriend,
+    RenameFriend,
 };
 use protocol_base::Fault;
+use protocol_base::invite::REPLY_PREFIX;
 use reqwest::Method;
 use serde_json::json;
 
@@ -28,26 +30,31 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     match command {
-        FriendCommand::Invite { name, valid_for } => {
-            let body = InviteFriend { name: name.clone(), valid_ms: valid_for.map(millis) };
+        FriendCommand::Invite { name, valid_for, address } => {
+            let (name, address) = (name.clone(), address.clone());
+            let body = InviteFriend { name, valid_ms: valid_for.map(millis), address };
             let request = ApiRequest::write(Method::POST, TICKETS, "invite a friend").json(&body);
-            let invited: Invited = request.send(endpoints).await?;
+            let ticket: FriendTicket = request.send(endpoints).await?;
             if json {
-                return output::json(&invited);
+                return output::json(&ticket);
             }
             // Print only the ticket, so that a script can capture it.
-            output::line(&output::plain(&invited.ticket))?;
+            output::line(&output::plain(&ticket.invited.ticket))?;
             output::warning(&format!(
                 "send this privately; until {}, your friend can run: shoal friend add TICKET --as NAME",
-                invited.expires
+                ticket.invited.expires
             ));
+            ticket.warning.iter().for_each(|text| output::warning(text));
             Ok(())
         }
-        FriendCommand::Add { ticket, name } => {
-            let body = AddFriend { ticket: ticket.clone(), name: name.clone() };
-            let request = ApiRequest::write(Method::POST, "friends", format!("add friend {name}"));
-            let request = request.json(&body).timeout(REDEEM_TIMEOUT).no_unavailable_retries();
-            print_named(&request.send(endpoints).await?, json)
+        FriendCommand::Add { ticket, name, address } => {
+            let name = name.clone().unwrap_or_default();
+            add(
+                endpoints,
+                AddFriend { ticket: ticket.clone(), name, address: address.clone() },
+                json,
+            )
+            .await
         }
         FriendCommand::Ls => print_list(fetch(endpoints).await?, json),
         FriendCommand::Rename { name, new_name } => {
@@ -70,6 +77,31 @@ pub(super) async fn run(
         FriendCommand::Invites => list_tickets(endpoints, TICKETS, json).await,
         FriendCommand::Uninvite { id } => revoke_ticket(endpoints, TICKETS, id, json).await,
     }
+}
+
+async fn add(endpoints: &Endpoints, body: AddFriend, json: bool) -> Result<(), Failure> {
+    let action = format!("add friend {}", body.name);
+    let request = ApiRequest::write(Method::POST, "friends", action.trim_end().to_owned());
+    let request = request.json(&body).timeout(REDEEM_TIMEOUT).no_unavailable_retries();
+    let added: AddedFriend = match request.send(endpoints).await {
+        Ok(added) => added,
+        Err(fault) => {
+            let start = fault.detail.find(&format!(": shoal friend add {REPLY_PREFIX}"));
+            let Some(start) = start.filter(|_| !json) else { return Err(fault.into()) };
+            // The command gets a line of its own on standard output, to be copied or captured.
+            let (problem, command) = fault.detail.split_at(start + 1);
+            output::warning(problem);
+            let words: Vec<_> = command.split_whitespace().take(4).collect();
+            output::line(&output::plain(&words.join(" ")))?;
+            return Err(Failure::Status(fault.kind.exit_status()));
+        }
+    };
+    if json {
+        return output::json(&added);
+    }
+    print_named(&added.friend, false)?;
+    added.warning.iter().for_each(|text| output::warning(text));
+    Ok(())
 }
 
 pub(super) async fn fetch(endpoints: &Endpoints) -> Result<FriendList, Fault> {

@@ -14,10 +14,11 @@ export function listFriends(signal) {
 
 /**
  * @param {string} name What to call the cluster that redeems the ticket.
- * @returns {Promise<{ ticket: string, expires: string }>}
+ * @param {string | undefined} address The home's public name, if it has changed.
+ * @returns {Promise<{ ticket: string, expires: string, warning?: string | null }>}
  */
-export function inviteFriend(name) {
-  return request("POST", apiUrl(["friend-invites"]), { body: { name } });
+export function inviteFriend(name, address) {
+  return request("POST", apiUrl(["friend-invites"]), { body: { name, address } });
 }
 
 /**
@@ -33,7 +34,10 @@ export function revokeFriendInvite(id) {
   return request("DELETE", apiUrl(["friend-invites", id]));
 }
 
-/** @param {{ ticket: string, name: string }} body */
+/**
+ * @param {{ ticket: string, name: string, address: string | undefined }} body
+ * @returns {Promise<{ warning?: string | null }>}
+ */
 export function addFriend(body) {
   return request("POST", apiUrl(["friends"]), { body });
 }

@@ -36,6 +36,7 @@ fn common_spellings_are_understood() {
         ("away", "10 minutes", "\"10m\""),
         ("grace", "1500ms", "\"1500ms\""),
         ("steal", "No", "false"),
+        ("relay", "none", "[]"),
         ("private-metrics", "1", "true"),
         ("http", "localhost:80", "\"127.0.0.1:80\""),
         ("s3", "localhost:9000", "\"127.0.0.1:9000\""),
@@ -54,7 +55,7 @@ fn common_spellings_are_understood() {
 
 #[test]
 fn invalid_and_ambiguous_values_are_refused_by_name() {
-    let cases: [(&str, &[&str]); 13] = [
+    let cases: [(&str, &[&str]); 15] = [
         ("--log", &["verbose", "", "info,debgu", "node=", "node:debug", "level=info", "'info'"]),
         ("--replicas", &["-1", "0", "2.5"]),
         ("--capacity", &["-5GB", "500G", "500Gb", "1,5GB", "90%"]),
@@ -62,6 +63,8 @@ fn invalid_and_ambiguous_values_are_refused_by_name() {
         ("--grace", &["-1h", "10", "1M", "1h30"]),
         ("--data-dir", &["", "~/shoal", "$HOME/shoal", "\"data\"", "data\r"]),
         ("--bootstrap", &["127.0.0.1:4779", "/ip4/127.0.0.1/udp/4779"]),
+        ("--relay", &["", "localhost", "/ip4/127.0.0.1/tcp/4779", "/ip4/127.0.0.1/tcp/1/p2p/x"]),
+        ("--relay-for", &["", "ann"]),
         ("--allow-clusters", &[""]),
         ("--http", &["4780", ":4780"]),
         ("--s3", &["4781", "on", ""]),
@@ -165,7 +168,9 @@ fn announced_addresses_are_validated() {
     }
     let long = format!("/dns4/{}net/tcp/1", "a.".repeat(60));
     for (address, reason) in [
-        ("a.example.net:4779", "not a multiaddress"),
+        ("a.example.net:4779", "Shoal adds the port"),
+        ("192.0.2", "not a valid host name"),
+        ("/dns9/a.example.net/tcp/1", "not a multiaddress"),
         ("/dns4/a.example.net", "no port"),
         ("/dns4/a..example.net/tcp/1", "not a valid host name"),
         ("/ip4/0.0.0.0/tcp/4779", "specific host"),

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Invited;
+
 /// Who can search and fetch what a cluster publishes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -62,6 +64,9 @@ pub struct FriendList {
     pub own: Connectivity,
     /// Friends, sorted by name.
     pub friends: Vec<FriendInfo>,
+    /// The host name or IP address that an administrator gave for this cluster.
+    #[serde(default)]
+    pub address: Option<String>,
 }
 
 /// Body of `POST friend-invites`.
@@ -72,16 +77,44 @@ pub struct InviteFriend {
     pub name: Option<String>,
     /// Lifetime of the ticket in milliseconds; defaults to one day.
     pub valid_ms: Option<u64>,
+    /// The public host name or IP address of this cluster, without a port. It is kept for all
+    /// friends, and an empty string clears it. A change requires feature level 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+}
+
+/// Response to `POST friend-invites`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FriendTicket {
+    #[serde(flatten)]
+    pub invited: Invited,
+    /// Why the ticket's addresses may not work or last, and what to do.
+    #[serde(default)]
+    pub warning: Option<String>,
+}
+
+/// Response to `POST friends`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AddedFriend {
+    #[serde(flatten)]
+    pub friend: FriendInfo,
+    /// Why the link may not survive a change of address, and what to do.
+    #[serde(default)]
+    pub warning: Option<String>,
 }
 
 /// Body of `POST friends`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AddFriend {
-    /// The ticket that the other cluster created.
+    /// The ticket that the other cluster created, or its reply to a ticket of this one.
     pub ticket: String,
-    /// Local name for that cluster.
+    /// Local name for that cluster. With a reply, it defaults to the name in the invitation.
+    #[serde(default)]
     pub name: String,
+    /// The public host name or IP address of this cluster, as in `POST friend-invites`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
 }
 
 /// Body of `PATCH friends/{name}`.

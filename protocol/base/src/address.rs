@@ -23,6 +23,25 @@ pub fn is_public_ip(ip: IpAddr) -> bool {
     }
 }
 
+/// The result of the last request for a reservation on a relay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayState {
+    Connecting,
+    Relays,
+    /// The relay's limits allow only enough traffic to punch a hole.
+    PunchesOnly,
+    Refused,
+    Unreachable,
+}
+
+impl RelayState {
+    /// Returns whether the relay accepts connections for this peer.
+    #[must_use]
+    pub const fn is_reserved(self) -> bool {
+        matches!(self, Self::Relays | Self::PunchesOnly)
+    }
+}
+
 /// Returns whether a multiaddress leads through a relay.
 #[must_use]
 pub fn is_relayed(address: &str) -> bool {
@@ -36,6 +55,84 @@ fn host(address: &str) -> &str {
 /// A DNS name counts as public, because an operator announced it.
 fn is_public(address: &str) -> bool {
     address.starts_with("/dns") || host(address).parse().is_ok_and(is_public_ip)
+}
+
+/// Longest host name. With a port and a peer id, it fits an address.
+const HOST_BYTES_MAX: usize = 100;
+
+/// Turns a bare host name or IP address into the first part of a multiaddress.
+///
+/// # Errors
+/// The reason why other peers could not dial it.
+pub fn parse_host(text: &str) -> Result<String, String> {
+    if text.len() > HOST_BYTES_MAX {
+        return Err(format!("it is longer than {HOST_BYTES_MAX} bytes"));
+    }
+    let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    if let Ok(ip) = bare.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        let is_link_local = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        if ip.is_unspecified() || ip.is_multicast() || is_link_local {
+            return Err("other peers cannot dial it; give a specific host".to_owned());
+        }
+        return Ok(format!("/ip{}/{ip}", if ip.is_ipv4() { 4 } else { 6 }));
+    }
+    if text.contains([':', '/']) {
+        return Err("give only a host name or an IP address; Shoal adds the port".to_owned());
+    }
+    // A numeric last label is a mistyped IP address.
+    let last_label = text.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+    if !is_host_name(text) || last_label.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Err("it is not a valid host name or IP address".to_owned());
+    }
+    Ok(format!("/dns/{}", text.to_ascii_lowercase()))
+}
+
+/// Returns whether `name` has the form of a DNS name.
+#[must_use]
+pub fn is_host_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    name.strip_suffix('.').unwrap_or(name).split('.').all(is_label)
+}
+
+/// Returns a peer's addresses, led by one at `host`. It has the port of the peer's first address,
+/// which is the router's port under UPnP.
+#[must_use]
+pub fn with_host(addresses: &[String], host: &str) -> Vec<String> {
+    let port = addresses.iter().find(|at| !is_relayed(at)).and_then(|at| at.splitn(4, '/').nth(3));
+    let named = parse_host(host).ok().zip(port).map(|(host, port)| format!("{host}/{port}"));
+    named.into_iter().chain(addresses.iter().cloned()).collect()
+}
+
+/// How other networks can find a cluster, from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AddressKind {
+    Private,
+    /// A public IP address, which a home's provider may change.
+    Numeric,
+    /// A DNS name or a relay, which outlasts a change of address.
+    Lasting,
+}
+
+impl AddressKind {
+    /// Returns the best kind among `contacts`.
+    #[must_use]
+    pub fn of(contacts: &[String]) -> Self {
+        let kind = |at: &String| {
+            if is_relayed(at) {
+                Self::Lasting
+            } else if !is_public(at) || host(at).ends_with(".local") {
+                Self::Private
+            } else if at.starts_with("/dns") {
+                Self::Lasting
+            } else {
+                Self::Numeric
+            }
+        };
+        contacts.iter().map(kind).max().unwrap_or(Self::Private)
+    }
 }
 
 /// Returns the addresses for a ticket, each ending in its peer's id.
@@ -89,7 +186,7 @@ pub fn for_contacts(peers: &[(PeerId, &[String])], count: usize) -> Vec<String> 
 
 #[cfg(test)]
 mod tests {
-    use super::{for_contacts, for_ticket, is_public_ip};
+    use super::{AddressKind, for_contacts, for_ticket, is_public_ip, parse_host, with_host};
     use crate::PeerId;
     use crate::limits::TICKET_ADDRESSES_MAX;
 
@@ -104,6 +201,26 @@ mod tests {
         }
         for ip in ["203.0.113.1", "100.128.0.1", "2001:db8::1"] {
             assert!(is_public_ip(ip.parse().unwrap()), "{ip}");
+        }
+    }
+
+    #[test]
+    fn a_bare_host_gets_the_first_port_and_decides_the_kind() {
+        let mapped = ["/ip4/10.0.0.1/tcp/21000".to_owned(), "/ip4/10.0.0.2/tcp/4779".to_owned()];
+        for (host, first, kind) in [
+            ("Ann.example.net", "/dns/ann.example.net/tcp/21000", AddressKind::Lasting),
+            ("ann.local", "/dns/ann.local/tcp/21000", AddressKind::Private),
+            ("203.0.113.1", "/ip4/203.0.113.1/tcp/21000", AddressKind::Numeric),
+            ("[2001:db8::1]", "/ip6/2001:db8::1/tcp/21000", AddressKind::Numeric),
+            ("100.64.0.1", "/ip4/100.64.0.1/tcp/21000", AddressKind::Private),
+        ] {
+            let addresses = with_host(&mapped, host);
+            assert_eq!((&*addresses[0], &addresses[1..]), (first, &mapped[..]));
+            assert_eq!(AddressKind::of(&addresses), kind, "{host}");
+        }
+        let long = "a.".repeat(51);
+        for host in ["", "a:1", "https://a", "a..b", "a b", "1.2.3", "::", "fe80::1", &long] {
+            assert!(parse_host(host).is_err(), "{host}");
         }
     }
 

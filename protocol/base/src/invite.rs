@@ -25,6 +25,10 @@ const TICKET_PREFIX: &str = "shoal1";
 /// The prefix of a ticket that links two clusters as friends.
 const FRIEND_PREFIX: &str = "shoalfriend1";
 
+/// The prefix of the reply to a friend's ticket that could not be redeemed.
+#[doc(hidden)]
+pub const REPLY_PREFIX: &str = "shoalreply1";
+
 /// Size of the ticket's checksum. It detects copying mistakes, not tampering.
 const CHECK_BYTES: usize = 4;
 
@@ -79,6 +83,31 @@ impl Ticket {
     #[must_use]
     pub fn to_friend_text(&self) -> String {
         self.with_prefix(FRIEND_PREFIX)
+    }
+
+    /// Returns the text of a reply.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_reply_text(&self) -> String {
+        self.with_prefix(REPLY_PREFIX)
+    }
+
+    /// Parses a reply, ignoring all whitespace. Returns `None` if the text lacks its prefix.
+    #[doc(hidden)]
+    pub fn from_reply_text(text: &str) -> Result<Option<Self>, Fault> {
+        let text: String = text.split_whitespace().collect();
+        let detail = "the reply is damaged or incomplete; copy the whole command from your friend";
+        let reply = text.strip_prefix(REPLY_PREFIX).map(Self::from_digits);
+        reply.transpose().map_err(|_| Fault::new(Kind::Invalid, detail))
+    }
+
+    /// Returns what a reply holds in place of a secret: a hash that binds its other fields to one
+    /// invitation, which only the inviter and the ticket's holder can compute.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reply_proof(&self, invitation_hash: &[u8; 32]) -> [u8; 32] {
+        let fields = Self { secret: [0; 32], ..self.clone() }.to_reply_text();
+        secret_hash(&[*invitation_hash, secret_hash(fields.as_bytes())].concat())
     }
 
     fn with_prefix(&self, prefix: &str) -> String {
@@ -360,6 +389,13 @@ mod tests {
         assert_eq!(Ticket::from_text(&text), Err(TicketError::Other));
         text.insert_str(72, "\r\n");
         assert_eq!(Ticket::from_friend_text(&text), Ok(ticket()));
+        assert_eq!(Ticket::from_reply_text(&text), Ok(None));
+        let reply = ticket().to_reply_text();
+        assert_eq!(Ticket::from_reply_text(&reply), Ok(Some(ticket())));
+        assert!(Ticket::from_reply_text(&reply[..72]).is_err());
+        let moved = Ticket { addresses: vec!["/ip4/192.0.2.9/tcp/1".to_owned()], ..ticket() };
+        assert_ne!(ticket().reply_proof(&[1; 32]), moved.reply_proof(&[1; 32]));
+        assert_ne!(ticket().reply_proof(&[1; 32]), ticket().reply_proof(&[2; 32]));
         assert!(Ticket::from_friend_text(&text[..72]).unwrap_err().detail.contains("incomplete"));
         assert!(Ticket::from_friend_text(&ticket().to_text()).unwrap_err().detail.contains("peer"));
     }

@@ -57,6 +57,22 @@ fn set_roster(friend: u8, sender: u8, roster: Roster) -> Op {
     FriendOp::SetRoster { cluster: key(friend).cluster(), sender: peer(sender), roster }.into()
 }
 
+#[test]
+fn the_address_needs_level_6_and_a_valid_host() {
+    let set = |host: Option<&str>| Op::from(FriendOp::SetAddress { host: host.map(str::to_owned) });
+    let address = |cluster: &Cluster| friends::query::address(&cluster.state).unwrap();
+    let mut cluster = upgraded();
+    assert_eq!(set(None).required_level(), FeatureLevel::EVIDENCE);
+    assert!(cluster.apply(Actor::System, set(Some("a.net"))).is_err());
+    cluster.raise_level(FeatureLevel::EVIDENCE);
+    cluster.apply(Actor::System, set(Some("a.net"))).unwrap();
+    assert!(cluster.apply(Actor::System, set(Some("a.net:1"))).is_err());
+    assert_eq!(address(&cluster).as_deref(), Some("a.net"));
+    assert_eq!(cluster.state.get(&b")\x03"[..]).unwrap()[..], b"\x01\x05a.net"[..]);
+    cluster.apply(Actor::System, set(None)).unwrap();
+    assert_eq!(address(&cluster), None);
+}
+
 fn remove(friend: u8) -> Op {
     FriendOp::Remove { cluster: key(friend).cluster() }.into()
 }

@@ -221,3 +221,32 @@ test("trouble is shown with its remedy, and a stale state is not", async ({
   await expect(page.getByText("Cannot load followed folders")).toBeVisible();
   await expect(followState(ui, "Up to date")).toBeHidden();
 });
+
+testWithHomes(
+  "a home that cannot reach the inviter sends a reply",
+  async ({ ui, remote, visitor: owner, expectedErrors }) => {
+    owner.cluster = remote;
+    await Promise.all([ui.signIn(), owner.signIn()]);
+    await openFriends(owner);
+    await owner.click("Invite a friend");
+    const fields = { "Friend's name": "town", "Your home's address": "127.0.0.1" };
+    await owner.submit("Create invitation", fields);
+    await expect(owner.dialog).toContainText("only private addresses");
+    const ticket = await owner.dialog.getByLabel("Invitation", { exact: true }).inputValue();
+    await owner.page.goto("about:blank");
+    expect((await remote.api("GET", "friends")).address).toBe("127.0.0.1");
+
+    await remote.kill(remote.nodes[0].name);
+    await openFriends(ui);
+    await ui.click("Accept an invitation");
+    expectedErrors.push(/status of 503 .*\/friends\)/);
+    await ui.submit("Add friend", { Invitation: ticket, "Friend's name": "lake" });
+    const reply = await ui.dialog.getByLabel("Reply", { exact: true }).inputValue();
+    await ui.complete("Done");
+
+    await remote.restart(remote.nodes[0].name);
+    await owner.page.goto(remote.url);
+    await addFriend(owner, reply, "town");
+    await expect(friendRow(ui, "lake")).toContainText("Direct connection");
+  },
+);

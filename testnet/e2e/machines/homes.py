@@ -31,9 +31,12 @@ class Machine:
         self.pid = int((state / "shoald.pid").read_text())
         network.suite.stack.callback(self.kill)
 
-    def run(self, *command, **options):
+    def attempt(self, *command, **options):
         with self.host.entered():
-            return run(*command, HOME=str(self.directory), **options).stdout
+            return run(*command, HOME=str(self.directory), **options)
+
+    def run(self, *command, **options):
+        return self.attempt(*command, **options).stdout
 
     def kill(self):
         if self.pid:
@@ -67,10 +70,14 @@ class Home(Cluster):
     def running(self):
         return [peer for peer in self.peers if peer.pid]
 
-    def shoal(self, *arguments, **options):
+    def attempt(self, *arguments, **options):
+        """Runs the client, and returns its status and both outputs."""
         peer = self.running()[0]
         access = {"SHOAL_ENDPOINT": peer.url, "SHOAL_TOKEN": self.token}
-        return peer.run("shoal", f"--ca-cert={self.root}", *arguments, **access, **options)
+        return peer.attempt("shoal", f"--ca-cert={self.root}", *arguments, **access, **options)
+
+    def shoal(self, *arguments, **options):
+        return self.attempt(*arguments, **options).stdout
 
     def http(self, *request):
         host = self.running()[0].host

@@ -4,6 +4,8 @@ import ctypes
 import itertools
 import json
 import os
+import socket
+import struct
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,15 +17,20 @@ PUBLIC = "203.0.113"
 PRIVATE = "192.168.1"
 ROUND_TRIP_MS = 40
 
+NETLINK_NETFILTER = 12
+# The request of `conntrack -F`: IPCTNL_MSG_CT_DELETE without attributes, with an acknowledgement.
+FLUSH_FLOWS = struct.pack("IHHII4x", 20, 0x102, 5, 1, 0)
+
 # miniupnpd fills the three empty chains.
 FIREWALL = """
 table inet filter {
     chain miniupnpd {}
     chain prerouting_miniupnpd {}
     chain postrouting_miniupnpd {}
-    chain input { type filter hook input priority 0; iifname eth0 drop; }
+    chain input { type filter hook input priority 0; iifname eth0 meta l4proto != icmpv6 %s; }
+    chain forward { type filter hook forward priority 0; iifname eth0 meta nfproto ipv6 ct state new drop; }
     chain prerouting { type nat hook prerouting priority -100; jump prerouting_miniupnpd; }
-    chain postrouting { type nat hook postrouting priority 100; oifname eth0 masquerade %s; }
+    chain postrouting { type nat hook postrouting priority 100; oifname eth0 meta nfproto ipv4 masquerade %s; }
 }
 """
 UPNP_SETTINGS = f"""
@@ -52,6 +59,10 @@ class Namespace:
     def ip(self, arguments):
         return run("ip", "-n", self.name, *arguments.split()).stdout
 
+    def set(self, setting, value):
+        with self.entered():
+            Path("/proc/sys/net", setting).write_text(value)
+
     @contextmanager
     def entered(self):
         """Puts the sockets and programs that the block starts in this namespace."""
@@ -71,6 +82,8 @@ class Network:
         self.gateway = gateway
         self.gateway_address = f"{subnet}.1"
         self.prefix_length = prefix_length
+        self.hosts = []
+        self.ipv6_prefix = None
         self.addresses = (f"{subnet}.{number}" for number in range(10, 255))
         # Without a hardware address of its own, a bridge changes it as ports come and go.
         gateway.ip("link add switch up address 02:00:00:00:00:01 type bridge mcast_snooping 0")
@@ -86,6 +99,19 @@ class Host(Namespace):
         self.ip("link set eth0 gso_max_segs 1 addrgenmode none")
         self.ip("link set eth0 up")
         self.change_address()
+        network.hosts.append(self)
+        if network.ipv6_prefix:
+            self.use_ipv6(network.ipv6_prefix)
+
+    def use_ipv6(self, prefix):
+        """Takes a stable address, and a temporary one from which it prefers to send, as a desktop does."""
+        number = self.address.split(".")[-1]
+        self.set("ipv6/conf/eth0/accept_dad", "0")
+        self.set("ipv6/conf/eth0/use_tempaddr", "2")
+        self.ip("-6 address flush dev eth0")
+        self.ip(f"address add fe80::{number}/64 dev eth0")
+        self.ip(f"address add {prefix}::{number}/64 dev eth0 mngtmpaddr valid_lft 86400 preferred_lft 86400")
+        self.ip("-6 route replace default via fe80::1 dev eth0")
 
     def change_address(self):
         self.address = next(self.network.addresses)
@@ -97,6 +123,9 @@ class Host(Namespace):
 
     def unplug(self):
         self.network.gateway.ip(f"link set {self.name} nomaster")
+
+    def plug_in(self):
+        self.network.gateway.ip(f"link set {self.name} master switch")
 
     def bytes_sent(self):
         return json.loads(self.ip("-json -statistics link show eth0"))[0]["stats64"]["tx"]["bytes"]
@@ -120,20 +149,63 @@ class Internet(Network):
 
 
 class Router(Network):
-    """A LAN behind NAT. A symmetric router gives each flow a random port, which defeats hole punching."""
+    """A LAN behind NAT. A symmetric router gives each flow a random port, which defeats hole punching.
 
-    def __init__(self, internet, is_symmetric=False):
+    An accepting router has no firewall for itself. It remembers an unsolicited packet, and then changes the port of
+    the flow that would have matched it.
+    """
+
+    ipv6_prefixes = (f"2001:db8:{number}" for number in itertools.count(1))
+
+    def __init__(self, internet, is_symmetric=False, is_accepting=False):
         super().__init__(internet.suite, Host(internet), PRIVATE, 24)
+        self.upnp = None
+        self.gateway.set("ipv4/ip_forward", "1")
         with self.gateway.entered():
-            Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-            run("nft", FIREWALL % ("fully-random" if is_symmetric else ""))
+            run("nft", FIREWALL % ("accept" if is_accepting else "drop", "fully-random" if is_symmetric else ""))
+
+    def forward(self, port, host):
+        rule = f"iifname eth0 meta l4proto {{ tcp, udp }} th dport {port} dnat ip to {host.address}"
+        with self.gateway.entered():
+            run("nft", f"add rule inet filter prerouting {rule}")
+
+    def delegate_ipv6(self):
+        """Gives the LAN a new prefix behind a stateful firewall. The kernel forwards IPv6, without delay or loss."""
+        self.ipv6_prefix = next(self.ipv6_prefixes)
+        provider = self.gateway.network.gateway
+        uplink = f"fe80::{self.gateway.address.split('.')[-1]}"
+        for router in (provider, self.gateway):
+            router.set("ipv6/conf/all/forwarding", "1")
+            router.ip("address replace fe80::1/64 dev switch nodad")
+        self.gateway.ip(f"address replace {uplink}/64 dev eth0 nodad")
+        self.gateway.ip("-6 route replace default via fe80::1 dev eth0")
+        self.gateway.ip(f"route add {self.ipv6_prefix}::/64 dev switch")
+        provider.ip(f"route add {self.ipv6_prefix}::/64 via {uplink} dev switch")
+        for host in self.hosts:
+            host.use_ipv6(self.ipv6_prefix)
+
+    @contextmanager
+    def restarting(self):
+        """Is offline during the block, and forgets its flows and UPnP mappings."""
+        self.gateway.unplug()
+        if self.upnp:
+            self.upnp.kill()
+        yield
+        with self.gateway.entered(), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as netlink:
+            run("nft", "flush chain inet filter prerouting_miniupnpd")
+            netlink.send(FLUSH_FLOWS)
+            assert netlink.recv(100)[16:20] == bytes(4), "cannot flush the flows"
+        self.gateway.plug_in()
+        if self.upnp:
+            self.start_upnp()
 
     def start_upnp(self):
         name = f"miniupnpd-{self.gateway.name}"
         Path(f"{name}.conf").write_text(UPNP_SETTINGS)
         with self.gateway.entered():
-            daemon = self.suite.start(name, "miniupnpd", "-d", "-f", f"{name}.conf", "-P", f"{name}.pid")
-            daemon.wait_until("listen", lambda: ":1900" in run("ss", "--udp", "--listening", "--numeric").stdout)
+            Path(f"{name}.pid").unlink(missing_ok=True)
+            self.upnp = self.suite.start(name, "miniupnpd", "-d", "-f", f"{name}.conf", "-P", f"{name}.pid")
+            self.upnp.wait_until("listen", lambda: ":1900" in run("ss", "--udp", "--listening", "--numeric").stdout)
 
     def forwarded_ports(self):
         """Returns the private ports that UPnP has opened."""

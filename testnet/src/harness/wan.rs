@@ -27,6 +27,8 @@ const QUEUE_MAX: Duration = Duration::from_millis(200);
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const MTU: usize = 1_500;
 const IP_HEADER_BYTES: usize = 20;
+/// Like a provider's first router, the emulator drops a packet whose time to live has run out.
+const TTL_OFFSET: usize = 8;
 
 /// The link between each node and the rest of the network.
 #[derive(Clone, Copy, Debug)]
@@ -187,7 +189,7 @@ impl Links {
     }
 
     fn send(&mut self, now: Instant, packet: Vec<u8>) {
-        if packet.len() >= IP_HEADER_BYTES {
+        if packet.len() >= IP_HEADER_BYTES && packet[TTL_OFFSET] != 1 {
             self.enqueue(now, Side::Source, packet);
         }
     }

@@ -51,6 +51,10 @@ pub struct Config {
     pub announce: Vec<String>,
     /// `upnp`
     pub upnp: bool,
+    /// `relay`
+    pub relays: Vec<String>,
+    /// `relay-for`
+    pub relay_for: Vec<protocol_base::PeerId>,
     /// `print-admin-token`
     pub print_admin_token: bool,
     /// `timeouts`
@@ -222,6 +226,8 @@ impl Config {
         https.has_proxy = !trusted_proxies.is_empty();
         let announce = reader.take("announce", announced).unwrap_or_default();
         let upnp = reader.take("upnp", value::boolean).unwrap_or(false);
+        let relays = reader.take("relay", super::relays::addresses).unwrap_or_default();
+        let relay_for = reader.take("relay-for", super::relays::clients).unwrap_or_default();
         let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
         let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
@@ -243,6 +249,8 @@ impl Config {
             trusted_proxies,
             announce,
             upnp,
+            relays,
+            relay_for,
             print_admin_token,
             timeouts,
             stale_reads,
@@ -472,7 +480,10 @@ fn addresses(value: &Value) -> Result<Vec<String>, String> {
 const ANNOUNCED_MAX: usize = 4;
 
 fn announced(value: &Value) -> Result<Vec<String>, String> {
-    let addresses = addresses(value)?;
+    let mut complete = value::texts(value)?;
+    complete.retain(|address| address.starts_with('/'));
+    addresses(&complete.into())?;
+    let addresses = value::texts(value)?;
     if addresses.len() > ANNOUNCED_MAX {
         let count = addresses.len();
         return Err(format!("{count} addresses were given, but the limit is {ANNOUNCED_MAX}"));

@@ -28,7 +28,7 @@ impl SettingInfo {
     /// Whether it takes several values.
     #[must_use]
     pub fn is_list(&self) -> bool {
-        matches!(self.value_name, "DOMAIN" | "ID" | "MULTIADDR" | "NETWORK")
+        matches!(self.value_name, "ADDRESS" | "DOMAIN" | "ID" | "MULTIADDR" | "NETWORK")
             || matches!(self.name, "blocks-dir" | "drain-dir")
     }
 }
@@ -222,8 +222,8 @@ pub const SETTINGS: &[SettingInfo] = &[
     },
     SettingInfo {
         name: "announce",
-        value_name: "MULTIADDR",
-        help: "Up to four addresses at which other peers can reach this one, such as /dns4/office.example.net/tcp/4779 for a forwarded port. They are advertised ahead of the listening addresses. Default: none.",
+        value_name: "ADDRESS",
+        help: "Up to four addresses at which other peers can reach this one. A host name or IP address, such as home.example.net, gets the listening port, or the router's under UPnP. For another port, give a multiaddress, such as /dns4/home.example.net/tcp/443. They are advertised ahead of the listening addresses. Default: none.",
     },
     SettingInfo {
         name: "health-socket",
@@ -324,6 +324,16 @@ pub const SETTINGS: &[SettingInfo] = &[
         name: "upnp",
         value_name: "BOOL",
         help: "Ask the router to forward the peer port, so that friends and other sites can connect. Default: false.",
+    },
+    SettingInfo {
+        name: "relay",
+        value_name: "MULTIADDR",
+        help: "Up to two relays through which friends can reach this peer, such as `/dns4/relay.example.net/tcp/4779/p2p/PEER_ID`. A relay runs Shoal or any circuit relay v2, and has only a stranger's rights. Default: none.",
+    },
+    SettingInfo {
+        name: "relay-for",
+        value_name: "ID",
+        help: "Peers of other clusters that may use this peer as their relay, besides those of friends. They get no other right. Setup adds to this list. Default: none.",
     },
 ];
 

@@ -5,11 +5,87 @@ use node_peer::federation::{FriendLink, FriendStatus};
 use node_runtime::env;
 use protocol_api::{Connectivity, Reach};
 use protocol_base::PeerId;
+use protocol_base::address::AddressKind::{self, Lasting, Numeric, Private};
+use protocol_base::invite::Ticket;
 
 use super::documents::time_text;
 
-const OPEN_A_PORT: &str = "Forward Shoal's peer port on the router, run `shoald setup --upnp`, or \
-                           add a friend who is reachable and can relay.";
+const OPEN_A_PORT: &str = "Forward Shoal's peer port on the router and give this home's name to \
+                           `shoald setup --announce`, run `shoald setup --upnp`, or use a relay.";
+
+/// Returns how friends find this cluster. A server's own public address counts as lasting.
+pub(super) fn own_kind(contacts: &[String], reach: &env::Reach) -> AddressKind {
+    match AddressKind::of(contacts) {
+        Numeric if reach.has_public_interface => Lasting,
+        kind @ (Private | Numeric | Lasting) => kind,
+    }
+}
+
+pub(super) const fn ticket_warning(kind: AddressKind) -> Option<&'static str> {
+    match kind {
+        Private => Some(
+            "This invitation has only private addresses, so it works only on your own network or VPN. \
+             For another home, even with a forwarded port, invite again with your home's public \
+             name or IP address (`--address`).",
+        ),
+        Numeric => Some(
+            "This invitation has your public IP address, and the link may break when your provider \
+             changes it. To prevent that, turn on dynamic DNS in your router, and invite again with \
+             that name (`--address`).",
+        ),
+        Lasting => None,
+    }
+}
+
+/// Says which change of address a new link would not survive. Two closed routers (`has_met`) each
+/// admit only the address that they know.
+pub(super) fn link_warning(own: AddressKind, theirs: AddressKind, has_met: bool) -> Option<String> {
+    let problem = match (own, theirs) {
+        (Lasting, Lasting) | (_, Private) => return None,
+        (Lasting, Numeric) if has_met => "If your friend's public address changes",
+        (_, Lasting) if has_met => "If your public address changes",
+        (Lasting, _) | (_, Lasting) => return None,
+        (_, Numeric) if has_met => "If the public address of either home changes",
+        (_, Numeric) => "If your friend's public address changes",
+    };
+    Some(format!(
+        "{problem}, this link may not heal. To prevent that, give that home a name from dynamic DNS \
+         with `shoal friend invite --address NAME`."
+    ))
+}
+
+/// Explains why a ticket with these addresses could not be redeemed. The text ends with the command
+/// for the inviter.
+pub(super) fn unreachable_inviter(addresses: &[String], reply: &Ticket) -> String {
+    let missing = match (AddressKind::of(addresses), AddressKind::of(&reply.addresses)) {
+        (Private, _) => {
+            "the invitation has only private addresses. Ask your friend to invite you again with \
+             their home's public name: `shoal friend invite --address NAME`. If your own home can \
+             be reached, they can run this instead"
+        }
+        (_, Private) => {
+            "if both routers are closed, add your home's public name or IP address with \
+             `--address`, and try again. If your friend can reach your network, they can run this \
+             instead"
+        }
+        _ => "both routers may be closed. Leave this machine on, and ask your friend to run this",
+    };
+    let reply = reply.to_reply_text();
+    // Clients append their own advice to a detail without a semicolon.
+    format!("cannot reach the inviting cluster; {missing}: shoal friend add {reply}")
+}
+
+/// Explains why the cluster that made `reply` has not been reached yet.
+pub(super) fn unreachable_guest(reply: &Ticket, until: &str) -> String {
+    let advice = if AddressKind::of(&reply.addresses) == Private {
+        "The reply has only private addresses. Ask your friend to repeat their `shoal friend add` \
+         with `--address` and their home's public name."
+    } else {
+        "If your friend's machine has restarted, they must repeat their `shoal friend add`. Otherwise \
+         check the address of each home. If a router changes ports, use a relay or forward a port."
+    };
+    format!("cannot reach the invited cluster yet; Shoal keeps trying until {until}. {advice}")
+}
 
 pub(super) fn of_this_peer(reach: &env::Reach, name_of: impl Fn(PeerId) -> String) -> Connectivity {
     let mut relays: Vec<_> = reach.relays.iter().copied().map(name_of).collect();
@@ -37,10 +113,11 @@ pub(super) fn of_this_peer(reach: &env::Reach, name_of: impl Fn(PeerId) -> Strin
     Connectivity { state, relays, summary, advice }
 }
 
-/// `own` is the state of this peer.
+/// `own` is the state of this peer. `kinds` says how this cluster and the friend are found.
 pub(super) fn of_friend(
     status: &FriendStatus,
     own: Reach,
+    kinds: (AddressKind, AddressKind),
     name_of: impl Fn(PeerId) -> String,
 ) -> Connectivity {
     let mut relays = Vec::new();
@@ -54,13 +131,20 @@ pub(super) fn of_friend(
         }
         FriendLink::Unreached => {
             let since = status.last_contact.map(|at| format!(" since {}", time_text(at)));
-            let next = match own {
-                Reach::Direct | Reach::Relayed => {
+            let relink = "link the clusters again with `shoal friend invite --address NAME`, using a name from dynamic DNS";
+            let next = match (own, kinds) {
+                (Reach::Direct | Reach::Relayed, (Lasting, _)) => {
                     "link the clusters again with `shoal friend invite`.".to_owned()
                 }
-                Reach::Unreachable | Reach::Unknown => {
-                    format!("one of you must become reachable. {OPEN_A_PORT}")
+                (_, (Lasting, Lasting)) => format!(
+                    "check that the name of each home leads to its router. If so, one of you must become reachable. {OPEN_A_PORT}"
+                ),
+                (_, (Lasting, _)) => {
+                    format!(
+                        "their address may have changed, and their home has no name. Ask them to {relink}."
+                    )
                 }
+                _ => format!("an address may have changed, and your home has no name: {relink}."),
             };
             let advice = format!(
                 "Shoal keeps trying. Check that both of you are online. If that does not help, {next}"

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::{Extension, Json};
 use node_peer::cluster::all_members;
 use node_runtime::env::{Env, Net};
 use node_services::meta::Freshness;
 use protocol_api as api;
+use protocol_base::address::{AddressKind, parse_host};
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::{ClusterId, Fault, PeerId};
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
@@ -20,11 +21,11 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::cluster::ticket_expiry;
 use super::documents::{time_text, unexpected_outcome};
-use super::{connectivity, id_of, named, proposed};
-use crate::common::Api;
+use super::{connectivity, friend_replies, id_of, named, proposed, relays};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
 use crate::common::route::routes;
+use crate::common::{Api, Services};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -40,30 +41,71 @@ async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::FriendList>, Fail
     Ok(Json(describe_all(&api, GUARDED).await?))
 }
 
-/// Redeems another cluster's ticket, which makes the two clusters friends.
+/// Redeems another cluster's ticket or reply, which makes the two clusters friends.
 ///
-/// Repeating it is harmless. Requires an administrator and feature level 5.
+/// If the inviting cluster cannot be reached, the error's detail ends with a command for its
+/// administrator. Repeating the request is harmless. Requires an administrator and feature level 5.
 #[utoipa::path(post, path = "/api/v1/friends", request_body = api::AddFriend,
-    responses((status = 201, body = api::FriendInfo)))]
+    responses((status = 201, body = api::AddedFriend)))]
 async fn add(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Json(body): Json<api::AddFriend>,
-) -> Result<(StatusCode, Json<api::FriendInfo>), Failure> {
+) -> Result<(StatusCode, Json<api::AddedFriend>), Failure> {
     // Everything that can refuse the friend here is checked before the ticket is spent.
     caller.must_be_admin()?;
-    let name = named(FriendName::new(&body.name))?;
-    let ticket = Ticket::from_friend_text(&body.ticket)?;
+    let name = Some(&body.name).filter(|name| !name.is_empty());
+    let name = name.map(|name| named(FriendName::new(name))).transpose()?;
+    let reply = Ticket::from_reply_text(&body.ticket)?;
+    let is_reply = reply.is_some();
+    let ticket = reply.map_or_else(|| Ticket::from_friend_text(&body.ticket), Ok)?;
     api.node.meta().require_level(FeatureLevel::RESILIENCE).await?;
     let cluster = ticket.cluster;
-    let wanted = name.clone();
+    let wanted = name.clone().unwrap_or_else(|| FriendName::of_cluster(cluster, 32));
     let check = move |state: &dyn Source| query::check_addition(state, cluster, &wanted);
     api.node.meta().read(GUARDED, check).await?.map_err(Fault::from)?;
 
-    let (key, roster) = Box::pin(api.node.redeem_friend_ticket(&ticket)).await?;
-    let cluster = key.cluster();
-    proposed(&api, &caller, &HeaderMap::new(), FriendOp::Add { key, name, roster }.into()).await?;
-    Ok((StatusCode::CREATED, Json(describe(&api, cluster).await?)))
+    let theirs = AddressKind::of(&ticket.addresses);
+    let meetings = &services.meetings;
+    if is_reply {
+        let hash = friend_replies::invitation_of(&api, &ticket).await?;
+        set_address(&api, &caller, body.address).await?;
+        friend_replies::accept(&api, meetings, &caller, ticket, hash, name).await?;
+    } else {
+        let unnamed = "the friend needs a name; add `--as NAME`";
+        let name = name.ok_or_else(|| Failure::invalid(unnamed))?;
+        set_address(&api, &caller, body.address).await?;
+        let Some((key, roster)) = Box::pin(api.node.redeem_friend_ticket(&ticket)).await? else {
+            let offer = friend_replies::offer(&api, meetings, &caller, ticket, name);
+            return Err(Box::pin(offer).await?.into());
+        };
+        let op = FriendOp::Add { key, name, roster };
+        proposed(&api, &caller, &HeaderMap::new(), op.into()).await?;
+    }
+    let friend = describe(&api, cluster).await?;
+    let warning = connectivity::link_warning(own_kind(&api).await?, theirs, is_reply);
+    Ok((StatusCode::CREATED, Json(api::AddedFriend { friend, warning })))
+}
+
+/// Stores the address that a request gives for this cluster. An empty one clears it.
+async fn set_address(api: &Api, caller: &Caller, given: Option<String>) -> Result<(), Failure> {
+    let Some(given) = given else { return Ok(()) };
+    let host = Some(given).filter(|host| !host.is_empty());
+    if let Some(Err(why)) = host.as_deref().map(parse_host) {
+        return Err(Failure::invalid(format!("cannot use that address: {why}")));
+    }
+    if api.node.meta().read(Freshness::Latest, query::address).await? != host {
+        api.node.meta().require_level(FeatureLevel::EVIDENCE).await?;
+        proposed(api, caller, &HeaderMap::new(), FriendOp::SetAddress { host }.into()).await?;
+    }
+    Ok(())
+}
+
+/// Returns how friends find this cluster.
+async fn own_kind(api: &Api) -> Result<AddressKind, Fault> {
+    let contacts = api.node.own_contacts(Freshness::Local).await?;
+    Ok(connectivity::own_kind(&contacts, &api.node.env().net().reach()))
 }
 
 /// Changes the local name of a friend, given by its name or cluster id.
@@ -105,17 +147,27 @@ async fn remove(
 ///
 /// Requires an administrator and feature level 5.
 #[utoipa::path(post, path = "/api/v1/friend-invites", request_body = api::InviteFriend,
-    responses((status = 201, body = api::Invited)))]
+    responses((status = 201, body = api::FriendTicket)))]
 async fn invite(
     State(api): State<Arc<Api>>,
     caller: Caller,
     body: Option<Json<api::InviteFriend>>,
-) -> Result<(StatusCode, Json<api::Invited>), Failure> {
+) -> Result<(StatusCode, Json<api::FriendTicket>), Failure> {
     caller.must_be_admin()?;
     let Json(body) = body.unwrap_or_default();
     let name = body.name.map(|name| named(FriendName::new(&name))).transpose()?;
     let expires = ticket_expiry(&api, body.valid_ms)?;
+    if let Some(name) = name.clone() {
+        // A refused invitation must not change the address.
+        let wanted = name.to_string();
+        let read = move |state: &dyn Source| query::named(state, &wanted);
+        if api.node.meta().read(GUARDED, read).await?.is_some() {
+            return Err(Fault::from(FriendRefusal::AlreadyInvited(name)).into());
+        }
+    }
+    set_address(&api, &caller, body.address).await?;
     let ticket = api.node.new_friend_ticket(expires).await?;
+    let kind = connectivity::own_kind(&ticket.addresses, &api.node.env().net().reach());
     let op = FriendOp::Invite { secret_hash: secret_hash(&ticket.secret), expires, name };
     let Outcome::Invited { id } = proposed(&api, &caller, &HeaderMap::new(), op.into()).await?
     else {
@@ -123,7 +175,8 @@ async fn invite(
     };
     let ticket = ticket.to_friend_text();
     let invited = api::Invited { id: id.to_string(), ticket, expires: time_text(expires) };
-    Ok((StatusCode::CREATED, Json(invited)))
+    let warning = connectivity::ticket_warning(kind).map(str::to_owned);
+    Ok((StatusCode::CREATED, Json(api::FriendTicket { invited, warning })))
 }
 
 /// Lists the unused tickets for friends. A ticket's label is the name that its friend will get.
@@ -186,26 +239,34 @@ async fn describe(api: &Api, cluster: ClusterId) -> Result<api::FriendInfo, Faul
     Ok(friends.find(|friend| friend.id == id).ok_or(FriendRefusal::NoFriend(id))?)
 }
 
-async fn describe_all(api: &Api, freshness: Freshness) -> Result<api::FriendList, Fault> {
+pub(super) async fn describe_all(api: &Api, freshness: Freshness) -> Result<api::FriendList, Fault> {
     let read = |state: &dyn Source| {
-        Ok((query::audience(state)?, query::friends(state)?, all_members(state)?))
+        let options = (query::audience(state)?, query::address(state)?);
+        Ok((options, query::friends(state)?, all_members(state)?))
     };
-    let (audience, mut friends, members) = api.node.meta().read(freshness, read).await?;
+    let ((audience, address), mut friends, members) = api.node.meta().read(freshness, read).await?;
     friends.sort_by_key(|friend| friend.name.as_str().to_ascii_lowercase());
+    let reach = api.node.env().net().reach();
     let name_of = |relay: PeerId| {
         if let Some(member) = members.iter().find(|member| member.peer == relay) {
             return member.name.to_string();
         }
         let friend = friends.iter().find(|friend| friend.roster.peers.contains(&relay));
-        friend.map_or_else(|| relay.to_string(), |friend| friend.name.to_string())
+        friend.map_or_else(|| relays::name_of(&reach, relay), |friend| friend.name.to_string())
     };
-    let own = connectivity::of_this_peer(&api.node.env().net().reach(), name_of);
+    let own = connectivity::of_this_peer(&reach, name_of);
+    let own_kind = own_kind(api).await?;
+    let kinds = |friend: &Friend| (own_kind, AddressKind::of(&friend.roster.contacts));
     let document = |friend: &Friend| api::FriendInfo {
         name: friend.name.to_string(),
         id: friend.cluster.to_string(),
         audience: audience_document(friend.roster.audience),
-        connectivity: connectivity::of_friend(&api.node.friend_status(friend), own.state, name_of),
+        connectivity: relays::explain(
+            &reach,
+            friend,
+            connectivity::of_friend(&api.node.friend_status(friend), own.state, kinds(friend), name_of),
+        ),
     };
     let friends = friends.iter().map(document).collect();
-    Ok(api::FriendList { audience: audience_document(audience), own, friends })
+    Ok(api::FriendList { audience: audience_document(audience), own, friends, address })
 }

@@ -1,5 +1,6 @@
 // The dialogs in which an administrator changes the friends and the audience.
 
+import { ApiError } from "../../api/client.js";
 import { setOptions } from "../../api/cluster.js";
 import {
   addFriend,
@@ -8,36 +9,57 @@ import {
   removeFriend,
   renameFriend,
 } from "../../api/friends.js";
-import { date } from "../../lib/format.js";
+import { asSentence, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { refreshAudience } from "../../ui/audience.js";
-import { formDialog, secretDialog } from "../../ui/dialog.js";
+import { formDialog, infoDialog, secretDialog } from "../../ui/dialog.js";
 import { loaded, notice, userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 
-/** @import { Audience, Connectivity, Friend } from "../../api/types.js" */
+/** @import { Audience, Friend, Friends } from "../../api/types.js" */
 
 const FRIENDSHIP = html`<p>
   Friends can browse and copy the folders that each of them publishes. Your other files stay
   private.
 </p>`;
 
+/** The error for an unreachable inviter, which ends with a command for them. */
+const WITH_REPLY = /^(.*): (shoal friend add shoalreply1\w+)$/;
+
 function nameField(value = "") {
   const hint = "One word without accents, such as grandma. Your friend does not see it.";
   return field("Friend's name", "name", { value, hint });
 }
 
-/** @param {Connectivity | undefined} own */
-export async function inviteDialog(own) {
+/** @param {Friends | undefined} list */
+function addressField(list) {
+  const hint =
+    "The name from your router's dynamic DNS, or your public IP address. Leave it empty if you have neither.";
+  const value = list?.address ?? "";
+  return field("Your home's address", "address", { value, hint, optional: true });
+}
+
+/**
+ * Returns the address to send, which is none unless the user has changed it.
+ * @param {Friends | undefined} list
+ * @param {string} typed
+ */
+function changedAddress(list, typed) {
+  return typed.trim() === (list?.address ?? "") ? undefined : typed.trim();
+}
+
+/** @param {Friends | undefined} list */
+export async function inviteDialog(list) {
+  /** @type {Awaited<ReturnType<typeof inviteFriend>>} */
   let invite = { ticket: "", expires: "" };
-  const warning =
-    "Other homes may not be able to reach yours. If your friend cannot accept the invitation, ask them to invite you instead.";
   const isCreated = await formDialog({
     title: "Invite a friend",
     action: "Create invitation",
-    body: () => [FRIENDSHIP, nameField()],
-    submit: async (value) => (invite = await inviteFriend(value("name").trim())),
+    body: () => [FRIENDSHIP, nameField(), addressField(list)],
+    submit: async (value) => {
+      invite = await inviteFriend(value("name").trim(), changedAddress(list, value("address")));
+    },
   });
   if (!isCreated) return;
   await secretDialog({
@@ -45,22 +67,47 @@ export async function inviteDialog(own) {
     hint: `In their own Shoal, they open Shared, then Friends, and choose Accept an invitation. It works once, for whoever has it, until ${date(invite.expires)}.`,
     label: "Invitation",
     secret: invite.ticket,
-    extra: own?.state === "unreachable" ? notice("warn", warning) : nothing,
+    extra: invite.warning ? notice("warn", invite.warning) : nothing,
   });
 }
 
-export function acceptDialog() {
-  return formDialog({
+/** @param {Friends | undefined} list */
+export async function acceptDialog(list) {
+  let warning = "";
+  let unreachable = /** @type {RegExpExecArray | null} */ (null);
+  await formDialog({
     title: "Accept an invitation",
     action: "Add friend",
     body: () => [
       FRIENDSHIP,
-      field("Invitation", "ticket", { hint: "Paste the text that your friend sent you." }),
+      field("Invitation", "ticket", {
+        hint: "Paste the invitation or the reply that your friend sent you.",
+      }),
       nameField(),
+      addressField(list),
     ],
-    // Mail programs wrap long lines.
-    submit: (value) =>
-      addFriend({ ticket: value("ticket").replace(/\s/g, ""), name: value("name").trim() }),
+    submit: async (value) => {
+      // Mail programs wrap long lines.
+      const ticket = value("ticket")
+        .replace(/\s/g, "")
+        .replace(/^shoalfriendadd/, "");
+      const address = changedAddress(list, value("address"));
+      try {
+        warning = (await addFriend({ ticket, name: value("name").trim(), address })).warning ?? "";
+      } catch (error) {
+        unreachable = error instanceof ApiError ? WITH_REPLY.exec(error.message) : null;
+        if (!unreachable) throw error;
+      }
+    },
+  });
+  if (warning) await infoDialog("Friend added", notice("warn", warning));
+  if (!unreachable) return;
+  await secretDialog({
+    title: "Send this reply to your friend",
+    hint: "You are not linked yet. Your friend can also paste the reply under Accept an invitation.",
+    label: "Reply",
+    secret: unreachable[2] ?? "",
+    extra: notice("warn", asSentence(unreachable[1] ?? "")),
   });
 }
 

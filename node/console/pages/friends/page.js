@@ -35,9 +35,9 @@ export function friendsPage(_params, signal) {
   for (const { poll } of resources) every(STATUS_POLL_MS, signal, poll);
   const reload = () => Promise.all(resources.map(({ reload }) => reload()));
 
-  const invite = () => inviteDialog(friends.value?.own).then(reload);
+  const invite = () => inviteDialog(friends.value).then(reload);
   const linking = [
-    button("Accept an invitation", () => acceptDialog().then(reload)),
+    button("Accept an invitation", () => acceptDialog(friends.value).then(reload)),
     button("Invite a friend", invite, { style: "primary" }),
   ];
 

@@ -49,6 +49,10 @@ const GUEST_ATTEMPTS_MAX: usize = 3;
 /// How long after a stream fails the swarm may report that its connection has closed.
 const CLOSE_REPORT_DELAY: Duration = Duration::from_millis(50);
 
+/// How long a request waits for a hole. DCUtR makes three attempts of 4 s.
+const PUNCH_TIMEOUT: Duration = Duration::from_secs(13);
+const PUNCH_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Capacity of the swarm task's command queue. Each send that needs a connection uses one slot.
 const COMMANDS_MAX: usize = 1024;
 
@@ -153,7 +157,8 @@ impl RealNet {
         let friends = Arc::new(Latest::default());
         let reach = Arc::new(Mutex::default());
         let connections = Connections::default();
-        let members = MemberSet::default();
+        let clients = options.relay_for.iter().copied().filter_map(peer_to_libp2p);
+        let members = MemberSet::with_relay_clients(clients.collect());
         let parts = SwarmShared {
             connections: connections.clone(),
             members: members.clone(),
@@ -241,6 +246,23 @@ impl RealNet {
         timeout(CONNECT_TIMEOUT, exchange).await.unwrap_or(Err(NetError::Unreachable { peer }))
     }
 
+    /// Waits while a hole is punched through a limited circuit. Returns false if the peer still has
+    /// no other connection.
+    async fn outwait_limited_circuit(&self, peer: libp2p::PeerId) -> bool {
+        let Inner { commands, connections, .. } = &*self.0;
+        let deadline = Instant::now() + PUNCH_TIMEOUT;
+        while connections.is_punching(peer, PUNCH_TIMEOUT, Instant::now())
+            && Instant::now() < deadline
+        {
+            sleep(PUNCH_POLL_INTERVAL).await;
+        }
+        let is_unpunched = connections.note_if_unpunched(peer, Instant::now());
+        if is_unpunched && commands.try_send(Command::Unpunched { peer }).is_err() {
+            self.0.metrics.command_refused();
+        }
+        !is_unpunched
+    }
+
     /// Sends a guest request to one peer. Returns `None` if there is no response.
     async fn request_at(
         &self,
@@ -260,6 +282,9 @@ impl RealNet {
             }
         }
         for _ in 0..GUEST_ATTEMPTS_MAX {
+            if !self.outwait_limited_circuit(peer).await {
+                break;
+            }
             let started = Instant::now();
             let (reply, response) = Reply::channel(request.len());
             let address = address.clone();
@@ -380,14 +405,26 @@ impl Net for RealNet {
         self.0.friends.put(friends);
     }
 
+    fn meet(&self, contacts: Vec<String>, is_waiting: bool) {
+        if self.0.commands.try_send(Command::Meet { contacts, is_waiting }).is_err() {
+            self.0.metrics.command_refused();
+        }
+    }
+
     fn route_to(&self, peer: PeerId) -> Option<Route> {
         self.0.connections.route_to(peer_to_libp2p(peer)?)
+    }
+
+    fn connection_age(&self, peer: PeerId) -> Option<Duration> {
+        self.0.connections.newest_age(peer_to_libp2p(peer)?, Instant::now())
     }
 
     fn reach(&self) -> Reach {
         let mut reach = self.0.reach.lock().unwrap_or_else(PoisonError::into_inner).clone();
         // The only reachable peer among friends has nobody to test it.
         reach.direct = reach.direct.or(self.0.connections.has_public_inbound().then_some(true));
+        reach.unpunched = self.0.connections.unpunched(Instant::now());
+        reach.relay_clients = self.0.members.relay_client_count();
         reach
     }
 }

@@ -1,6 +1,7 @@
 //! The network's settings, address validation and startup errors.
 
 use libp2p::multiaddr::Protocol;
+use protocol_base::address::{is_host_name, parse_host};
 
 use super::discovery::is_usable;
 use super::identity::SecretKey;
@@ -35,13 +36,22 @@ pub struct NetSettings {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct NetOptions {
-    /// Multiaddresses to advertise ahead of the listening addresses.
+    /// Multiaddresses or bare hosts to advertise ahead of the listening addresses.
     pub announce: Vec<String>,
     /// Whether to ask the router to forward the listening ports, through UPnP.
     pub upnp: bool,
+    /// Relays on which to hold a reservation. Each address ends in `/p2p/<id>`.
+    pub relays: Vec<String>,
+    /// Peers of other clusters that may use this peer as their relay. They get no other right.
+    pub relay_for: Vec<protocol_base::PeerId>,
     /// The multi-threaded runtime that serves the connections. Sharing that of the network's users
     /// saves two thread handoffs per message. By default the network starts its own.
     pub runtime: Option<tokio::runtime::Handle>,
+}
+
+/// Turns a bare host into a multiaddress without a port, and leaves any other text alone.
+pub(super) fn with_bare_host(announced: &str) -> String {
+    parse_host(announced).unwrap_or_else(|_| announced.to_owned())
 }
 
 /// Checks that other peers could dial `text`, and otherwise returns the reason.
@@ -49,6 +59,9 @@ pub struct NetOptions {
 /// # Errors
 /// The address is malformed or cannot be dialled.
 pub fn check_announced(text: &str) -> Result<(), String> {
+    if !text.starts_with('/') {
+        return parse_host(text).map(drop);
+    }
     let address: libp2p::Multiaddr =
         text.parse().map_err(|error: libp2p::multiaddr::Error| error.to_string())?;
     if text.len() > ANNOUNCED_BYTES_MAX {
@@ -59,19 +72,35 @@ pub fn check_announced(text: &str) -> Result<(), String> {
     }
     if let Some(Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name)) =
         address.iter().next()
+        && !is_host_name(&name)
     {
-        let is_label = |label: &str| {
-            (1..=63).contains(&label.len())
-                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-        };
-        if !name.strip_suffix('.').unwrap_or(&name).split('.').all(is_label) {
-            return Err(format!("{name:?} is not a valid host name"));
-        }
+        return Err(format!("{name:?} is not a valid host name"));
     }
     if !is_usable(&address) {
         return Err("other peers cannot dial it; give a specific host, followed by /tcp/PORT or \
                     /udp/PORT/quic-v1 with a port other than 0"
             .to_owned());
+    }
+    Ok(())
+}
+
+/// Checks that `text` can name a relay, and otherwise returns the reason.
+///
+/// # Errors
+/// The address is malformed, cannot be dialled or names no peer.
+pub fn check_relay(text: &str) -> Result<(), String> {
+    const FORM: &str = "use the form /dns4/HOST/tcp/PORT/p2p/PEER_ID, with the relay's peer id";
+    let mut address: libp2p::Multiaddr = text.parse().map_err(|_| FORM)?;
+    let Some(Protocol::P2p(peer)) = address.pop() else { return Err(FORM.to_owned()) };
+    if !is_usable(&address) {
+        return Err(FORM.to_owned());
+    }
+    if super::identity::peer_from_libp2p(&peer).is_none() {
+        return Err("the relay's key is not an Ed25519 key".to_owned());
+    }
+    // Every Ed25519 peer id has the same length.
+    if !protocol_base::wire::is_address(&format!("{text}/p2p-circuit/p2p/{peer}")) {
+        return Err("the host name is too long".to_owned());
     }
     Ok(())
 }

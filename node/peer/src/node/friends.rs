@@ -1,6 +1,7 @@
 //! The operations that link this cluster with others.
 
 use node_runtime::env::Env;
+use node_services::meta::Freshness;
 use protocol_base::invite::Ticket;
 use protocol_base::{Fault, WallTime};
 use protocol_federation::catalog::PublicKey;
@@ -16,13 +17,20 @@ impl<E: Env> Node<E> {
         federation::new_ticket(&self.subsystems.federation, &self.catalogs, expires).await
     }
 
-    /// Makes this cluster a friend of the ticket's. The caller commits the result here.
+    /// Makes this cluster a friend of the ticket's. The caller commits the result here, which is
+    /// `None` if that cluster cannot be reached.
     #[doc(hidden)]
     pub async fn redeem_friend_ticket(
         &self,
         ticket: &Ticket,
-    ) -> Result<(PublicKey, Roster), Fault> {
+    ) -> Result<Option<(PublicKey, Roster)>, Fault> {
         Box::pin(federation::redeem(&self.subsystems.federation, &self.catalogs, ticket)).await
+    }
+
+    /// Returns the addresses that friends get for this cluster, led by those of this peer.
+    #[doc(hidden)]
+    pub async fn own_contacts(&self, freshness: Freshness) -> Result<Vec<String>, Fault> {
+        federation::own_contacts(&self.subsystems.federation, freshness).await
     }
 
     #[doc(hidden)]

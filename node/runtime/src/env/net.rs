@@ -10,8 +10,10 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::time::Duration;
 
 use bytes::Bytes;
+use protocol_base::address::RelayState;
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{ClusterId, PeerId};
 use protocol_federation::catalog::ProviderKey;
@@ -103,6 +105,32 @@ pub struct Reach {
     pub upnp: Option<Result<String, String>>,
     /// The members and friends' peers that accept connections for this peer.
     pub relays: Vec<PeerId>,
+    /// Whether an interface has a public IPv4 address, as on a rented server.
+    pub has_public_interface: bool,
+    /// The relays that the `relay` setting names.
+    #[doc(hidden)]
+    pub named_relays: Vec<NamedRelay>,
+    /// Peers that were recently reached through a relay with small limits, but not through a hole.
+    pub unpunched: Vec<PeerId>,
+    /// How many peers the `relay-for` setting admits.
+    #[doc(hidden)]
+    pub relay_clients: usize,
+}
+
+/// A relay that the `relay` setting names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NamedRelay {
+    /// The address, which ends in `/p2p/<id>`.
+    pub address: String,
+    pub state: RelayState,
+}
+
+impl NamedRelay {
+    #[must_use]
+    pub const fn new(address: String, state: RelayState) -> Self {
+        Self { address, state }
+    }
 }
 
 /// A request-response protocol that is open to non-members (*guests*).
@@ -231,8 +259,17 @@ pub trait Net: Clone + Send + Sync + 'static {
     /// them as relays. They get no access to the cluster's protocols.
     fn set_friends(&self, _friends: Vec<FriendPeers>) {}
 
+    /// Meets the peers of a future friend through both routers, for the next 30 s. Each contact ends
+    /// in `/p2p/<id>`. With `is_waiting`, the other side may not have started yet.
+    fn meet(&self, _contacts: Vec<String>, _is_waiting: bool) {}
+
     /// Returns the best open connection to `peer`, if there is one.
     fn route_to(&self, _peer: PeerId) -> Option<Route> {
+        None
+    }
+
+    /// Returns how long ago the newest open connection to `peer` was made, if that is known.
+    fn connection_age(&self, _peer: PeerId) -> Option<Duration> {
         None
     }
 

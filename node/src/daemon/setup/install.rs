@@ -41,6 +41,9 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
         let mut changes = membership;
         let upnp = flags.remove("upnp").filter(|wanted| file.get("upnp") != Some(wanted));
         changes.extend(upnp.map(|wanted| ("upnp".to_owned(), wanted)));
+        changes.extend(super::relays::take_changes(machine, &file, &mut flags)?);
+        let announce = flags.remove("announce").filter(|wanted| file.get("announce") != Some(wanted));
+        changes.extend(announce.map(|wanted| ("announce".to_owned(), wanted)));
         settings::check_compatible(machine, &file, &flags, request.port)?;
         let config = config_file::parse(machine, &file, &changes)?;
         (config, (!changes.is_empty()).then_some(Step::EditConfig(changes)))
@@ -157,6 +160,7 @@ fn unused_ticket_advice(machine: &Machine, data_dir: &Path, blocks_dirs: &[PathB
 
 fn notes(machine: &Machine, config: &Config, is_new_file: bool, is_new_peer: bool) -> Vec<String> {
     let mut notes = config.warnings.clone();
+    notes.extend(super::relays::notes(config));
     if !config.https.is_automatic && config.tls.is_none() {
         notes.push("this peer serves plain HTTP; set tls = \"auto\" for HTTPS".into());
     }

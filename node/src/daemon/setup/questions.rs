@@ -95,7 +95,7 @@ pub(super) fn offers_upnp(config: &Config) -> bool {
 }
 
 pub(super) fn ask_upnp() -> anyhow::Result<bool> {
-    print_line("To share with friends, one of you needs a peer port that the internet can reach.")?;
+    print_line("Friends link most easily with a peer port that the internet can reach.")?;
     let answer = ask("Ask the router to forward that port, and no other (UPnP)? [y/N]")?;
     Ok(matches!(answer.to_lowercase().as_str(), "y" | "yes"))
 }

@@ -73,6 +73,7 @@ pub(super) const fn is_audited(op: &Op) -> bool {
             | Op::Setting(SettingOp::PublishFolder { .. })
             | Op::Setting(SettingOp::Friend(FriendOp::Invite { .. } | FriendOp::Revoke { .. }))
             | Op::Setting(SettingOp::Friend(FriendOp::Rename { .. } | FriendOp::Remove { .. }))
+            | Op::Setting(SettingOp::Friend(FriendOp::SetAddress { .. }))
     )
 }
 

@@ -153,7 +153,9 @@ name!(
 
 impl FriendName {
     /// Returns a neutral name that has the first `digits` of a cluster's id.
-    pub(super) fn of_cluster(cluster: ClusterId, digits: usize) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_cluster(cluster: ClusterId, digits: usize) -> Self {
         Self("friend-".chars().chain(cluster.to_string().chars().take(digits)).collect())
     }
 }

@@ -3,6 +3,9 @@
 //! See <https://github.com/libp2p/specs> for the protocols and `docs/operating/networks.md` for the policy.
 
 mod dial_filter;
+pub(super) mod interfaces;
+pub(super) mod meeting;
+mod named_relays;
 mod reachability;
 mod relay_quota;
 pub(super) mod upnp;
@@ -11,10 +14,11 @@ use std::time::{Duration, Instant};
 
 use libp2p::{Multiaddr, PeerId, autonat, relay};
 
-use super::members::MemberSet;
+use super::members::{MemberSet, Role};
 use relay_quota::FRIEND_CIRCUITS_MAX;
 
 pub(super) use dial_filter::{DialFilter, DialRule};
+pub(super) use named_relays::NamedRelays;
 pub(super) use reachability::{Observation, Reachability, Verdict};
 pub(super) use relay_quota::{RelayQuota, STRANGER_CIRCUITS_MAX};
 
@@ -35,12 +39,12 @@ const RESERVATION_DURATION: Duration = Duration::from_secs(3600);
 
 impl relay::RateLimiter for MemberSet {
     fn try_next(&mut self, peer: PeerId, _: &Multiaddr, _: Instant) -> bool {
-        !self.is_stranger(&peer)
+        self.relaying_role(&peer) != Role::Stranger
     }
 }
 
-/// Returns a relay that accepts reservations from members and friends, and circuits from anyone
-/// within the [`RelayQuota`].
+/// Returns a relay that accepts reservations from members, friends and admitted peers, and circuits
+/// from anyone within the [`RelayQuota`].
 pub(super) fn relay_server(local: PeerId, members: &MemberSet) -> relay::Behaviour {
     let config = relay::Config {
         // Each reservation needs a connection, and `ConnectionLimits` keeps room for members.

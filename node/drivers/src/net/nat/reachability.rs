@@ -12,7 +12,7 @@ use node_runtime::env::Reach;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::PEER_ADDRESSES_MAX;
 
-use super::RESERVATION_DURATION;
+use super::{NamedRelays, RESERVATION_DURATION};
 use super::upnp::{Mapping, port_of};
 use crate::net::discovery::{ip_of, is_quic, usable};
 use crate::net::identity::peer_from_libp2p;
@@ -55,13 +55,17 @@ struct Reservation {
 
 #[derive(Debug, Default)]
 pub(in crate::net) struct Reachability {
+    /// An address without a port stands for a bare host.
     announced: Vec<Multiaddr>,
+    /// Interface addresses that will soon disappear, and are not advertised.
+    pub(in crate::net) short_lived: BTreeSet<IpAddr>,
     /// Interface addresses, without relay addresses.
     pub(in crate::net) listening: BTreeSet<Multiaddr>,
     pub(in crate::net) observations: BTreeMap<ConnectionId, Observation>,
     pub(in crate::net) verdict: Verdict,
     /// `None` if UPnP is off.
     pub(in crate::net) upnp: Option<Mapping>,
+    pub(in crate::net) named_relays: NamedRelays,
     reservations: BTreeMap<PeerId, Reservation>,
     /// When each relay's last reservation ended.
     ended: BTreeMap<PeerId, Instant>,
@@ -73,8 +77,35 @@ impl Reachability {
     }
 
     /// Returns the addresses that the operator or the router has declared reachable.
-    fn declared(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.announced.iter().chain(self.upnp.iter().flatten().flatten())
+    fn declared(&self) -> impl Iterator<Item = Multiaddr> {
+        let announced = self.announced.iter().filter_map(|address| self.with_public_port(address));
+        announced.chain(self.mapped().cloned())
+    }
+
+    fn mapped(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.upnp.iter().flatten().flatten()
+    }
+
+    /// Gives a bare host the port that the router forwards, or else the listening one. A name with
+    /// a listening port gets the router's too, because UPnP does not open the listening one.
+    fn with_public_port(&self, announced: &Multiaddr) -> Option<Multiaddr> {
+        let host = announced.iter().next()?;
+        let port = port_of(announced);
+        let is_ipv6 = matches!(host, Protocol::Ip6(_) | Protocol::Dns6(_));
+        let mut mapped = self.mapped().filter(|_| !is_ipv6);
+        let model = if port == 0 {
+            mapped.next().or(self.listening.iter().min_by_key(|address| is_quic(address)))?
+        } else if ip_of(announced).is_none() && self.listening.iter().any(|at| port_of(at) == port) {
+            mapped.find(|address| is_quic(address) == is_quic(announced)).unwrap_or(announced)
+        } else {
+            announced
+        };
+        model.replace(0, |_| Some(host))
+    }
+
+    /// Returns the listening addresses that will last.
+    pub(in crate::net) fn lasting(&self) -> impl Iterator<Item = &Multiaddr> {
+        self.listening.iter().filter(|at| ip_of(at).is_none_or(|ip| !self.short_lived.contains(&ip)))
     }
 
     pub(in crate::net) fn report(&self) -> Reach {
@@ -84,6 +115,8 @@ impl Reachability {
             Verdict::Reachable(_) => Some(true),
             Verdict::Unreachable => Some(false),
         };
+        reach.has_public_interface =
+            self.listening.iter().filter_map(ip_of).any(|ip| ip.is_ipv4() && is_public_ip(ip));
         let socket = |mapped: Vec<Multiaddr>| {
             let first =
                 mapped.iter().find_map(|at| Some(format!("{}:{}", ip_of(at)?, port_of(at))));
@@ -92,6 +125,8 @@ impl Reachability {
         reach.upnp = self.upnp.clone().map(|mapping| mapping.map(socket));
         let held = self.reservations.iter().filter(|(_, held)| held.accepted.is_some());
         reach.relays = held.filter_map(|(relay, _)| peer_from_libp2p(relay)).collect();
+        reach.relays.extend(self.named_relays.reserved().filter_map(|it| peer_from_libp2p(&it)));
+        reach.named_relays = self.named_relays.report();
         reach
     }
 
@@ -143,6 +178,7 @@ impl Reachability {
             .helpers()
             .filter(|seen| role(&seen.peer).is_some() && has_room(&seen.peer))
             .filter(|seen| !self.reservations.contains_key(&seen.peer))
+            .filter(|seen| !self.named_relays.contains(&seen.peer))
             .filter(|seen| last_end(seen).is_none_or(|ended| now >= ended + RETRY_DELAY))
             .min_by_key(|seen| (last_end(seen), !is_member(&seen.peer)))?;
         let address = relay.dialled.clone().with_p2p(relay.peer).ok()?;
@@ -187,13 +223,14 @@ impl Reachability {
     /// Returns the addresses to advertise, best first.
     pub(in crate::net) fn addresses(&self) -> Vec<Multiaddr> {
         let held = self.reservations.values().filter(|held| held.accepted.is_some());
-        let relayed: Vec<Multiaddr> = held.map(|held| held.address.clone()).collect();
-        let mut addresses: Vec<Multiaddr> = self.declared().cloned().collect();
+        let circuits = held.map(|held| held.address.clone()).chain(self.named_relays.circuits());
+        let relayed: Vec<Multiaddr> = circuits.take(PEER_ADDRESSES_MAX / 2).collect();
+        let mut addresses: Vec<Multiaddr> = self.declared().collect();
         let confirmed = match &self.verdict {
             Verdict::Reachable(address) => Some(address.clone()),
             Verdict::Unknown | Verdict::Unreachable => None,
         };
-        for address in confirmed.into_iter().chain(usable(self.listening.iter().cloned())) {
+        for address in confirmed.into_iter().chain(usable(self.lasting().cloned())) {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -293,6 +330,22 @@ mod tests {
             assert_eq!(relay.is_some(), needs_relay);
         }
         assert_eq!(peer.addresses(), [tcp("203.0.113.2"), tcp("192.168.1.2")]);
+    }
+
+    #[test]
+    fn an_announced_host_has_the_port_that_the_internet_reaches() {
+        for (announced, without_upnp, with_upnp) in [
+            ("/dns/a.net", "/dns/a.net/tcp/4779", "/dns/a.net/tcp/21000"),
+            ("/dns4/a.net/tcp/4779", "/dns4/a.net/tcp/4779", "/dns4/a.net/tcp/21000"),
+            ("/dns4/a.net/tcp/443", "/dns4/a.net/tcp/443", "/dns4/a.net/tcp/443"),
+            ("/ip6/2001:db8::1", "/ip6/2001:db8::1/tcp/4779", "/ip6/2001:db8::1/tcp/4779"),
+        ] {
+            let mut peer = Reachability::new(vec![announced.parse().unwrap()]);
+            peer.listening.insert(tcp("192.168.1.2"));
+            assert_eq!(peer.addresses()[0].to_string(), without_upnp);
+            peer.upnp = Some(Ok(vec!["/ip4/203.0.113.2/tcp/21000".parse().unwrap()]));
+            assert_eq!(peer.addresses()[0].to_string(), with_upnp);
+        }
     }
 
     #[test]

@@ -52,9 +52,7 @@ pub(in crate::net) async fn keep_forwarded(
     listen.retain(|at| ip_of(at) == Some(local));
     listen.sort_by_key(is_quic);
     listen.dedup_by_key(|at| is_quic(at));
-    // Some routers overwrite an existing mapping silently, so each peer has a public port of its own.
-    let hash = peer.to_bytes().iter().fold(0, |hash: u16, byte| (hash << 8) | u16::from(*byte));
-    let public_port = 20_000 + hash % 10_000;
+    let public_port = public_port_of(&peer);
     let mut known: Option<Service> = None;
     loop {
         let attempt = async {
@@ -77,7 +75,13 @@ pub(in crate::net) async fn keep_forwarded(
     }
 }
 
-pub(super) fn port_of(address: &Multiaddr) -> u16 {
+/// Some routers overwrite an existing mapping silently, so each peer has a public port of its own.
+pub(in crate::net) fn public_port_of(peer: &PeerId) -> u16 {
+    let hash = peer.to_bytes().iter().fold(0, |hash: u16, byte| (hash << 8) | u16::from(*byte));
+    20_000 + hash % 10_000
+}
+
+pub(in crate::net) fn port_of(address: &Multiaddr) -> u16 {
     match address.iter().nth(1) {
         Some(Protocol::Tcp(port) | Protocol::Udp(port)) => port,
         _ => 0,

@@ -3,7 +3,7 @@
 //! Handlers do not block, and each emits only a few `NetEvent`s.
 
 use std::sync::PoisonError;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
@@ -18,8 +18,12 @@ use crate::net::discovery::{best_contact, is_relayed, usable, usable_with_relays
 use crate::net::gossip;
 use crate::net::guests::GuestEvent;
 use crate::net::identity::peer_from_libp2p;
+use crate::net::members::Role;
 use crate::net::sessions::SessionEvent;
-use crate::net::transport::is_wrong_peer;
+use crate::net::transport::{PunchPorts, is_wrong_peer};
+
+/// A second connection to a friend's peer closes after this long without a transfer.
+const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
 
 impl SwarmTask {
     pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {
@@ -32,8 +36,13 @@ impl SwarmTask {
                 {
                     self.swarm.close_connection(connection_id);
                 }
-                self.non_members.connected(peer_id);
+                self.private_addresses.record(
+                    peer_id,
+                    endpoint.get_remote_address(),
+                    Instant::now(),
+                );
                 self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
+                self.non_members.connected(peer_id);
                 self.bootstrap.reached(connection_id, peer_id);
                 self.count_connections();
                 if gossip::is_graylisted(&self.swarm.behaviour().gossip, &peer_id) {
@@ -41,8 +50,17 @@ impl SwarmTask {
                 }
             }
             SwarmEvent::ConnectionClosed {
-                peer_id, connection_id, num_established, cause, ..
+                peer_id,
+                connection_id,
+                num_established,
+                cause,
+                endpoint,
             } => {
+                self.private_addresses.record(
+                    peer_id,
+                    endpoint.get_remote_address(),
+                    Instant::now(),
+                );
                 debug!(peer = %peer_id, ?cause, num_established, "connection closed");
                 self.count_connections();
                 self.parts.connections.remove(connection_id, Instant::now());
@@ -70,7 +88,7 @@ impl SwarmTask {
             SwarmEvent::NewListenAddr { address, .. } if !is_relayed(&address) => {
                 info!(%address, "listening");
                 self.reachability.listening.insert(address);
-                self.advertise();
+                self.review_interfaces();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.reachability.listening.remove(&address);
@@ -79,6 +97,8 @@ impl SwarmTask {
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 if let Some(relay) = self.reachability.closed(listener_id, Instant::now()) {
                     debug!(%relay, ?reason, "relay reservation ended");
+                } else if self.on_named_relay_closed(listener_id, &reason) {
+                    debug!(?reason, "no reservation on a named relay");
                 } else if let Err(err) = reason {
                     warn!(%err, "listener closed");
                 }
@@ -156,6 +176,11 @@ impl SwarmTask {
                 self.observe(connection_id, peer_id, &info);
                 self.on_identified(peer_id, info);
             }
+            ShoalBehaviourEvent::Kad(kad::Event::RoutingUpdated { peer, addresses, .. })
+                if addresses.iter().any(PunchPorts::is_target) =>
+            {
+                self.forget_punch_port(peer, addresses.into_vec());
+            }
             ShoalBehaviourEvent::Kad(
                 kad::Event::RoutingUpdated { peer, .. }
                 | kad::Event::RoutablePeer { peer, .. }
@@ -201,9 +226,10 @@ impl SwarmTask {
         match result {
             Ok(rtt) => {
                 for relayed in self.parts.connections.record_ping(connection, rtt, Instant::now()) {
-                    debug!(%peer, "closing relayed connection: a direct one works");
+                    debug!(%peer, "closing relayed connection: a better one works");
                     self.swarm.close_connection(relayed);
                 }
+                self.close_duplicates(peer, connection);
             }
             Err(ping::Failure::Unsupported) => {}
             // A stopped peer causes `Other`, because the second ping cannot open its stream.
@@ -219,7 +245,23 @@ impl SwarmTask {
         }
     }
 
+    /// Friends that dial each other at once get several connections, and each costs idle traffic.
+    /// Only one side closes them, and not if one may carry a reservation.
+    fn close_duplicates(&mut self, peer: PeerId, working: ConnectionId) {
+        if self.parts.members.role(&peer) == Role::Friend
+            && *self.swarm.local_peer_id() < peer
+            && !self.relay_peers.contains(&peer)
+        {
+            let now = Instant::now();
+            for id in self.parts.connections.idle_duplicates(working, DUPLICATE_IDLE_MAX, now) {
+                self.swarm.close_connection(id);
+            }
+        }
+    }
+
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
+        let is_in_overlay =
+            info.protocols.contains(&KAD_PROTOCOL) && !self.is_only_for_relaying(&peer);
         let addresses = usable_with_relays(info.listen_addrs);
         let behaviour = self.swarm.behaviour_mut();
         behaviour.sessions.add_addresses(peer, addresses.clone());
@@ -233,7 +275,9 @@ impl SwarmTask {
         let mut overlay_peers =
             self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner);
         match best_contact(&addresses) {
-            Some(address) if !is_member => overlay_peers.insert(peer, address.clone()),
+            Some(address) if is_in_overlay && !is_member => {
+                overlay_peers.insert(peer, address.clone())
+            }
             Some(_) | None => overlay_peers.forget(&peer),
         }
         drop(overlay_peers);

@@ -5,17 +5,19 @@
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
 mod events;
+mod meetings;
 mod non_members;
+mod relays;
 mod traversal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::IpAddr;
 use std::num::NonZeroU8;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use libp2p::core::Transport as _;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, Swarm, relay};
@@ -31,9 +33,7 @@ use tracing::{debug, warn};
 use super::behaviour::ShoalBehaviour;
 use super::bootstrap::Bootstrap;
 use super::connections::Connections;
-use super::discovery::{
-    DialQueue, OverlayPeers, ip_of, is_loopback, is_quic, is_relayed, usable_with_relays,
-};
+use super::discovery::{DialQueue, OverlayPeers, is_loopback, is_relayed, usable_with_relays};
 use super::gossip::{self, GossipValidator};
 use super::guests::{self, GuestBehaviour, GuestClient, GuestServer, Limits, Reply};
 use super::identity::{keypair, peer_from_libp2p, peer_to_libp2p};
@@ -41,14 +41,15 @@ use super::latest::Latest;
 use super::members::MemberSet;
 use super::metrics::NetMetrics;
 use super::nat::upnp::{self, Mapping};
-use super::nat::{Observation, Reachability};
+use super::nat::{NamedRelays, Observation, Reachability};
 use super::outboxes::{Outboxes, PerClass};
 use super::pending_connects::{PendingConnects, notify};
 use super::provider_queries::ProviderQueries;
 use super::sessions::Admission;
-use super::settings::{NetOptions, NetSettings, StartError};
+use super::settings::{NetOptions, NetSettings, StartError, with_bare_host};
 use super::stream_tasks::{StreamFailure, StreamTasks};
-use super::transport::{self, TransportOptions};
+use super::transport::{self, OffLinkFilter, PrivateAddresses, TransportOptions};
+use meetings::Meetings;
 use non_members::NonMembers;
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
@@ -83,6 +84,10 @@ pub(super) enum Command {
         request: Bytes,
         reply: Reply,
     },
+    /// Reports that a peer has only a limited circuit, because no hole could be punched.
+    Unpunched { peer: PeerId },
+    /// Meets the peers of a future friend.
+    Meet { contacts: Vec<String>, is_waiting: bool },
     /// Publishes a gossip message.
     Gossip { bytes: Bytes },
     /// Announces this peer as a provider of `name`.
@@ -120,9 +125,8 @@ pub(super) struct SwarmTask {
     reachability: Reachability,
     non_members: NonMembers,
     mappings: Arc<Latest<Mapping>>,
-    /// The interface for the hole-punching port, until that port opens.
-    punch_host: Option<IpAddr>,
-    punch_address: Arc<OnceLock<Multiaddr>>,
+    meetings: Meetings,
+    private_addresses: PrivateAddresses,
     /// Observations by strangers, which count only if those peers become members or friends.
     unverified: BTreeMap<ConnectionId, Observation>,
     advertised: Vec<Multiaddr>,
@@ -167,17 +171,16 @@ impl SwarmTask {
         let listen = parse(&settings.listen)?;
         let bootstrap = parse(&settings.bootstrap)?;
         let with_mdns = settings.mdns && !listen.iter().all(is_loopback);
-        let announced = parse(&options.announce)?;
+        let announced = parse(&options.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
         let transport = transport::with_relay(&key, stack, circuits)?;
-        let punch_host = listen
-            .iter()
-            .filter(|at| is_quic(at) && !is_loopback(at))
-            .filter_map(ip_of)
-            .find(IpAddr::is_ipv4);
-        let punch_address = Arc::new(OnceLock::new());
+        let private_addresses = PrivateAddresses::new();
+        let history = private_addresses.clone();
+        let transport =
+            OffLinkFilter { inner: transport, members: parts.members.clone(), history }.boxed();
+        let meetings = Meetings::new(&listen);
         let transport = transport::metered(
-            transport::with_punch_port(&key, Arc::clone(&punch_address), transport),
+            transport::with_punch_port(&key, meetings.ports.clone(), transport),
             parts.connections.clone(),
             parts.members.clone(),
             settings.guest_rate,
@@ -235,8 +238,8 @@ impl SwarmTask {
             reachability: Reachability::new(announced.clone()),
             non_members: NonMembers::default(),
             mappings: Arc::default(),
-            punch_host,
-            punch_address,
+            meetings,
+            private_addresses,
             unverified: BTreeMap::new(),
             advertised: Vec::new(),
             autonat_servers: BTreeSet::new(),
@@ -252,9 +255,10 @@ impl SwarmTask {
             gossip_validator,
             provider_queries: ProviderQueries::default(),
         };
-        for address in &announced {
+        for address in announced.iter().filter(|address| upnp::port_of(address) != 0) {
             task.test_announced(address);
         }
+        task.reachability.named_relays = NamedRelays::new(parse(&options.relays)?);
         if options.upnp {
             task.reachability.upnp = Some(Err("the router has not responded yet".to_owned()));
             let local = *task.swarm.local_peer_id();
@@ -331,6 +335,7 @@ impl SwarmTask {
         self.swarm.behaviour_mut().sessions.dial_due(now);
         self.dial_discovered(now);
         self.dial_friend(now);
+        self.run_meetings(now);
         self.review_circuits(now);
         self.traverse(now);
         for peer in gossip::graylisted(&self.swarm.behaviour().gossip) {
@@ -394,6 +399,8 @@ impl SwarmTask {
                 let (endpoint, guests) = self.endpoint(protocol);
                 endpoint.client.request(guests, peer, address, request, reply);
             }
+            Command::Unpunched { peer } => self.dial_unlimited_relays(peer),
+            Command::Meet { contacts, is_waiting } => self.meet(&contacts, is_waiting),
             Command::Gossip { bytes } => {
                 gossip::publish(&mut self.swarm.behaviour_mut().gossip, &bytes);
             }

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tracing::debug;
 
 use super::SwarmTask;
+use super::meetings::Wanted;
 use crate::net::discovery::{addresses_by_peer, is_relayed};
 use crate::net::identity::peer_to_libp2p;
 use crate::net::members::Role;
@@ -20,7 +21,7 @@ use crate::net::pending_connects::notify;
 const KEPT_PEERS: usize = 2;
 
 /// Friends are dialled only while fewer dials are pending, which leaves room for guest requests.
-const PENDING_DIALS_MAX: u32 = 24;
+pub(super) const PENDING_DIALS_MAX: u32 = 24;
 
 const REDIAL_DELAY_MIN: Duration = Duration::from_secs(1);
 const REDIAL_DELAY_MAX: Duration = Duration::from_secs(15);
@@ -153,6 +154,22 @@ impl SwarmTask {
         for (peer, addresses) in missing {
             self.dial_at(peer, addresses, PeerCondition::DisconnectedAndNotDialing);
         }
+    }
+
+    /// Returns the friends' peers that are not connected.
+    pub(super) fn missing_friend_peers(&self) -> Vec<Wanted> {
+        let mut missing = Vec::new();
+        for Friend { contacts, .. } in &self.non_members.friends {
+            let connected = contacts.iter().filter(|it| self.swarm.is_connected(&it.0)).count();
+            for (rank, (peer, addresses)) in contacts.iter().enumerate() {
+                if !self.swarm.is_connected(peer) {
+                    let is_needed = rank < KEPT_PEERS || connected < KEPT_PEERS;
+                    let addresses = addresses.clone();
+                    missing.push(Wanted { peer: *peer, addresses, is_needed, is_waiting: false });
+                }
+            }
+        }
+        missing
     }
 
     /// Closes strangers' idle circuits, and retries hole punching with friends.

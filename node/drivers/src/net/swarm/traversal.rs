@@ -2,7 +2,7 @@
 //! tests, hole punching and the advertised addresses.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,7 @@ use crate::net::members::{MemberSet, Role};
 use crate::net::nat::upnp::Mapping;
 use crate::net::nat::{Observation, Verdict};
 use crate::net::stream_tasks::StreamTasks;
+use crate::net::transport::quic_address;
 
 /// Interval between attempts to reach relayed peers at their direct addresses.
 const DIRECT_DIAL_INTERVAL: Duration = Duration::from_secs(30);
@@ -33,7 +34,8 @@ fn helper_role(members: &MemberSet, streams: &StreamTasks, peer: &PeerId) -> Opt
 }
 
 impl SwarmTask {
-    /// Records how a peer sees this one. It takes effect once the peer is a member or a friend.
+    /// Records how a peer sees this one. It takes effect once the peer is a member or a friend, or
+    /// at once for a named relay.
     pub(super) fn observe(&mut self, id: ConnectionId, peer: PeerId, info: &identify::Info) {
         let offers_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME)
             && info.protocols.contains(&autonat::DEFAULT_PROTOCOL_NAME)
@@ -50,7 +52,7 @@ impl SwarmTask {
         let Some(observed) = ip_of(&info.observed_addr) else { return };
         let dialled = without_peer(dialled);
         let observation = Observation { peer, can_relay: can_relay(&dialled), dialled, observed };
-        if self.parts.members.is_stranger(&peer) {
+        if self.parts.members.is_stranger(&peer) && !self.reachability.named_relays.contains(&peer) {
             self.unverified.insert(id, observation);
         } else {
             self.add_observation(id, observation);
@@ -61,8 +63,9 @@ impl SwarmTask {
     pub(super) fn review_observations(&mut self) {
         let members = &self.parts.members;
         let observations = &mut self.reachability.observations;
-        self.unverified
-            .extend(observations.extract_if(.., |_, seen| members.is_stranger(&seen.peer)));
+        let named = &self.reachability.named_relays;
+        let is_untrusted = |peer: &PeerId| members.is_stranger(peer) && !named.contains(peer);
+        self.unverified.extend(observations.extract_if(.., |_, seen| is_untrusted(&seen.peer)));
         let verified: Vec<_> =
             self.unverified.extract_if(.., |_, seen| !members.is_stranger(&seen.peer)).collect();
         for (id, observation) in verified {
@@ -89,16 +92,9 @@ impl SwarmTask {
         if !observed.is_ipv4() || !is_public_ip(observed) || self.reachability.is_local(observed) {
             return None;
         }
-        if let Some(host) = self.punch_host.take() {
-            let port = UdpSocket::bind((host, 0)).ok()?.local_addr().ok()?.port();
-            let address = Multiaddr::from(host).with(Protocol::Udp(port)).with(Protocol::QuicV1);
-            if let Err(err) =
-                self.swarm.listen_on(self.punch_address.get_or_init(|| address).clone())
-            {
-                debug!(%err, "cannot open a port for hole punching");
-            }
-        }
-        self.punch_address.get()?.replace(0, |_| Some(observed.into()))
+        self.open_punch_ports();
+        self.meetings.ports.set_behind_nat();
+        Some(quic_address(SocketAddr::new(observed, self.meetings.port_for(observed)?.port())))
     }
 
     pub(super) fn on_mapping(&mut self, mapping: Mapping) {
@@ -127,6 +123,7 @@ impl SwarmTask {
 
     pub(super) fn traverse(&mut self, now: Instant) {
         self.update_autonat();
+        self.reserve_named_relays(now);
         let role = |peer: &PeerId| helper_role(&self.parts.members, &self.stream_tasks, peer);
         if let Some((relay, address)) = self.reachability.next_relay(now, role) {
             match self.swarm.listen_on(address.clone()) {
@@ -209,27 +206,6 @@ impl SwarmTask {
         let options = DialOpts::peer_id(peer).condition(PeerCondition::NotDialing);
         if let Err(err) = self.swarm.dial(options.addresses(addresses).build()) {
             debug!(%peer, %err, "cannot dial relayed peer directly");
-        }
-    }
-
-    pub(super) fn on_relay_client(&mut self, event: &relay::client::Event) {
-        if let relay::client::Event::ReservationReqAccepted { relay_peer_id, renewal, .. } = event {
-            if !renewal {
-                info!(relay = %relay_peer_id, "accepting connections through a relay");
-            }
-            self.relay_peers.insert(*relay_peer_id);
-            self.reachability.accepted(relay_peer_id, Instant::now());
-            self.advertise();
-        }
-    }
-
-    pub(super) fn on_relay_server(&mut self, event: &relay::Event) {
-        debug!(?event, "relay event");
-        if let relay::Event::ReservationReqAccepted { src_peer_id, .. }
-        | relay::Event::CircuitReqAccepted { src_peer_id, .. } = event
-            && self.swarm.is_connected(src_peer_id)
-        {
-            self.relay_peers.insert(*src_peer_id);
         }
     }
 

@@ -8,6 +8,7 @@ mod dialling;
 mod gather;
 mod metering;
 mod muxer;
+mod off_link;
 mod punch_port;
 mod read_ahead;
 mod security;
@@ -15,6 +16,8 @@ mod stack;
 mod tls;
 
 pub(super) use metering::metered;
+pub(super) use off_link::{OffLinkFilter, PrivateAddresses};
+pub(super) use punch_port::{PunchPorts, punch_port_of, quic_address};
 #[cfg(test)]
 pub(super) use stack::build;
 pub(super) use stack::{

@@ -3,7 +3,6 @@
 use std::future::ready;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use libp2p::core::muxing::StreamMuxerBox;
@@ -18,7 +17,7 @@ use tracing::{debug, warn};
 
 use super::dialling::DialPolicy;
 use super::muxer::YamuxUpgrade;
-use super::punch_port::PunchPort;
+use super::punch_port::{PunchPort, PunchPorts};
 use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
@@ -48,8 +47,6 @@ const QUIC_HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(900);
 /// Idle timeout of a QUIC connection. It is the only way to detect a killed process, so pending
 /// requests to one wait this long.
 const QUIC_IDLE_TIMEOUT_MS: u32 = 4_000;
-/// Keeps a healthy connection from reaching [`QUIC_IDLE_TIMEOUT_MS`].
-const QUIC_KEEP_ALIVE: Duration = Duration::from_secs(1);
 
 /// Timeouts on the hole-punching port. They allow for loss and full queues on a home's uplink.
 const PUNCH_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -143,14 +140,14 @@ pub(in crate::net) fn is_wrong_peer(error: &DialError) -> bool {
     matches!(error, DialError::WrongPeerId { .. }) || format!("{error:?}").contains(WRONG_PEER)
 }
 
-/// Adds a [`PunchPort`], which opens when the swarm listens on `address`.
+/// Adds a [`PunchPort`], which the swarm task opens through `ports`.
 pub(in crate::net) fn with_punch_port(
     key: &Keypair,
-    address: Arc<OnceLock<Multiaddr>>,
+    ports: PunchPorts,
     others: Boxed<(PeerId, StreamMuxerBox)>,
 ) -> Boxed<(PeerId, StreamMuxerBox)> {
     let inner = quic_transport(key, PUNCH_HANDSHAKE_TIMEOUT, PUNCH_IDLE_TIMEOUT_MS);
-    let port = PunchPort { inner, address, is_open: false };
+    let port = PunchPort { inner, ports };
     port.or_transport(others).map(|output, _| output.into_inner()).boxed()
 }
 
@@ -162,7 +159,12 @@ fn quic_transport(
     let mut config = quic::Config::new(key);
     config.handshake_timeout = handshake_timeout;
     config.max_idle_timeout = idle_timeout_ms;
-    config.keep_alive_interval = QUIC_KEEP_ALIVE;
+    // A keep-alive restarts the idle timer, so a lost one has the whole timeout to be sent again.
+    // Keep-alives are most of an idle link's traffic. Members never need one, because they ping.
+    // The interval differs between peers, so that only one end of a connection sends them.
+    let id = key.public().to_peer_id().to_bytes();
+    let permille = 500 + id.last().map_or(0, |byte| u32::from(*byte));
+    config.keep_alive_interval = Duration::from_micros((idle_timeout_ms * permille).into());
     config.max_stream_data = QUIC_STREAM_WINDOW_BYTES;
     let inner = quic::tokio::Transport::new(config)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Net};
 use node_services::meta::Freshness;
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::limits::TICKET_ADDRESSES_MAX;
-use protocol_base::{Fault, Kind, PeerId, WallTime};
+use protocol_base::{ClusterId, Fault, Kind, PeerId, WallTime};
 use protocol_federation::catalog::{Greeting, OverlayRequest, OverlayResponse, PublicKey};
 use protocol_metadata::metadata::Source;
 use protocol_metadata::metadata::friends::{FriendOp, FriendRefusal, Roster, query};
 
-use super::greeting::{ask_any, commit, own_greeting, own_roster, respond, signing_key};
+use super::greeting::{ask_any, commit, own_greeting, own_roster, peer_of, respond, signing_key};
 use super::links::Contact;
 use crate::federation::{Catalogs, FederationContext};
 
@@ -46,13 +46,13 @@ pub(crate) async fn new_ticket<E: Env>(
     Ok(Ticket { cluster, addresses, secret, expires })
 }
 
-/// Presents a ticket to its cluster, and returns that cluster's verified key and roster. The same
-/// cluster can repeat this until the ticket expires.
+/// Presents a ticket to its cluster, and returns that cluster's verified key and roster, or `None`
+/// if it cannot be reached. The same cluster can repeat this until the ticket expires.
 pub(crate) async fn redeem<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,
     ticket: &Ticket,
-) -> Result<(PublicKey, Roster), Fault> {
+) -> Result<Option<(PublicKey, Roster)>, Fault> {
     check_enabled(catalogs)?;
     let greeting = own_greeting(context, catalogs).await?;
     let request = OverlayRequest::Befriend { secret: ticket.secret, greeting };
@@ -63,7 +63,7 @@ pub(crate) async fn redeem<E: Env>(
             Some(roster) if greeting.key.cluster() == ticket.cluster => {
                 // A friend that is linked again no longer counts as refusing.
                 catalogs.links.record(ticket.cluster, Contact::Reached(peer, context.env.wall()));
-                return Ok((greeting.key, roster));
+                return Ok(Some((greeting.key, roster)));
             }
             Some(_) | None => (Kind::Invalid, forged),
         },
@@ -76,12 +76,32 @@ pub(crate) async fn redeem<E: Env>(
         None if context.env.wall() >= ticket.expires => {
             return Err(FriendRefusal::InvalidInvitation.into());
         }
-        None => (
-            Kind::Unavailable,
-            "cannot reach the inviting cluster. If it is running behind a home router, invite it from this cluster instead. If that fails too, one of you must turn on UPnP, forward the peer port or add a reachable friend, and then create a new invitation",
-        ),
+        None if super::is_unpunched(&context.env, &ticket.addresses) => {
+            let detail = "cannot reach the inviting cluster: its relay only helps to punch a hole, and that failed";
+            let detail = format!("{detail}. {}", super::UNPUNCHED_ADVICE.trim_end_matches('.'));
+            return Err(Fault::new(Kind::Unavailable, detail));
+        }
+        None => return Ok(None),
     };
     Err(Fault::new(kind, detail))
+}
+
+/// Returns the hash under which a cluster that has replied to an invitation stores one of its own.
+/// Only `inviter` can redeem that, with the hash of its invitation as the secret.
+#[must_use]
+pub fn reply_hash(invitation_hash: &[u8; 32], inviter: ClusterId) -> [u8; 32] {
+    secret_hash(&[&invitation_hash[..], inviter.as_bytes()].concat())
+}
+
+/// Returns this cluster's contacts, led by those of this peer.
+pub(crate) async fn own_contacts<E: Env>(
+    context: &FederationContext<E>,
+    freshness: Freshness,
+) -> Result<Vec<String>, Fault> {
+    let mut contacts = own_roster(context, freshness).await?.contacts;
+    let own = context.env.net().local_peer();
+    contacts.sort_by_cached_key(|it| peer_of(it) != Some(own));
+    Ok(contacts)
 }
 
 /// Adds the cluster that presents an invitation's secret as a friend.
@@ -92,14 +112,19 @@ pub(in crate::federation) async fn admit<E: Env>(
     secret: [u8; 32],
     greeting: Greeting,
 ) -> Result<OverlayResponse, Fault> {
-    let secret_hash = secret_hash(&secret);
     let key = greeting.key;
     let wall = context.env.wall();
-    let read =
-        move |state: &dyn Source| query::is_invited(state, &secret_hash, key.cluster(), wall);
-    if !context.meta.read(Freshness::Latest, read).await? {
+    let read = move |state: &dyn Source| {
+        for hash in [secret_hash(&secret), reply_hash(&secret, key.cluster())] {
+            if query::is_invited(state, &hash, key.cluster(), wall)? {
+                return Ok(Some(hash));
+            }
+        }
+        Ok(None)
+    };
+    let Some(secret_hash) = context.meta.read(Freshness::Latest, read).await? else {
         return Ok(OverlayResponse::NotFound);
-    }
+    };
     let Some(roster) = greeting.roster_from(sender) else { return Ok(OverlayResponse::NotFound) };
     match commit(context, FriendOp::Redeem { secret_hash, key, roster }).await {
         // A repeated ticket changes no roster, so the sender must still be checked against it.

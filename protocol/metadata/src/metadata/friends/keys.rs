@@ -7,6 +7,8 @@ use crate::metadata::keys::table::FRIEND;
 
 pub(in crate::metadata) const FRIENDS: &[u8] = &[FRIEND, 0];
 pub(in crate::metadata) const INVITATIONS: &[u8] = &[FRIEND, 1];
+/// The host at which friends find this cluster, absent unless an administrator gave one.
+pub(in crate::metadata) const ADDRESS: &[u8] = &[FRIEND, 3];
 
 pub(in crate::metadata) fn friend(cluster: ClusterId) -> Vec<u8> {
     [FRIENDS, cluster.as_bytes()].concat()

@@ -162,6 +162,9 @@ pub enum FriendOp {
     Remove { cluster: ClusterId },
     /// Removes an unused invitation.
     Revoke { id: u64 },
+    /// Sets or clears the host name or IP address at which friends find this cluster. Needs
+    /// feature level 6.
+    SetAddress { host: Option<String> },
 }
 
 impl FriendOp {
@@ -177,6 +180,10 @@ impl FriendOp {
                 ("friend.rename", format!("rename friend {cluster} to {name}"))
             }
             Self::Remove { cluster } => ("friend.remove", format!("remove friend {cluster}")),
+            Self::SetAddress { host } => {
+                let host = host.as_deref().unwrap_or("none");
+                ("friend.address", format!("set the address for friends to {host}"))
+            }
             Self::Redeem { .. } | Self::SetRoster { .. } => ("other", "unknown action".to_owned()),
         }
     }

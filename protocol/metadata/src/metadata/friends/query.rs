@@ -16,6 +16,11 @@ pub fn audience(source: &dyn Source) -> Result<Audience, SourceError> {
     Ok(table::get(source, AUDIENCE)?.unwrap_or_default())
 }
 
+/// Returns the host at which friends find this cluster, if one is set. Cost: one read.
+pub fn address(source: &dyn Source) -> Result<Option<String>, SourceError> {
+    Ok(table::get(source, keys::ADDRESS)?)
+}
+
 /// Returns all friends, sorted by cluster id.
 pub fn friends(source: &dyn Source) -> Result<Vec<Friend>, SourceError> {
     Ok(table::values(source, keys::FRIENDS, None, FRIENDS_MAX)?)

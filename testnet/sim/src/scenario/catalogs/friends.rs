@@ -53,7 +53,7 @@ pub(super) async fn link(inviter: &Host, guest: &Host) -> Option<()> {
     let invite = FriendOp::Invite { secret_hash, expires: ticket.expires, name: None };
     propose(inviter, invite.into()).await?;
     let redeemed = call(guest, async move |node| node.redeem_friend_ticket(&ticket).await);
-    let (key, roster) = redeemed.await?;
+    let (key, roster) = redeemed.await.flatten()?;
     let name = FriendName::new(&format!("home-{}", key.cluster())).ok()?;
     propose(guest, FriendOp::Add { key, name, roster }.into()).await.map(drop)
 }
@@ -82,6 +82,7 @@ pub(super) async fn run_administrator(home: Home, other: Home, mut prng: Prng, u
             1 | 2 => _ = set_audience(Audience::Friends).await,
             3 => _ = propose(&host, FriendOp::Remove { cluster: other.id }.into()).await,
             4 | 5 => _ = link(&host, &guest).await,
+            6 => change_address(&home, &host, prng.chance(1, 2)).await,
             _ => {
                 let request = any_request(&home, &mut prng);
                 if let Some(response) = probe(&host, guest, other.id, &request).await {
@@ -91,6 +92,26 @@ pub(super) async fn run_administrator(home: Home, other: Home, mut prng: Prng, u
             }
         }
         clock.sleep(Duration::from_millis(prng.below(2 * MEAN_INTERVAL_MS))).await;
+    }
+}
+
+/// Sets or clears the cluster's address, and compares the stored one with the accepted commands.
+async fn change_address(home: &Home, host: &Host, is_set: bool) {
+    let op = FriendOp::SetAddress { host: is_set.then(|| "home.example.net".to_owned()) };
+    _ = propose(host, op.into()).await;
+    let both = read(host, |state| {
+        Ok((friends::query::address(state)?, query::audit_log(state, None, LIST_ROWS_MAX)?))
+    });
+    let Some((stored, log)) = both.await else { return };
+    let accepted = log.into_iter().find_map(|entry| {
+        let Op::Setting(SettingOp::Friend(FriendOp::SetAddress { host })) = entry.op else {
+            return None;
+        };
+        Some(host)
+    });
+    if let Some(accepted) = accepted.filter(|accepted| *accepted != stored) {
+        let detail = format!("the address is {stored:?}, but {accepted:?} was accepted last");
+        home.cluster.oracle.record_violation(Property::Permitted, detail);
     }
 }
 
