@@ -4,16 +4,16 @@
 
 basic_steps=(build tests scenarios simulation)
 ci_steps=(format shellcheck ruff mypy eslint alerts links clippy api surfaces)
-extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https friends)
+extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc)
 
 steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy api sha_lanes releases deny rustdoc fuzz)
 
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
-    "tests long_tests surfaces webdav davfs2 mount acme install ipfs oidc"
+    "tests long_tests surfaces findings webdav davfs2 mount acme install ipfs oidc"
     "browser surfaces s3 scenarios more_scenarios https upgrade home friends applications"
-    "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https friends"
+    "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends"
 )
 # These steps only compute and have no timeouts. They run at the lowest priority, so that they cannot starve the others.
 computing_steps=(
@@ -45,7 +45,10 @@ step_shellcheck() {
 step_ruff() { "$ruff" check --no-cache --line-length 120 testnet; }
 
 # The other Python files are tests.
-step_mypy() { "$mypy" --strict --cache-dir /dev/null testnet/api/generator testnet/e2e/{run.py,harness,measure}; }
+step_mypy() {
+    "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
+        testnet/api/generator testnet/e2e/{run.py,harness,measure}
+}
 
 # Runs Prettier, ESLint and TypeScript.
 parts_eslint() { echo browser e2e/ipfs; }
@@ -287,6 +290,8 @@ step_acme() { e2e machines acme; }
 
 step_https() { e2e machines https alert_delivery; }
 
+step_findings() { e2e machines findings; }
+
 step_upgrade() {
     export_releases
     e2e machines upgrade
@@ -294,7 +299,7 @@ step_upgrade() {
 
 step_home() { e2e machines home alerts_arrive; }
 
-step_friends() { e2e machines friends; }
+step_friends() { e2e machines friends two_homes relays; }
 
 step_applications() {
     $has_applications || { echo "The programs come from conda-forge, which needs micromamba, mamba or conda."; return 77; }

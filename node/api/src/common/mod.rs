@@ -31,7 +31,7 @@ use prometheus_client::registry::Registry;
 use protocol_base::Instant;
 use tokio::sync::Semaphore;
 
-use super::monitor::Monitor;
+use super::monitor::{FactSource, Monitor};
 use allowance::Allowance;
 use cookie::CookieNames;
 use guests::GuestLimits;
@@ -71,6 +71,7 @@ impl Api {
 pub(crate) struct Services {
     pub(crate) monitor: Monitor,
     pub(crate) guests: GuestLimits,
+    pub(crate) meetings: crate::http::friend_replies::Meetings,
     sessions: Mutex<SessionStore>,
     pub(crate) cookie_names: CookieNames,
     pub(crate) passwords: Passwords,
@@ -81,12 +82,13 @@ pub(crate) struct Services {
 }
 
 impl Services {
-    pub(crate) fn start(api: &Arc<Api>, guest_rate: u64) -> Self {
+    pub(crate) fn start(api: &Arc<Api>, facts: FactSource, guest_rate: u64) -> Self {
         let weak = Arc::downgrade(api);
         let is_stopping = move || weak.upgrade().is_none_or(|api| api.is_stopping());
         Self {
-            monitor: Monitor::start(api.node.clone(), is_stopping),
+            monitor: Monitor::start(api.node.clone(), facts, is_stopping),
             guests: GuestLimits::new(guest_rate),
+            meetings: Default::default(),
             sessions: Mutex::default(),
             cookie_names: CookieNames::new(api.node.cluster(), api.node.peers().view().own()),
             passwords: Passwords::default(),

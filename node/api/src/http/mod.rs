@@ -25,10 +25,13 @@ mod documents;
 mod encryption;
 mod endpoints;
 mod exposure;
+mod facts;
 mod file_grants;
 mod follows;
+pub(crate) mod friend_replies;
 mod friends;
 mod fsck;
+mod gc;
 mod grants;
 mod groups;
 mod handover;
@@ -52,6 +55,7 @@ mod photos;
 mod public;
 mod queue;
 mod quotas;
+mod relays;
 mod remote;
 mod repair;
 mod restore_check;
@@ -140,7 +144,7 @@ pub fn router(api: Arc<Api>) -> Router {
 
 /// Returns the routes of the API and starts its monitoring tasks.
 pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
-    let services = Arc::new(Services::start(&api, options.guest_rate));
+    let services = Arc::new(Services::start(&api, facts::source(&api), options.guest_rate));
     stale::apply(native_routes(api, services, Listeners::default()), options)
 }
 
@@ -173,7 +177,7 @@ pub fn routers(
     s3_domains: &[String],
     website_domains: &[String],
 ) -> Routers {
-    let services = Arc::new(Services::start(&api, options.guest_rate));
+    let services = Arc::new(Services::start(&api, facts::source(&api), options.guest_rate));
     let state = (Arc::clone(&api), Arc::clone(&services));
     let s3 = super::s3::router(&api, &services, s3_domains)
         .layer(middleware::from_fn_with_state(state.clone(), observe::observe_s3));
@@ -273,6 +277,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(cluster::peers, cluster::add))
         .routes(routes!(repair::show))
         .routes(routes!(repair::scrub))
+        .routes(routes!(repair::acknowledge))
         .routes(routes!(repair::collect))
         .routes(routes!(queue::show))
         .routes(routes!(queue::retry))
