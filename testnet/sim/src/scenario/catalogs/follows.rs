@@ -11,7 +11,7 @@ use bytes::Bytes;
 use protocol_api::{AddFollow, FollowState};
 use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Prng};
-use protocol_metadata::metadata::follows::{FollowOp, StallCause};
+use protocol_metadata::metadata::follows::{self, FollowOp, StallCause};
 use protocol_metadata::metadata::friends::{Audience, query::audience};
 use protocol_metadata::metadata::{
     ObjectName, ObjectVersion, Op, Precondition, SettingOp, Source, SourceError, query,
@@ -317,6 +317,14 @@ impl FollowedFolder {
         for number in (0..FILES).filter(|number| *number != EDITED) {
             let (root, is_listed) = originals[number];
             let copy = copies[number];
+            // A local file stays as it is if the origin changed it before it could be adopted.
+            if self.request.adopt && ADOPTED.contains(&number) && copy.0 != root && !copy.1 {
+                let record =
+                    move |state: &dyn Source| follows::query::record(state, &file("in", number));
+                if read(&follower, record).await == Some(None) {
+                    continue;
+                }
+            }
             let expected =
                 if is_listed { (root, may_publish && status.publish) } else { (copy.0, false) };
             if copy != expected {
