@@ -23,7 +23,7 @@ install_tools() {
     if $full && selected friends; then
         programs+=(certutil:libnss3-tools pdftotext:poppler-utils /usr/sbin/miniupnpd:miniupnpd-nftables)
     fi
-    if selected acme https friends upgrade home surfaces; then programs+=(ip:iproute2 curl:curl openssl:openssl); fi
+    if selected acme https findings friends upgrade home surfaces; then programs+=(ip:iproute2 curl:curl openssl:openssl); fi
     if selected acme https; then programs+=(pebble:pebble); fi
     if selected home && can_boot_containers; then
         programs+=(systemd-nspawn:systemd-container certutil:libnss3-tools dpkg-shlibdeps:dpkg-dev)
@@ -48,6 +48,12 @@ install_tools() {
         /usr/bin/python3 -c 'import uno' 2>/dev/null || install_packages python3-uno
     fi
     need_programs "${programs[@]}"
+    if $full && selected friends && ! have ipfs; then
+        local kubo=${XDG_CACHE_HOME:-$HOME/.cache}/shoal/kubo
+        PATH=$PATH:$kubo/bin
+        # Without Kubo, its test is skipped.
+        have ipfs || install_conda "$kubo" kubo=0.40 || true
+    fi
     if selected eslint || uses_browser; then need_node_modules testnet/browser; fi
     if selected eslint; then need_node_modules testnet/e2e/ipfs; fi
     if selected s3 surfaces; then need_boto3; need_nginx; fi

@@ -146,6 +146,8 @@ fn related_options(subcommand: &str) -> &'static [&'static str] {
             "capacity",
             "witness",
             "upnp",
+            "relay",
+            "relay-for",
             "encryption-key-file",
             "acme-domain",
         ],

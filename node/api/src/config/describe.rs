@@ -52,6 +52,8 @@ impl Config {
                     self.health_socket.as_ref().map(|path| quoted(&path.to_string_lossy()))
                 }
                 "upnp" => Some(self.upnp.to_string()),
+                "relay" => Some(list(&self.relays)),
+                "relay-for" => Some(list(&self.relay_for)),
                 "witness" => Some(self.witness.to_string()),
                 "ocr" => Some(quoted(self.ocr.as_deref().unwrap_or("off"))),
                 "extract-timeout" => Some(quoted(&duration::format(self.extract_timeout))),

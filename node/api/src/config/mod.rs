@@ -7,6 +7,7 @@ mod extraction;
 mod https;
 mod layers;
 mod reader;
+mod relays;
 mod s3;
 mod settings;
 mod table;

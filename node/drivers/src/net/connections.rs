@@ -1,6 +1,6 @@
 //! The open connections, with the route and round-trip time of each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -20,12 +20,16 @@ use super::members::MemberSet;
 /// though another one to its peer works.
 const PING_FAILURES_MAX: u32 = 20;
 
-/// A failed ping is ignored if bytes arrived this recently. A live peer attempts a ping at least
-/// every 15 s, and libp2p reports a dead one after 25 s.
+/// A failed ping is ignored if bytes arrived this recently. A peer whose pings time out attempts
+/// one at least every 15 s, and a dead one is reported after 25 s.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
 /// A read or write of this size counts as a transfer. Pings and identify messages are smaller.
 const TRANSFER_BYTES_MIN: usize = 2048;
+
+/// How long a failure to punch a hole is reported, and for how many peers.
+const UNPUNCHED_TIME: Duration = Duration::from_secs(300);
+const UNPUNCHED_MAX: usize = 256;
 
 /// When the streams of a connection last moved bytes.
 #[derive(Debug, Default)]
@@ -70,9 +74,15 @@ struct Connection {
     activity: Arc<Activity>,
     /// When another connection to the same peer last closed.
     sibling_closed: Option<Instant>,
+    /// Whether this is a circuit whose relay allows only enough traffic to punch a hole.
+    is_limited: bool,
 }
 
 impl Connection {
+    fn is_idle(&self, time: Duration, now: Instant) -> bool {
+        now > lock(&self.activity.transferred).unwrap_or(self.opened) + time
+    }
+
     fn is_public(&self) -> bool {
         ip_of(self.endpoint.get_remote_address()).is_none_or(is_public_ip)
     }
@@ -88,11 +98,15 @@ impl Connection {
     }
 }
 
-/// The table of open connections. Clones share it, and only the swarm task changes it.
+/// The table of open connections. Clones share it, and only the swarm task adds and removes them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Connections {
     open: Arc<Mutex<Table>>,
     unnumbered: Arc<Mutex<Vec<Unnumbered>>>,
+    /// The connected relays that have announced small limits.
+    limited_relays: Arc<Mutex<BTreeSet<PeerId>>>,
+    /// When a request to each peer last failed because it had only a limited circuit.
+    unpunched: Arc<Mutex<BTreeMap<PeerId, Instant>>>,
 }
 
 impl Connections {
@@ -120,7 +134,7 @@ impl Connections {
             .extract_if(.., |(other, at, _)| *other == peer && at == endpoint.get_remote_address())
             .find_map(|(.., activity)| activity.upgrade())
             .unwrap_or_default();
-        let connection = Connection {
+        let mut connection = Connection {
             peer,
             endpoint,
             rtt: None,
@@ -129,8 +143,14 @@ impl Connections {
             ping_failures: 0,
             activity,
             sibling_closed: None,
+            is_limited: false,
         };
-        self.lock().insert(id, connection);
+        let mut table = self.lock();
+        connection.is_limited = connection.relay(&table).is_some_and(|it| self.is_limiting(&it));
+        if !connection.is_limited {
+            lock(&self.unpunched).remove(&peer);
+        }
+        table.insert(id, connection);
     }
 
     pub(super) fn remove(&self, id: ConnectionId, now: Instant) {
@@ -139,6 +159,65 @@ impl Connections {
         for sibling in table.values_mut().filter(|c| c.peer == closed.peer) {
             sibling.sibling_closed = Some(now);
         }
+        if table.values().all(|c| c.peer != closed.peer) {
+            lock(&self.limited_relays).remove(&closed.peer);
+        }
+    }
+
+    /// Marks the circuits that open through `relay` from now on as limited.
+    pub(super) fn set_limiting(&self, relay: PeerId) {
+        lock(&self.limited_relays).insert(relay);
+    }
+
+    pub(super) fn is_limiting(&self, relay: &PeerId) -> bool {
+        lock(&self.limited_relays).contains(relay)
+    }
+
+    /// Returns whether a limited circuit to `peer` opened less than `time` ago.
+    pub(super) fn is_punching(&self, peer: PeerId, time: Duration, now: Instant) -> bool {
+        self.lock().values().any(|c| c.peer == peer && c.is_limited && now < c.opened + time)
+    }
+
+    /// Returns whether `peer` is connected through limited circuits only, and if so remembers that.
+    pub(super) fn note_if_unpunched(&self, peer: PeerId, now: Instant) -> bool {
+        let table = self.lock();
+        let mut of_peer = table.values().filter(|c| c.peer == peer).peekable();
+        let is_unpunched = of_peer.peek().is_some() && of_peer.all(|c| c.is_limited);
+        let mut unpunched = lock(&self.unpunched);
+        unpunched.retain(|_, at| now < *at + UNPUNCHED_TIME);
+        if is_unpunched && unpunched.len() < UNPUNCHED_MAX {
+            unpunched.insert(peer, now);
+        }
+        is_unpunched
+    }
+
+    /// Returns the peers to which no hole could be punched recently.
+    pub(super) fn unpunched(&self, now: Instant) -> Vec<protocol_base::PeerId> {
+        let unpunched = lock(&self.unpunched);
+        let recent = unpunched.iter().filter(|(_, at)| now < **at + UNPUNCHED_TIME);
+        recent.filter_map(|(peer, _)| peer_from_libp2p(peer)).collect()
+    }
+
+    /// Returns how long ago the newest connection to `peer` opened.
+    pub(super) fn newest_age(&self, peer: PeerId, now: Instant) -> Option<Duration> {
+        let opened = self.lock().values().filter(|c| c.peer == peer).map(|c| c.opened).max();
+        opened.map(|opened| now.saturating_duration_since(opened))
+    }
+
+    /// Returns the connections that duplicate the direct connection `id`: those to the same peer
+    /// that opened later, and have carried no transfer for `time`.
+    pub(super) fn idle_duplicates(
+        &self,
+        id: ConnectionId,
+        time: Duration,
+        now: Instant,
+    ) -> Vec<ConnectionId> {
+        let table = self.lock();
+        let Some(kept) = table.get(&id).filter(|c| !c.endpoint.is_relayed()) else {
+            return Vec::new();
+        };
+        let later = table.iter().filter(|(_, c)| c.peer == kept.peer && c.opened > kept.opened);
+        later.filter(|(_, c)| c.is_idle(time, now)).map(|(id, _)| *id).collect()
     }
 
     pub(super) fn count(&self, peer: PeerId) -> usize {
@@ -152,8 +231,8 @@ impl Connections {
 
     pub(super) fn route_to(&self, peer: PeerId) -> Option<Route> {
         let table = self.lock();
-        let best =
-            table.values().filter(|c| c.peer == peer).min_by_key(|c| c.endpoint.is_relayed())?;
+        let usable = table.values().filter(|c| c.peer == peer && !c.is_limited);
+        let best = usable.min_by_key(|c| c.endpoint.is_relayed())?;
         let mut route = Route::default();
         if best.endpoint.is_relayed() {
             route.relay = Some(peer_from_libp2p(&best.relay(&table)?)?);
@@ -188,14 +267,12 @@ impl Connections {
         now: Instant,
     ) -> Vec<(ConnectionId, PeerId)> {
         let table = self.lock();
-        let is_idle =
-            |c: &Connection| now > lock(&c.activity.transferred).unwrap_or(c.opened) + time;
-        let idle = table.iter().filter(|(_, c)| is_idle(c) && c.endpoint.is_relayed());
+        let idle = table.iter().filter(|(_, c)| c.is_idle(time, now) && c.endpoint.is_relayed());
         idle.map(|(id, c)| (*id, c.peer)).collect()
     }
 
-    /// Records a successful ping. If it used a direct connection, returns the relayed connections
-    /// to the same peer, which are no longer needed.
+    /// Records a successful ping. Returns the worse circuits to the same peer, which are no longer
+    /// needed: all of them if the connection is direct, and otherwise the limited ones.
     pub(super) fn record_ping(
         &self,
         id: ConnectionId,
@@ -205,12 +282,10 @@ impl Connections {
         let mut table = self.lock();
         let Some(connection) = table.get_mut(&id) else { return Vec::new() };
         (connection.rtt, connection.worked, connection.ping_failures) = (Some(rtt), now, 0);
-        if connection.endpoint.is_relayed() {
-            return Vec::new();
-        }
-        let peer = connection.peer;
-        let relayed = table.iter().filter(|(_, c)| c.peer == peer && c.endpoint.is_relayed());
-        relayed.map(|(id, _)| *id).collect()
+        let rank = |c: &Connection| (c.endpoint.is_relayed(), c.is_limited);
+        let (peer, working) = (connection.peer, rank(connection));
+        let worse = table.iter().filter(|(_, c)| c.peer == peer && rank(c) > working);
+        worse.map(|(id, _)| *id).collect()
     }
 
     /// Records a failed ping, and returns the connections to close.
@@ -327,6 +402,15 @@ mod tests {
         let (connections, [bulk, control]) = pair(Duration::ZERO);
         assert_eq!(connections.record_ping_failure(bulk, Instant::now()), []);
         assert_eq!(connections.record_ping_failure(control, Instant::now()), [bulk, control]);
+    }
+
+    #[test]
+    fn only_the_later_of_two_idle_connections_is_a_duplicate() {
+        let (connections, [old, new]) = pair(RTT);
+        let (idle, now) = (Duration::from_secs(60), Instant::now());
+        assert_eq!(connections.idle_duplicates(old, idle, now), []);
+        assert_eq!(connections.idle_duplicates(old, idle, now + 2 * idle), [new]);
+        assert_eq!(connections.idle_duplicates(new, idle, now + 2 * idle), []);
     }
 
     #[test]

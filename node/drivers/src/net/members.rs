@@ -19,9 +19,31 @@ pub(super) enum Role {
 pub(super) struct MemberSet {
     members: Arc<RwLock<BTreeSet<PeerId>>>,
     friends: Arc<RwLock<BTreeSet<PeerId>>>,
+    /// The peers of the `relay-for` setting.
+    relay_clients: Arc<BTreeSet<PeerId>>,
 }
 
 impl MemberSet {
+    pub(super) fn with_relay_clients(clients: BTreeSet<PeerId>) -> Self {
+        Self { relay_clients: Arc::new(clients), ..Self::default() }
+    }
+
+    pub(super) fn relay_client_count(&self) -> usize {
+        self.relay_clients.len()
+    }
+
+    pub(super) fn is_relay_client(&self, peer: &PeerId) -> bool {
+        self.relay_clients.contains(peer)
+    }
+
+    /// Returns a peer's role on this peer's relay, where alone an admitted stranger equals a friend.
+    pub(super) fn relaying_role(&self, peer: &PeerId) -> Role {
+        match self.role(peer) {
+            Role::Stranger if self.is_relay_client(peer) => Role::Friend,
+            role @ (Role::Member | Role::Friend | Role::Stranger) => role,
+        }
+    }
+
     /// Returns whether `peer` is a member.
     pub(super) fn contains(&self, peer: &PeerId) -> bool {
         self.members.read().unwrap_or_else(PoisonError::into_inner).contains(peer)

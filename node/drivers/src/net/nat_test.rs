@@ -7,8 +7,10 @@ use futures::StreamExt as _;
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
 use libp2p::{Swarm, ping, relay};
 use node_runtime::env::{FriendPeers, Net, NetEvent};
+use protocol_base::address::RelayState;
 use protocol_base::wire::Class;
 
+use super::NetOptions;
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::nat::STRANGER_CIRCUITS_MAX;
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
@@ -107,6 +109,25 @@ async fn only_members_and_friends_reserve_and_strangers_cannot_take_every_circui
     assert!(!is_reserved(&mut listener).await, "a removed member loses its reservation");
     relay.net.set_friends(Vec::new());
     assert!(!is_reserved(&mut friend).await, "a removed friend loses its reservation");
+}
+
+#[tokio::test]
+async fn a_named_relay_serves_only_the_peers_that_it_admits() {
+    let admitted = generate();
+    let options = NetOptions { relay_for: vec![peer_id_of(&admitted)], ..NetOptions::default() };
+    let relay = TestPeer::start(PeerOptions { options, ..PeerOptions::default() }).await;
+    for (key, state) in [(admitted, RelayState::Relays), (generate(), RelayState::Refused)] {
+        let options = NetOptions { relays: vec![relay.named_address()], ..NetOptions::default() };
+        let home = TestPeer::start(PeerOptions { key, options, ..PeerOptions::default() }).await;
+        let settled = async {
+            while home.net.reach().named_relays[0].state != state {
+                tokio::task::yield_now().await;
+            }
+        };
+        within_deadline("the reservation's result", settled).await;
+        assert_eq!(home.net.reach().relays.contains(&relay.id), state.is_reserved());
+        assert!(home.net.strangers().is_empty(), "a relay is no contact in the overlay");
+    }
 }
 
 #[tokio::test]

@@ -51,6 +51,7 @@ pub(super) struct PeerOptions {
     pub(super) members: BTreeSet<PeerId>,
     pub(super) listen: String,
     pub(super) bootstrap: Vec<String>,
+    pub(super) options: NetOptions,
     pub(super) stack: TransportOptions,
     pub(super) connections_max: u32,
     pub(super) memory_bytes_max: usize,
@@ -64,6 +65,7 @@ impl Default for PeerOptions {
             members: BTreeSet::new(),
             listen: TCP.to_owned(),
             bootstrap: Vec::new(),
+            options: NetOptions::default(),
             stack: TransportOptions::fastest(),
             connections_max: 100,
             memory_bytes_max: usize::MAX,
@@ -105,7 +107,7 @@ impl TestPeer {
             guest_rate: 1 << 30,
             agent_version: "test".to_owned(),
         };
-        let net = RealNet::start_with(&settings, &NetOptions::default(), plan.stack).unwrap();
+        let net = RealNet::start_with(&settings, &plan.options, plan.stack).unwrap();
         let cluster = cluster(plan.cluster);
         net.set_membership(Some(Membership { cluster, members: plan.members.clone() }));
         let inboxes = PerClass::from_fn(|class| net.take_inbox(class).unwrap());

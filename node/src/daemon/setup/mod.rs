@@ -20,6 +20,7 @@ mod plan;
 mod qr;
 mod questions;
 mod replace_disk;
+mod relays;
 mod request;
 mod service;
 mod settings;

@@ -186,7 +186,10 @@ impl SwarmTask {
                 | kad::Event::RoutablePeer { peer, .. }
                 | kad::Event::PendingRoutablePeer { peer, .. },
             ) => {
-                if !self.swarm.is_connected(&peer) {
+                // Otherwise a relay would introduce all of its users to each other.
+                if self.is_only_for_relaying(&peer) {
+                    self.swarm.behaviour_mut().kad.remove_peer(&peer);
+                } else if !self.swarm.is_connected(&peer) {
                     self.dial_queue.add(peer, Instant::now());
                 }
             }

@@ -103,7 +103,7 @@ impl MeteredStream {
         if self.is_limited || !line.is_some_and(|line| line.ends_with(name.as_bytes())) {
             return Ok(());
         }
-        let role = self.meter.members.role(&self.meter.peer);
+        let role = self.meter.members.relaying_role(&self.meter.peer);
         if role != Role::Member {
             self._slot = self.is_inbound.then(|| self.meter.quota.take_slot(role)).transpose()?;
             self.is_limited = true;
