@@ -22,6 +22,7 @@ SUITES = {
     "mount": "mount.suite",
     "machines": "machines.suite",
     "arm64": "machines.arm64",
+    "idle-traffic": "measure.idle_traffic",
     "mount-speed": "measure.mount_speed",
     "oidc-leaver": "measure.oidc_leaver",
     "sync-speed": "measure.sync_speed",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use libp2p::identity::Keypair;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, autonat, dcutr, identify, kad, mdns, ping, relay};
+use libp2p::{PeerId, StreamProtocol, autonat, dcutr, identify, kad, mdns, relay};
 use node_runtime::env::GuestProtocol;
 use protocol_base::limits::PROVIDER_KEPT;
 
@@ -15,6 +15,7 @@ use super::gossip;
 use super::guests::{GuestBehaviour, Limits, guests};
 use super::members::MemberSet;
 use super::nat::{self, DialFilter, DialRule};
+use super::pings::Pings;
 use super::provider_store::ProviderStore;
 use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
@@ -25,19 +26,15 @@ pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/
 /// The protocol version that this peer reports through identify.
 const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
 
-/// libp2p reports only the second ping failure in a row, so a dead connection is detected after about twice the sum
-/// of the ping interval and timeout.
-const PING_INTERVAL: Duration = Duration::from_secs(5);
-const PING_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Timeout of a Kademlia query. Offline peers tie up a query's parallel requests: in a simulation
 /// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
 /// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
 /// refreshes do not overlap.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// Interval between Kademlia routing table refreshes. This is the library's default.
-const REFRESH_PERIOD: Duration = Duration::from_secs(300);
+/// Interval between Kademlia routing table refreshes, each of which costs a few kilobytes per
+/// peer. The library also refreshes a small table when it gains a peer.
+const REFRESH_PERIOD: Duration = Duration::from_secs(600);
 
 /// All protocols of a peer. `limits` comes first so that it rejects a connection before the other
 /// behaviours see it.
@@ -51,7 +48,7 @@ pub(super) struct ShoalBehaviour {
     pub(super) dcutr: DialFilter<dcutr::Behaviour>,
     pub(super) identify: identify::Behaviour,
     pub(super) kad: kad::Behaviour<ProviderStore>,
-    pub(super) ping: ping::Behaviour,
+    pub(super) ping: Pings,
     pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
     pub(super) guests: GuestBehaviour,
     pub(super) overlay: GuestBehaviour,
@@ -95,13 +92,11 @@ impl ShoalBehaviour {
             dcutr: DialFilter::new(
                 dcutr::Behaviour::new(local),
                 members,
-                DialRule::HolePunching(connections),
+                DialRule::HolePunching(connections.clone()),
             ),
             identify: identify::Behaviour::new(identify),
             kad: kademlia(local),
-            ping: ping::Behaviour::new(
-                ping::Config::new().with_interval(PING_INTERVAL).with_timeout(PING_TIMEOUT),
-            ),
+            ping: Pings::new(members.clone(), connections),
             mdns: mdns.into(),
             guests: guests(&Limits::of(GuestProtocol::Join, settings.guest_rate)),
             overlay: guests(&Limits::of(GuestProtocol::Overlay, settings.guest_rate)),

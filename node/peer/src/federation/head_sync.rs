@@ -3,17 +3,45 @@
 //! A peer with no heads takes a full list, and later only differences. There are no retries,
 //! because the next sync picks another peer.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use lru::LruCache;
 use node_runtime::env::Env;
 use protocol_base::format::Blob;
 use protocol_base::limits::HEADS_PER_RESPONSE_MAX;
+use protocol_base::{Instant, PeerId};
 use protocol_federation::catalog::{Heads, OverlayRequest, OverlayResponse};
 
 use super::client::send_request;
 
 /// Timeout for a whole sync, so that one peer cannot hold a slot.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest pause between syncs with one peer of a friend.
+const FRIEND_PAUSE_MAX: Duration = Duration::from_secs(600);
+
+const FRIEND_PEERS_MAX: NonZeroUsize = NonZeroUsize::new(1_024).expect("1,024 is not zero");
+
+/// Spaces out the syncs with each peer of a friend. Greetings bring the friend's own head, and gossip
+/// loses few of the others over a connection that stays open.
+pub(super) struct FriendSyncs(LruCache<PeerId, Instant>);
+
+impl FriendSyncs {
+    pub(super) fn new() -> Self {
+        Self(LruCache::new(FRIEND_PEERS_MAX))
+    }
+
+    /// Returns whether a sync is due, and if so records it. The pause grows with the connection's age.
+    pub(super) fn take_turn(&mut self, peer: PeerId, age: Duration, now: Instant) -> bool {
+        let pause = (age / 2).min(FRIEND_PAUSE_MAX);
+        let is_due = self.0.get(&peer).is_none_or(|last| now.since(*last) >= pause);
+        if is_due {
+            self.0.put(peer, now);
+        }
+        is_due
+    }
+}
 
 /// Returns heads from the peer at `contact`. `known` holds the local heads, if there are any.
 pub(super) async fn sync_heads<E: Env>(

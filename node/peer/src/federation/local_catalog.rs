@@ -337,11 +337,24 @@ async fn sign<E: Env>(
     signed.map(Some).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
 }
 
+/// Returns whether every peer that this one has met belongs to a friend. Greetings keep friends
+/// informed, so they need no repeated heads. Any other reader has connected to pull the catalog.
+fn has_only_friends<E: Env>(context: &FederationContext<E>, catalogs: &Catalogs) -> bool {
+    let links = &catalogs.links;
+    let contacts = context.env.net().strangers();
+    let is_friend =
+        |at: &String| super::friends::peer_of(at).is_some_and(|it| links.is_friend_peer(it));
+    !contacts.is_empty()
+        && contacts.iter().all(is_friend)
+        && catalogs.known().iter().all(|known| links.is_friend(known.cluster))
+}
+
 /// Gossips the catalog head shortly after each change and periodically, until the peer stops.
 pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
     let own = catalogs.own();
     let is_relevant = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
     let mut effects = context.meta.effects(is_relevant);
+    let mut gossiped = None;
     loop {
         // Read before announcing, so that any later change triggers another announcement.
         let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
@@ -349,8 +362,10 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
         if is_coordinator {
             match own.head(&context).await {
                 Ok(Some(head)) => {
-                    if context.is_open().await {
+                    let is_needed = gossiped != standing || !has_only_friends(&context, &catalogs);
+                    if is_needed && context.is_open().await {
                         context.env.net().gossip(head);
+                        gossiped = standing;
                     }
                 }
                 Ok(None) => {}

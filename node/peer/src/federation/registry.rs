@@ -25,7 +25,8 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
 
 use super::client::first_responsive;
-use super::head_sync::sync_heads;
+use super::friends::peer_of;
+use super::head_sync::{FriendSyncs, sync_heads};
 use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
 use super::{Catalogs, FederationContext, RegistrySnapshot};
@@ -82,6 +83,7 @@ pub(crate) async fn run_registry<E: Env>(
         is_evicting: false,
         to_evict: Vec::new(),
         head_syncs: 0,
+        friend_syncs: FriendSyncs::new(),
         sync_at: now.after(INITIAL_SYNC_INTERVAL),
         flush_at: None,
         flush_waiters: Vec::new(),
@@ -110,6 +112,7 @@ struct RegistryTask<E: Env> {
     is_evicting: bool,
     to_evict: Vec<ClusterId>,
     head_syncs: usize,
+    friend_syncs: FriendSyncs,
     sync_at: Instant,
     /// When to persist pending changes, if there are any.
     flush_at: Option<Instant>,
@@ -289,6 +292,9 @@ impl<E: Env> RegistryTask<E> {
         self.catalog_registry.prefer(self.context.env.now(), self.catalogs.links.preferred());
         self.catalog_registry.expire(self.context.env.wall());
         heads.iter().for_each(|head| self.learn(head));
+        for head in self.catalogs.links.take_confirmed_heads() {
+            self.catalog_registry.confirm(self.context.env.now(), self.context.env.wall(), &head);
+        }
         self.schedule_flush();
     }
 
@@ -427,6 +433,12 @@ impl<E: Env> RegistryTask<E> {
         };
         // Several syncs may overlap, so that an offline peer does not block the next one.
         if self.head_syncs >= HEAD_SYNCS_MAX {
+            return;
+        }
+        if let Some(peer) = peer_of(&one).filter(|it| self.catalogs.links.is_friend_peer(*it))
+            && let Some(age) = self.context.env.net().connection_age(peer)
+            && !self.friend_syncs.take_turn(peer, age, now)
+        {
             return;
         }
         self.head_syncs += 1;

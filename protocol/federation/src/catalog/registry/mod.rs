@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use protocol_base::limits::{
-    CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_NEW_BURST, CATALOG_NEW_PAUSE,
-    CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
+    CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST,
+    CATALOG_NEW_PAUSE, CATALOG_REFRESH, CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
 };
 use protocol_base::{ClusterId, Instant, WallTime};
 
@@ -135,6 +135,22 @@ impl CatalogRegistry {
     /// seen it, so it is still forwarded if it later arrives by gossip.
     pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
         self.accept(now, wall, bytes, false);
+    }
+
+    /// Records that `bytes` is still a friend's head, because its open connection brought no newer one.
+    #[doc(hidden)]
+    pub fn confirm(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
+        let Ok(head) = Head::checked(bytes) else { return };
+        let Some(state) = self.states.get_mut(&head.cluster()) else { return };
+        // While gossip brings heads, a confirmation would make the next one look too early to forward.
+        let is_overdue = now.since(state.heard) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
+        if is_overdue && state.head.standing == head.standing {
+            state.heard = now;
+            if !state.is_behind() && !state.is_partial {
+                state.current_at = state.current_at.and(Some(wall));
+            }
+            self.changed.insert(head.cluster());
+        }
     }
 
     fn accept(

@@ -121,6 +121,21 @@ fn silent_cluster_is_reported_unreachable() {
 }
 
 #[test]
+fn only_the_stored_version_can_be_confirmed() {
+    let mut registry = CatalogRegistry::new(limits());
+    hear(&mut registry, 0, &head(1, 5), 1);
+    pull(&mut registry, 1, whole(5, 3));
+    let late = silent_after(2).as_secs() + 1;
+    for (sequence, reach, current) in
+        [(6, Reachability::Unreached, 1), (5, Reachability::Reached, late)]
+    {
+        registry.confirm(at(late).0, at(late).1, &head(1, sequence).sign(&key(1)).unwrap());
+        let status = known(&registry, late, 1);
+        assert_eq!((status.reach, status.current_at), (reach, Some(at(current).1)));
+    }
+}
+
+#[test]
 fn counts_untracked_clusters() {
     let mut registry =
         CatalogRegistry::new(RegistryLimits { allowed: BTreeSet::from([id(1)]), ..limits() });

@@ -1,0 +1,241 @@
+//! The libp2p ping protocol, at a pace that depends on the peer.
+//!
+//! The library's behaviour has one interval for all connections. Members need a short one to detect
+//! failures, but at that pace an idle link between two homes would cost 350 MB a month.
+
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use futures::{AsyncReadExt as _, AsyncWriteExt as _, FutureExt as _};
+use libp2p::core::Endpoint;
+use libp2p::core::transport::PortUse;
+use libp2p::core::upgrade::ReadyUpgrade;
+use libp2p::ping::{Event, Failure, PROTOCOL_NAME};
+use libp2p::swarm::handler::ConnectionEvent;
+use libp2p::swarm::{
+    ConnectionDenied, ConnectionHandler, ConnectionHandlerEvent, ConnectionId, FromSwarm,
+    NetworkBehaviour, StreamUpgradeError, SubstreamProtocol, ToSwarm,
+};
+use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol};
+use tokio::time::{sleep, timeout};
+
+use super::connections::Connections;
+use super::discovery::{is_quic, is_relayed};
+use super::members::MemberSet;
+
+/// Only the second failure in a row is reported, so a member's dead connection is detected after
+/// about twice the sum of this interval and the timeout.
+const INTERVAL: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The interval for members on QUIC, whose idle timeout starts with the first unanswered packet.
+const MEMBER_QUIC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval for other peers. Some routers forget a flow after 30 s.
+const NON_MEMBER_INTERVAL: Duration = Duration::from_secs(20);
+
+/// For this long after a peer opens a connection, all of its connections have the short interval.
+/// The new one may replace a circuit, or a connection from the peer's previous address.
+const NEW_CONNECTION_TIME: Duration = Duration::from_secs(15);
+
+const PAYLOAD_BYTES: usize = 32;
+
+type Upgrade = ReadyUpgrade<StreamProtocol>;
+type Outcome = Result<Duration, Failure>;
+
+pub(super) struct Pings {
+    members: MemberSet,
+    connections: Connections,
+    events: VecDeque<Event>,
+}
+
+impl Pings {
+    pub(super) fn new(members: MemberSet, connections: Connections) -> Self {
+        Self { members, connections, events: VecDeque::new() }
+    }
+
+    fn handler(&self, peer: PeerId, address: &Multiaddr) -> PingHandler {
+        let pace = Pace {
+            peer,
+            is_quic: is_quic(address) && !is_relayed(address),
+            members: self.members.clone(),
+            connections: self.connections.clone(),
+        };
+        PingHandler { pace, has_failed: false, outbound: Outbound::Due, inbound: None }
+    }
+}
+
+impl NetworkBehaviour for Pings {
+    type ConnectionHandler = PingHandler;
+    type ToSwarm = Event;
+
+    fn handle_established_inbound_connection(
+        &mut self,
+        _: ConnectionId,
+        peer: PeerId,
+        local: &Multiaddr,
+        _: &Multiaddr,
+    ) -> Result<PingHandler, ConnectionDenied> {
+        Ok(self.handler(peer, local))
+    }
+
+    fn handle_established_outbound_connection(
+        &mut self,
+        _: ConnectionId,
+        peer: PeerId,
+        address: &Multiaddr,
+        _: Endpoint,
+        _: PortUse,
+    ) -> Result<PingHandler, ConnectionDenied> {
+        Ok(self.handler(peer, address))
+    }
+
+    fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}
+
+    fn on_connection_handler_event(&mut self, peer: PeerId, id: ConnectionId, result: Outcome) {
+        self.events.push_back(Event { peer, connection: id, result });
+    }
+
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Event, Infallible>> {
+        self.events.pop_front().map_or(Poll::Pending, |it| Poll::Ready(ToSwarm::GenerateEvent(it)))
+    }
+}
+
+#[derive(Clone)]
+struct Pace {
+    peer: PeerId,
+    is_quic: bool,
+    members: MemberSet,
+    connections: Connections,
+}
+
+impl Pace {
+    /// Waits until the next ping is due. The peer may become a member meanwhile.
+    async fn wait(&self) {
+        if self.is_quic && self.members.contains(&self.peer) {
+            return sleep(MEMBER_QUIC_INTERVAL).await;
+        }
+        for _ in 0..NON_MEMBER_INTERVAL.as_secs() / INTERVAL.as_secs() {
+            sleep(INTERVAL).await;
+            let age = self.connections.newest_age(self.peer, Instant::now());
+            if self.members.contains(&self.peer) || age < Some(NEW_CONNECTION_TIME) {
+                return;
+            }
+        }
+    }
+}
+
+enum Outbound {
+    /// A stream must be requested.
+    Due,
+    /// The stream is being negotiated, or the peer does not offer the protocol.
+    Requested,
+    Pinging(BoxFuture<'static, Result<(Stream, Duration), Failure>>),
+    /// The delay after a failure.
+    Pausing(BoxFuture<'static, ()>),
+}
+
+pub(super) struct PingHandler {
+    pace: Pace,
+    has_failed: bool,
+    outbound: Outbound,
+    inbound: Option<BoxFuture<'static, io::Result<()>>>,
+}
+
+async fn ping(mut stream: Stream) -> Result<(Stream, Duration), Failure> {
+    let started = Instant::now();
+    let mut payload = [0; PAYLOAD_BYTES];
+    let exchange = async {
+        stream.write_all(&payload).await?;
+        stream.flush().await?;
+        stream.read_exact(&mut payload).await
+    };
+    let result = timeout(TIMEOUT, exchange).await.map_err(|_| Failure::Timeout)?;
+    result.map_err(|error| Failure::Other { error: error.into() })?;
+    Ok((stream, started.elapsed()))
+}
+
+async fn echo(mut stream: Stream) -> io::Result<()> {
+    let mut payload = [0; PAYLOAD_BYTES];
+    loop {
+        stream.read_exact(&mut payload).await?;
+        stream.write_all(&payload).await?;
+        stream.flush().await?;
+    }
+}
+
+impl ConnectionHandler for PingHandler {
+    type FromBehaviour = Infallible;
+    type ToBehaviour = Outcome;
+    type InboundProtocol = Upgrade;
+    type OutboundProtocol = Upgrade;
+    type InboundOpenInfo = ();
+    type OutboundOpenInfo = ();
+
+    fn listen_protocol(&self) -> SubstreamProtocol<Upgrade> {
+        SubstreamProtocol::new(ReadyUpgrade::new(PROTOCOL_NAME), ())
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<ConnectionHandlerEvent<Upgrade, (), Outcome>> {
+        self.inbound.take_if(|echo| echo.poll_unpin(cx).is_ready());
+        loop {
+            match &mut self.outbound {
+                Outbound::Due => {
+                    self.outbound = Outbound::Requested;
+                    let protocol = self.listen_protocol();
+                    let request = ConnectionHandlerEvent::OutboundSubstreamRequest { protocol };
+                    return Poll::Ready(request);
+                }
+                Outbound::Requested => return Poll::Pending,
+                Outbound::Pausing(pause) => {
+                    std::task::ready!(pause.poll_unpin(cx));
+                    self.outbound = Outbound::Due;
+                }
+                Outbound::Pinging(exchange) => match std::task::ready!(exchange.poll_unpin(cx)) {
+                    Ok((stream, rtt)) => {
+                        self.has_failed = false;
+                        let pace = self.pace.clone();
+                        self.outbound = Outbound::Pinging(Box::pin(async move {
+                            pace.wait().await;
+                            ping(stream).await
+                        }));
+                        return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(Ok(rtt)));
+                    }
+                    Err(failure) => {
+                        self.outbound = Outbound::Pausing(sleep(INTERVAL).boxed());
+                        // One failure means nothing, because Kubo closes an idle ping stream.
+                        if std::mem::replace(&mut self.has_failed, true) {
+                            let event = ConnectionHandlerEvent::NotifyBehaviour(Err(failure));
+                            return Poll::Ready(event);
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    fn on_behaviour_event(&mut self, never: Infallible) {
+        match never {}
+    }
+
+    fn on_connection_event(&mut self, event: ConnectionEvent<'_, Upgrade, Upgrade>) {
+        if let ConnectionEvent::FullyNegotiatedInbound(mut opened) = event {
+            opened.protocol.ignore_for_keep_alive();
+            self.inbound = Some(echo(opened.protocol).boxed());
+        } else if let ConnectionEvent::FullyNegotiatedOutbound(mut opened) = event {
+            opened.protocol.ignore_for_keep_alive();
+            self.outbound = Outbound::Pinging(ping(opened.protocol).boxed());
+        } else if let ConnectionEvent::DialUpgradeError(failed) = event
+            && !matches!(failed.error, StreamUpgradeError::NegotiationFailed)
+        {
+            let failure = Failure::Other { error: failed.error.into() };
+            self.outbound = Outbound::Pinging(std::future::ready(Err(failure)).boxed());
+        }
+    }
+}
