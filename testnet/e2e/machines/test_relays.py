@@ -128,20 +128,17 @@ def full_test_shoal_relay(suite: Suite) -> None:
     relay = Home(internet, "relay")
     ann, bob = (Home(Router(internet), "ann"), Home(Router(internet, is_symmetric=True), "bob"))
     share_shoal_relay(relay, ann, bob)
+    # The relay gets what is for everyone, and so learns whom to ask for the rest.
+    ann.publish(make_folder("notices", 1, 1000))
+    eventually(lambda: relay.assert_download(f"{ann.id}:shared/notices", Path("notices")))
     link_and_heal(ann, bob, "relayed")
     assert relay.peers[0].host.bytes_sent() > 8 * MIB
 
     assert relay.query("search", "album")["total"] == 0
     assert relay.api("GET", "friends")["friends"] == []
-
-    # The relay gets what is for everyone, and so learns whom to ask for the rest.
-    ann.shoal("cluster", "config", "--audience", "everyone")
-    ann.put("shared/album/open", b"for everyone")
-    eventually(lambda: relay.shoal("download", f"{ann.id}:shared/album/open", "-o", "open"))
-    ann.shoal("cluster", "config", "--audience", "friends")
     cid = ann.api("PUT", "objects/shared/album/secret", b"for friends")["cid"]
     assert eventually(lambda: bob.get("copies/album/secret")) == b"for friends"
-    assert "secret" not in relay.shoal("ls", f"{ann.id}:shared/album/", status=None)
+    assert "album" not in relay.shoal("ls", "--recursive", f"{ann.id}:shared", status=None)
     for target in (f"{ann.id}:shared/album/secret", cid):
         assert relay.attempt("download", target, "-o", "fetched", status=None).returncode
     assert not Path("fetched").exists()

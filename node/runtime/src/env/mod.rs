@@ -35,8 +35,8 @@ pub use gossip_params::{GOSSIP_PARAMS, GossipParams};
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
-    FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership, Net,
-    NetError, NetEvent, Reach, Route,
+    FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership,
+    NamedRelay, Net, NetError, NetEvent, Reach, Route,
 };
 pub use opaque::Opaque;
 pub use secret_key::SecretKey;
