@@ -13,13 +13,30 @@ export { expect };
 /** The browser logs these as errors, but they are how the change feed declines to continue. */
 const FEED_REFUSAL = /status of (403|404|410) .*\/api\/v1\/changes\//;
 
+/** Returns a set that receives the URLs of the requests that overlap a sign-out. */
+function racingSignOut(context) {
+  const pending = new Set();
+  const urls = new Set();
+  const isSignOut = (request) =>
+    request.method() === "DELETE" && request.url().endsWith("/session");
+  context.on("request", (request) => {
+    pending.add(request);
+    if ([...pending].some(isSignOut)) pending.forEach((it) => urls.add(it.url()));
+  });
+  context.on("requestfinished", (request) => pending.delete(request));
+  context.on("requestfailed", (request) => pending.delete(request));
+  return urls;
+}
+
 /** Returns a list that receives a context's exceptions, alerts and unexpected console errors. */
 function collectErrors(context, expectedErrors) {
   const errors = [];
+  const mayLackSession = racingSignOut(context);
   context.on("console", (message) => {
     if (message.type() !== "error") return;
     const text = `${message.text()} (${message.location().url})`;
     if (FEED_REFUSAL.test(text)) return;
+    if (text.includes("status of 401") && mayLackSession.has(message.location().url)) return;
     if (!expectedErrors.some((pattern) => pattern.test(text))) errors.push(text);
   });
   context.on("weberror", (failure) => errors.push(failure.error().stack));

@@ -41,14 +41,9 @@ test("an invited user chooses a password, and the link works once", async ({
   await expect(page.getByRole("alert")).toContainText("differ");
   await ui.inspect("invitation");
   await page.getByLabel("Repeat it").fill(PASSWORD);
-  // Signing out while My files is loading would make these requests fail.
-  const loads = [/shares\?bucket=home-ingrid/, /ingrid\/quota/].map((it) =>
-    page.waitForResponse(it),
-  );
   await ui.click("Set password");
   await expect(page.getByRole("banner")).toContainText("ingrid");
   expect(page.url()).not.toContain("secret");
-  await Promise.all(loads);
 
   await ui.click("Sign out");
   await expect(ui.button("Sign in")).toBeVisible();
