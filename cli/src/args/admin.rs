@@ -312,6 +312,16 @@ pub(crate) enum ScrubCommand {
     /// Show a peer's scrub progress and the corruption found
     #[command(after_help = "Example: shoal scrub status --json")]
     Status,
+    /// Reset a disk's counts of read errors and corrupt blocks, once their cause is fixed
+    #[command(after_help = "Example: shoal scrub acknowledge attic --disk /mnt/usb/shoal")]
+    Acknowledge {
+        /// Name, ID or ID prefix of the peer
+        #[arg(value_name = "PEER")]
+        peer: String,
+        /// The blocks directory [default: the data directory]
+        #[arg(long, value_name = "DIR", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        disk: Option<String>,
+    },
 }
 
 #[derive(Debug, Subcommand)]

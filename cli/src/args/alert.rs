@@ -28,7 +28,7 @@ pub(crate) enum AlertCommand {
         /// Id from `shoal alert ls`
         id: u64,
     },
-    /// Send a test message
+    /// Send a test message from every machine
     #[command(after_help = "Example: shoal alert test")]
     Test {
         /// Id from `shoal alert ls` [default: every receiver]

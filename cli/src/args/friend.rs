@@ -25,8 +25,10 @@ pub(crate) enum FriendCommand {
         address: Option<String>,
     },
     /// Redeem another cluster's ticket, which makes the two clusters friends
-    #[command(after_help = "Example: shoal friend add TICKET --as ann --address ben.example.net\n\n\
-                      If the other cluster cannot be reached, this fails and prints a command for your friend to run.")]
+    #[command(
+        after_help = "Example: shoal friend add TICKET --as ann --address ben.example.net\n\n\
+                      If the other cluster cannot be reached, this fails and prints a command for your friend to run."
+    )]
     Add {
         /// Ticket from `shoal friend invite` on the other cluster, or its reply to yours
         ticket: String,

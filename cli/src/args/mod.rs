@@ -249,7 +249,8 @@ pub(crate) enum Command {
     /// Remove objects, object versions or unnamed content
     #[command(
         after_help = "Examples:\n  shoal rm photos/oslo.jpg\n  shoal rm photos/oslo.jpg --version 17\n  \
-                      shoal rm --recursive photos/2024/\n  shoal rm --recursive --deleted photos\n  shoal rm bafy...\n\n\
+                      shoal rm --recursive photos/2024/\n  shoal rm --recursive --deleted photos\n  \
+                      shoal rm --recursive --old-versions photos\n  shoal rm bafy...\n\n\
                       Without --version, the result depends on the mode that `shoal bucket show` reports. A native bucket \
                       keeps the object in its trash for the bucket's period, and one with S3 versioning enabled keeps \
                       it indefinitely; `shoal ls --deleted` lists the trash and `shoal restore -r` restores from it. In \
@@ -439,6 +440,9 @@ pub(crate) enum Command {
         /// Resume collection, which is paused after a disaster recovery
         #[arg(long)]
         resume: bool,
+        /// Permanently give up the files that only a disk's rescue copy names. `shoal doctor` says how to export them first
+        #[arg(long, requires = "resume", conflicts_with = "pause")]
+        give_up_newer_names: bool,
     },
     /// Show a peer's job queue, and retry or discard failed jobs
     #[command(after_help = "Example: shoal queue --json\n\n\
@@ -583,7 +587,6 @@ mod tests {
             "shoal publish",
             "shoal publish --bucket --recursive b",
             "shoal publish --folder --recursive b/p",
-            "shoal friend add ticket",
             "shoal follow add ann:b --to c",
             "shoal cluster config --audience nobody",
             "shoal catalog",

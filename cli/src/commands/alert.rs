@@ -10,7 +10,7 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::SecretText;
-use protocol_api::alerts::{AlertReceiver, AlertReceivers, NewAlertReceiver};
+use protocol_api::alerts::{AlertReceiver, AlertReceivers, AlertTest, NewAlertReceiver};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
@@ -19,7 +19,7 @@ use super::webhook::read_ca;
 use crate::args::alert::AlertCommand;
 
 /// Longer than a peer waits for a receiver.
-const TEST_TIMEOUT: Duration = Duration::from_secs(40);
+const TEST_TIMEOUT: Duration = Duration::from_secs(50);
 /// More than a peer accepts, so that it reports the limit.
 const URL_BYTES_MAX: u64 = 4096;
 
@@ -40,7 +40,8 @@ pub(super) async fn run(
             if json {
                 return output::json(&added);
             }
-            let AlertReceiver { id, format, label, .. } = added;
+            let AlertReceiver { id, format, label, notice, .. } = added;
+            notice.iter().for_each(|notice| output::warning(notice));
             output::line(&output::plain(&format!(
                 "added receiver {id} ({format}, {label}); try it with `shoal alert test {id}`"
             )))
@@ -89,8 +90,16 @@ fn print(receivers: Vec<AlertReceiver>, success: &str, json: bool) -> Result<(),
     if json {
         return output::json(&AlertReceivers { receivers });
     }
-    let row = |AlertReceiver { id, format, label, error }| {
-        [id, format, label, error.map_or_else(|| success.to_owned(), |it| format!("failed: {it}"))]
+    if let Some(notice) = receivers.iter().find_map(|receiver| receiver.notice.as_ref()) {
+        output::warning(notice);
+    }
+    let row = |AlertReceiver { id, format, label, error, tests, .. }| {
+        let mut state = error.map_or_else(|| success.to_owned(), |it| format!("failed: {it}"));
+        for test in tests.into_iter().filter(|test: &AlertTest| test.is_sent.is_none()) {
+            state +=
+                &format!("; unknown for {}: {}", test.machine, test.reason.unwrap_or_default());
+        }
+        [id, format, label, state]
     };
     output::table(
         ["ID", "FORMAT", "RECEIVER", "STATE"],

@@ -67,6 +67,7 @@ pub(crate) async fn run(
                 }
                 if let Some(safety) = &detailed.safety {
                     document["safety"] = json!(safety);
+                    document["findings"] = json!(detailed.findings);
                     document["witnesses"] =
                         witnesses.iter().map(|it| it.peer_id.as_str()).collect();
                 }
@@ -299,7 +300,7 @@ fn offline_note(cluster: &Cluster) -> String {
 ///
 /// # Errors
 /// [`Kind::NotFound`] if there is none, [`Kind::Conflict`] if there are several.
-async fn find(endpoints: &Endpoints, name_or_id: &str) -> Result<Peer, Fault> {
+pub(super) async fn find(endpoints: &Endpoints, name_or_id: &str) -> Result<Peer, Fault> {
     choose(read(endpoints).await?.peers, name_or_id)
 }
 

@@ -11,8 +11,8 @@ use protocol_api::{
     AddFriend, AddedFriend, Audience, FriendInfo, FriendList, FriendTicket, InviteFriend,
     RenameFriend,
 };
-use protocol_base::Fault;
 use protocol_base::invite::REPLY_PREFIX;
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
@@ -48,6 +48,10 @@ pub(super) async fn run(
             Ok(())
         }
         FriendCommand::Add { ticket, name, address } => {
+            if name.is_none() && !ticket.trim().starts_with(REPLY_PREFIX) {
+                let detail = "an invitation needs --as NAME, which is your name for that cluster";
+                return Err(Fault::new(Kind::Invalid, detail).into());
+            }
             let name = name.clone().unwrap_or_default();
             add(
                 endpoints,

@@ -5,6 +5,7 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use cli_client::status;
+use protocol_api::doctor::revocation_advice;
 use protocol_api::{AdminTokenFile, Health};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -56,10 +57,4 @@ async fn is_removed(endpoints: &Endpoints, peer_id: &str) -> bool {
 pub(super) async fn admin_token_file(endpoints: &Endpoints) -> Result<AdminTokenFile, Fault> {
     let request = ApiRequest::get("cluster/admin-token", "look up the admin-token file");
     request.no_unavailable_retries().send(endpoints).await
-}
-
-pub(super) fn revocation_advice(token_id: &str) -> String {
-    format!(
-        "To end it, run `shoal key create --user admin`, and then `shoal key revoke {token_id}`."
-    )
 }

@@ -22,6 +22,7 @@ fn a_usage_error_names_its_subject_or_suggests_a_fix() {
         ("bucket set b --quota -1GB", "'-1GB' for '--quota"),
         ("cluster invite --valid-for 31d", "'31d' for '--valid-for"),
         ("bucket rm ..", "'..' for '<BUCKET>'"),
+        ("friend add ticket", "needs --as NAME"),
         ("key revoke ", "'' for '<ID>'"),
         ("ls --token=", "--token is empty"),
         ("ls --profile=", "--profile is empty"),

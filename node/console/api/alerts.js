@@ -2,7 +2,15 @@
 
 import { apiUrl, request } from "./client.js";
 
-/** @typedef {{ id: string, format: string, label: string, error: string | null }} AlertReceiver */
+/**
+ * @typedef {object} AlertReceiver
+ * @property {string} id
+ * @property {string} format
+ * @property {string} label
+ * @property {string | null} error
+ * @property {string | null} notice What the receiver cannot report.
+ * @property {{ machine: string, is_sent: boolean | null }[]} [tests]
+ */
 
 /**
  * @param {AbortSignal} [signal]

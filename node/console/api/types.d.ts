@@ -370,6 +370,7 @@ export interface Safety {
 export interface PeerDetails {
   witness: boolean;
   endpoint: string | null;
+  certificates: { kind: "file" | "root" | "peer" | "acme"; domain: string }[];
   tls_names: string[];
   acme_domain: string | null;
 }

@@ -12,14 +12,18 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use node_api::config::Config;
-use node_drivers::disk::index_marked_corrupt;
+use node_drivers::disk::{OfflineDatabase, index_marked_corrupt};
 use node_parsers::disk_list::Record;
+use node_runtime::env::Database;
+use node_services::meta::recovery;
+use protocol_base::sealing::Cipher;
 
 use super::blocks_dir::{self, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
+use super::encryption::Encryption;
 use super::leftovers::{self, ADDING, REMOVING};
-use super::rescue::{RESCUE, guard};
-use super::{adoption, file_system, format, print_line};
+use super::rescue::{self, RESCUE, guard};
+use super::{adoption, file_system, format, print_line, random};
 
 /// Bytes of a file and its copy that are compared at a time.
 const COMPARE_BYTES: u64 = 1 << 20;
@@ -66,7 +70,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     let source = find_source(config, record.as_ref(), request.is_source_lost)?;
     let old_blocks_dir = source.as_deref().filter(|_| record.is_some());
     let _lock = old_blocks_dir.map(blocks_dir::lock).transpose()?;
-    old_blocks_dir.map(|old| check_originals(dir, old)).transpose()?;
+    old_blocks_dir.map(|old| check_originals(config, old)).transpose()?;
     let from = source.as_ref().map(|source| source.join(SEGMENTS));
     let names = from.as_deref().map(file_names).transpose()?.unwrap_or_default();
 
@@ -118,7 +122,8 @@ pub(super) fn check_owner(dir: &Path) -> anyhow::Result<()> {
 
 /// Refuses to empty the blocks directory `path` while its rescue copy may have the only small blocks or
 /// names. The next start writes a new copy from the data directory.
-pub(super) fn check_originals(data_dir: &Path, path: &Path) -> anyhow::Result<()> {
+pub(super) fn check_originals(config: &Config, path: &Path) -> anyhow::Result<()> {
+    let data_dir = &config.settings.data_dir;
     if let Some(note) = blocks_dir::read_id(path)?.and_then(|id| guard::note(data_dir, &id)) {
         anyhow::bail!("{} must keep its rescue copy. {note}", path.display());
     }
@@ -131,7 +136,23 @@ pub(super) fn check_originals(data_dir: &Path, path: &Path) -> anyhow::Result<()
         "{} may have the only copy of small files and names; start the peer once, so that it restores its data directory",
         path.display()
     );
+    // Only a running peer can tell whether such names are ahead of the whole cluster.
+    let newest = rescue::names::list(&path.join(RESCUE))?.pop().map(|(position, _)| position);
+    ensure!(
+        newest.zip(last_log_index(config)).is_none_or(|(newest, last)| newest <= last + 1),
+        "{} has newer names than the data directory; start the peer once, so that it compares them",
+        path.display()
+    );
     Ok(())
+}
+
+/// Returns `None` if the metadata cannot be read, as without its key, which a move does not need.
+fn last_log_index(config: &Config) -> Option<u64> {
+    let dir = &config.settings.data_dir;
+    let key = Encryption::check(config).ok()?.existing_data_key(dir).ok()?;
+    let cipher = key.map(|key| Cipher::new(key, random()));
+    let database = OfflineDatabase::read_only(dir, Database::Metadata, cipher).ok()?;
+    recovery::read_latest(&database, |_, last_index| last_index).ok()
 }
 
 /// Returns the directory that contains `segments/`, or `None` if the operator has given it up.

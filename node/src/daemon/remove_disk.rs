@@ -53,7 +53,7 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
             files == 0,
             "{shown} still has {files} segment files. Run the peer with --drain-dir {shown} until the disk is drained. If the disk is too damaged for that, or is drained but read-only, unmount it and use --lost"
         );
-        move_blocks::check_originals(dir, path)?;
+        move_blocks::check_originals(config, path)?;
         leftovers::note(dir, REMOVING, Some(&record))?;
         format!("Removed {shown}.")
     } else {

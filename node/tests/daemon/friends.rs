@@ -183,7 +183,10 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
     let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB --publish";
     ben.fails(add, 4, "--adopt");
     ben.run(&format!("{add} --adopt"));
-    ben.wait_for("follow ls", "Up to date: 2 files. Adopted, and private until you approve: 1 file.");
+    ben.wait_for(
+        "follow ls",
+        "Up to date: 2 files. Adopted, and private until you approve: 1 file.",
+    );
     let copy = ben.daemon.retry("GET /api/v1/objects/copies/ann/photo.gif?meta", "");
     assert!(copy.contains(r#""mtime":"1000000000""#), "{copy}");
     assert!(!ben.run("ls -r --public copies").contains("plan.txt"));

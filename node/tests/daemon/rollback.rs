@@ -179,6 +179,8 @@ fn rolled_back_peer(flags: &[&str]) -> Machine {
 fn a_copy_stays_held_after_the_log_has_passed_it_until_it_is_given_up() {
     let machine = rolled_back_peer(WITH_KEY);
     let before = machine.rescue_copy();
+    let moving = [&["move-blocks", "--to=ssd"], WITH_KEY].concat();
+    assert_command_refused(machine.path(), &moving, "has newer names than the data directory");
     let daemon = machine.start(&["--moved"]);
     for number in 0..50 {
         daemon.retry(&format!("PUT /api/v1/objects/other/{number}"), "other");
@@ -192,7 +194,6 @@ fn a_copy_stays_held_after_the_log_has_passed_it_until_it_is_given_up() {
     assert_fails(&laptop.run("gc --resume"), 4, GIVE_UP);
     stop(daemon);
     assert_eq!(machine.rescue_copy(), before);
-    let moving = [&["move-blocks", "--to=ssd"], WITH_KEY].concat();
     assert_command_refused(machine.path(), &moving, "must keep its rescue copy");
     machine.assert_exports_newer_files(&findings[0]);
 

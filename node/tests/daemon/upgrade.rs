@@ -53,7 +53,7 @@ fn a_directory_of_format_1_opens_and_upgrades() {
 
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.retry("PUT /api/v1/cluster/gc", pause);
-    daemon.wait_until("the new format", || format() == "5\n");
+    daemon.wait_until("the new format", || format() == "6\n");
     drop(daemon);
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
@@ -91,7 +91,7 @@ fn a_directory_of_format_2_opens_and_upgrades() {
     assert_has_the_s3_fixture(&daemon);
     assert_eq!(format(), "2\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "5\n");
+    daemon.wait_until("the new format", || format() == "6\n");
     drop(daemon);
     assert_has_the_s3_fixture(&Daemon::start(dir.path(), "true", &flags));
 }
@@ -128,7 +128,7 @@ fn a_directory_of_format_3_opens_and_upgrades() {
     assert_has_the_level_3_fixture(&daemon);
     assert_eq!(format(), "3\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "5\n");
+    daemon.wait_until("the new format", || format() == "6\n");
     drop(daemon);
     assert_has_the_level_3_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
@@ -167,7 +167,7 @@ fn a_directory_of_format_4_opens_and_upgrades() {
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.wait_until("the new format", || {
         search();
-        format() == "5\n"
+        format() == "6\n"
     });
     search();
     drop(daemon);

@@ -104,8 +104,7 @@ pub use follow::{
 };
 pub use friend::{
     AddFriend, AddedFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, FriendTicket,
-    InviteFriend, Reach,
-    RenameFriend,
+    InviteFriend, Reach, RenameFriend,
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use handover::{GivenShare, GivenShares, Handover, HandoverRequest};

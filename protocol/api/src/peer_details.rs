@@ -1,6 +1,6 @@
 //! What each member contributes to a status snapshot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -45,12 +45,30 @@ pub struct PeerDetails {
     pub broken_programs: BTreeMap<String, String>,
     /// Why it cannot update the copy of small files and names on a blocks disk, by the path of that disk.
     pub rescue_problems: BTreeMap<String, String>,
+    /// The rescue copies that are ahead of the cluster's history, by the path of their disk.
+    pub newer_names: BTreeMap<String, NewerNames>,
+    /// The paths of the disks whose rescue copy it has yet to compare with that history.
+    pub uncompared_disks: BTreeSet<String>,
+    /// The errors of its data directory, unless that is one of its `disks`.
+    pub data_dir_errors: Option<crate::DiskErrors>,
     /// Why it cannot send alerts, by the id of the receiver.
     pub alert_problems: BTreeMap<String, String>,
     /// Its record of alerts, which members exchange. Clients never get it.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alert_ledger: Option<String>,
+}
+
+/// A rescue copy that names files which the cluster lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct NewerNames {
+    /// What only this copy has.
+    pub contents: String,
+    /// The path of the file with its names.
+    pub file: String,
+    /// The paths of all blocks disks of its peer.
+    pub disks: Vec<String>,
 }
 
 /// A member's response to a statistics request. Older members read it as a `PeerStats`.

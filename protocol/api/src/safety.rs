@@ -1,4 +1,4 @@
-//! Says in one sentence whether the files are safe, how many failures they can take, and what to do.
+//! Says in one sentence whether the files are safe: the count of copies, and then the worst finding.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,10 @@ use protocol_blocks::transfer::Margin;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::class_status::stores;
-use super::health::{list, names, offline_holders};
+use super::doctor::{Finding, Rank, Severity};
+use super::health::{list, offline_holders};
 use super::{
-    CapacityState, ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
-    Status,
+    ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus, Status,
 };
 
 /// The response header, with the value 1, of a write that may have only one copy for now.
@@ -97,6 +96,54 @@ impl SafetyFacts {
         if is_within_zones { by_peers.max(margin.zones) } else { by_peers }
     }
 
+    pub(super) fn has_unreadable(&self) -> bool {
+        self.counted.as_ref().is_some_and(|counted| counted.has_unreadable)
+    }
+
+    /// Returns whether several peers on one machine are what leaves the files without a margin.
+    pub(super) fn shares_machine(&self, peers: &[Peer]) -> bool {
+        self.counted.as_ref().is_some_and(|CopyCount { target, .. }| {
+            target.peers > 0 && self.machines_tolerated(peers, *target) == 0
+        })
+    }
+
+    /// Describes the files that should survive the loss of a site and would not.
+    pub(super) fn site_risk(&self) -> Option<String> {
+        let counted = self.counted.as_ref()?;
+        if counted.target.zones == 0 || counted.margin.zones > 0 {
+            return None;
+        }
+        let describe = |(zone, files): (&String, &u64)| {
+            let zone = if zone.is_empty() { "the default zone" } else { zone };
+            format!("{zone} lacks {files} {}", if *files == 1 { "file" } else { "files" })
+        };
+        let backlog: Vec<String> = counted.zone_backlog.iter().map(describe).collect();
+        let backlog =
+            if backlog.is_empty() { String::new() } else { format!(" ({})", list(backlog, "and")) };
+        Some(format!(
+            "Some files depend on one site only{backlog}, so losing that site could lose them"
+        ))
+    }
+
+    /// Describes what users cannot do now.
+    pub(super) fn outage(&self, status: &Status) -> Option<&'static str> {
+        let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
+        let health = &status.health;
+        let spare = status.classes.losses_tolerated(&[], self.copies, &RepairStatus::default());
+        let hides_files = |peer: &Peer| !peer.is_online() && self.is_sole_holder(peer);
+        if !health.quorum {
+            Some("Your files cannot be reached right now")
+        } else if offline_holders(&peers) > spare || peers.iter().any(hides_files) {
+            Some("Some files may be only on a machine that is offline")
+        } else if self.has_unreadable() {
+            Some("Some files cannot be read right now")
+        } else if health.state == HealthState::Unavailable {
+            Some("You can read your files, but uploads have stopped")
+        } else {
+            None
+        }
+    }
+
     pub(super) fn losses_tolerated(
         &self,
         peers: &[Peer],
@@ -111,9 +158,8 @@ impl SafetyFacts {
 }
 
 impl Safety {
-    /// Assesses a status report.
-    #[must_use]
-    pub fn assess(status: &Status, facts: &SafetyFacts) -> Self {
+    /// Assesses a status that has its findings.
+    pub(super) fn assess(status: &Status, facts: &SafetyFacts) -> Self {
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         // Repair counts the blocks of a failed disk only after its next round.
         let refilling = status.peers.iter().filter(|member| is_refilling(member)).count() as u64;
@@ -166,7 +212,7 @@ fn has_disk(member: &PeerStatus, matches: fn(DiskState) -> bool) -> bool {
     member.stats.iter().flat_map(|stats| &stats.disks).any(|disk| matches(disk.state))
 }
 
-/// The findings from which the sentence is built.
+/// The figures from which the sentence is built.
 struct Assessment<'a> {
     status: &'a Status,
     facts: &'a SafetyFacts,
@@ -181,7 +227,7 @@ impl Assessment<'_> {
     /// Returns the state and the sentence.
     fn describe(&self) -> (&'static str, String) {
         let health = &self.status.health;
-        if (health.lost_objects > 0 || self.has_unreadable())
+        if (health.lost_objects > 0 || self.facts.has_unreadable())
             && let Some(disks) = self.disks(DiskState::is_absent)
         {
             let summary = format!(
@@ -193,59 +239,40 @@ impl Assessment<'_> {
             let summary = "Some files are lost; run `shoal fsck` to list them, then restore them from a backup.";
             return ("data_lost", summary.to_owned());
         }
-        let remedy = self.remedy();
-        if let Some(outage) = self.outage() {
-            let remedy = remedy.as_deref().unwrap_or("check the machines' network and disks");
-            return ("unavailable", format!("{outage}; {remedy}."));
+        let urgent = self.findings().iter().find(|finding| finding.rank == Rank::Urgent);
+        if let Some(outage) = self.facts.outage(self.status) {
+            let advice = urgent.map(Finding::advice);
+            let advice = advice.as_deref().unwrap_or("check the machines' network and disks");
+            return ("unavailable", format!("{outage}; {advice}."));
         }
+        let is_repairing = urgent.is_none() && (self.is_copying || !self.settled);
+        let state = match (is_repairing, self.is_safe()) {
+            (true, _) => "repairing",
+            (false, true) => "safe",
+            (false, false) => "at_risk",
+        };
+        let worst = self.findings().first();
+        let failure = worst.filter(|finding| finding.severity == Severity::Failure);
         let margin = self.margin();
-        let state = if self.is_safe() { "safe" } else { "at_risk" };
-        if let Some(remedy) = remedy {
-            return (state, format!("{margin}; {remedy}."));
-        }
-        if self.is_copying {
-            return (
-                "repairing",
-                format!("{margin}; keep all machines on until Shoal has finished copying."),
-            );
-        }
-        if !self.settled {
-            return ("repairing", format!("{CHECKING}; keep all machines on."));
-        }
-        (state, format!("{margin}; {}.", self.improvement()))
+        let summary = match failure.or(urgent).or(worst.filter(|_| !is_repairing)) {
+            Some(finding) => format!("{margin}; {}.", finding.advice()),
+            None if self.is_copying => {
+                format!("{margin}; keep all machines on until Shoal has finished copying.")
+            }
+            None if is_repairing => format!("{CHECKING}; keep all machines on."),
+            None => format!("{margin}; there is nothing to do."),
+        };
+        (state, summary)
+    }
+
+    fn findings(&self) -> &[Finding] {
+        self.status.findings.as_deref().unwrap_or_default()
     }
 
     fn is_safe(&self) -> bool {
-        self.tolerated > 0 && self.site_risk().is_none() && self.disks(is_bad).is_none()
-    }
-
-    fn has_unreadable(&self) -> bool {
-        self.facts.counted.as_ref().is_some_and(|counted| counted.has_unreadable)
-    }
-
-    /// Returns whether several peers on one machine are what leaves the files without a margin.
-    fn shares_machine(&self) -> bool {
-        self.facts.counted.as_ref().is_some_and(|CopyCount { target, .. }| {
-            target.peers > 0 && self.facts.machines_tolerated(&self.peers, *target) == 0
-        })
-    }
-
-    /// Describes the files that should survive the loss of a site and would not.
-    fn site_risk(&self) -> Option<String> {
-        let counted = self.facts.counted.as_ref()?;
-        if counted.target.zones == 0 || counted.margin.zones > 0 {
-            return None;
-        }
-        let describe = |(zone, files): (&String, &u64)| {
-            let zone = if zone.is_empty() { "the default zone" } else { zone };
-            format!("{zone} lacks {files} {}", if *files == 1 { "file" } else { "files" })
-        };
-        let backlog: Vec<String> = counted.zone_backlog.iter().map(describe).collect();
-        let backlog =
-            if backlog.is_empty() { String::new() } else { format!(" ({})", list(backlog, "and")) };
-        Some(format!(
-            "Some files depend on one site only{backlog}, so losing that site could lose them"
-        ))
+        self.tolerated > 0
+            && self.facts.site_risk().is_none()
+            && !self.findings().iter().any(|finding| finding.endangers_files)
     }
 
     /// Names the disks in a matching state, each with its machine.
@@ -259,24 +286,6 @@ impl Assessment<'_> {
         (!found.is_empty()).then(|| list(found, "and"))
     }
 
-    fn outage(&self) -> Option<&'static str> {
-        let health = &self.status.health;
-        let spare =
-            self.status.classes.losses_tolerated(&[], self.facts.copies, &RepairStatus::default());
-        let hides_files = |peer: &Peer| !peer.is_online() && self.facts.is_sole_holder(peer);
-        if !health.quorum {
-            Some("Your files cannot be reached right now")
-        } else if offline_holders(&self.peers) > spare || self.peers.iter().any(hides_files) {
-            Some("Some files may be only on a machine that is offline")
-        } else if self.has_unreadable() {
-            Some("Some files cannot be read right now")
-        } else if health.state == HealthState::Unavailable {
-            Some("You can read your files, but uploads have stopped")
-        } else {
-            None
-        }
-    }
-
     fn margin(&self) -> String {
         let more = if self.peers.iter().all(Peer::is_online) { "" } else { " more" };
         let may_stop = !more.is_empty() && self.status.health.failures_tolerated == 0;
@@ -285,14 +294,14 @@ impl Assessment<'_> {
             return "Recent files have only one copy, so one failure could lose them".to_owned();
         }
         let Some(counted) = &self.facts.counted else { return CHECKING.to_owned() };
-        if let Some(risk) = self.site_risk().filter(|_| counted.margin.peers > 0) {
+        if let Some(risk) = self.facts.site_risk().filter(|_| counted.margin.peers > 0) {
             return risk;
         }
         match self.tolerated {
             0 if self.facts.copies.get() == 1 => {
                 "Your files have only one copy, so one failure could lose them".to_owned()
             }
-            0 if counted.margin.peers > 0 && self.shares_machine() => {
+            0 if counted.margin.peers > 0 && self.facts.shares_machine(&self.peers) => {
                 "Copies of your files share one machine, so its failure could lose them".to_owned()
             }
             0 => "One more failure could lose files".to_owned(),
@@ -308,67 +317,6 @@ impl Assessment<'_> {
                     "Your files {verdict} survive the loss of {count}{more} {machines}{sites}{caveat}"
                 )
             }
-        }
-    }
-
-    /// Returns what the operator must do about the most urgent problem.
-    fn remedy(&self) -> Option<String> {
-        let status = self.status;
-        let named = |filter: &dyn Fn(&Peer) -> bool| {
-            Some(names(&self.peers, filter, "and")).filter(|names| !names.is_empty())
-        };
-        if let Some(holders) = named(&|peer| !peer.is_online() && self.facts.is_sole_holder(peer)) {
-            return Some(format!("turn on {holders}"));
-        }
-        if let Some(offline) = named(&|peer| !peer.is_online() && !peer.drained) {
-            // A replacement needs a quorum, and cannot bring back files that are out of reach.
-            let verb = if self.outage().is_some() { "turn on" } else { "turn on or replace" };
-            return Some(format!("{verb} {offline}"));
-        }
-        if !status.health.quorum {
-            return None;
-        }
-        if let Some(disks) = self.disks(is_bad) {
-            return Some(format!("check or replace the failed disk {disks}"));
-        }
-        if status.capacity.as_ref().is_some_and(|it| it.state != CapacityState::Available) {
-            return Some("space has run out, so add a disk or delete files".to_owned());
-        }
-        if status.repair.copies_given_up > 0 {
-            return Some("some copies could not be repaired, so run `shoal doctor`".to_owned());
-        }
-        if let Some(coded) = self.status.classes.coded.iter().find(|it| it.unmet.is_some()) {
-            return Some(format!("add a machine or zone for storage class {}", coded.class));
-        }
-        if !self.peers.iter().any(stores) {
-            return Some("add a machine that has storage".to_owned());
-        }
-        if let Some(drained) = named(&|peer| peer.drained) {
-            return Some(format!("you can now remove {drained}"));
-        }
-        let draining = named(&|peer| peer.state == "draining")?;
-        Some(format!("keep {draining} on until the files have moved"))
-    }
-
-    /// Returns how a cluster without problems could take more failures.
-    fn improvement(&self) -> &'static str {
-        let health = &self.status.health;
-        let storage_peers = self.peers.iter().filter(|peer| stores(peer)).count();
-        if storage_peers == 1 {
-            "add a second machine that has storage"
-        } else if self.facts.copies.get() == 1 {
-            "keep more copies with `shoal cluster config --replicas 3`"
-        } else if self.shares_machine() {
-            "run each peer on a machine of its own"
-        } else if self.peers.len() == 2 {
-            "to keep working while one is off, add a third machine or a witness"
-        } else if health.failures_tolerated == 0
-            && storage_peers == 2
-            && !self.facts.degraded_writes
-        {
-            "to keep uploading while one is off, run `shoal cluster config --degraded-writes true`"
-        } else {
-            "there is nothing to do"
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::doctor::Finding;
 use super::{Capacity, ClassStatus, DiskStatus, Health, Peer, PeerDetails, RepairStatus, Safety};
 
 /// The cluster as the responding peer sees it. Returned by `GET status` and streamed by `GET events`.
@@ -50,6 +51,12 @@ pub struct Status {
     /// Whether the files are safe. Older daemons omit it.
     #[serde(default)]
     pub safety: Option<Safety>,
+    /// Every problem that the checks found, worst first. Older daemons omit it.
+    #[serde(default)]
+    pub findings: Option<Vec<Finding>>,
+    /// The checks that passed, and notes that need no action.
+    #[serde(default)]
+    pub notes: Vec<Finding>,
 }
 
 /// A member and its current load.

@@ -25,8 +25,10 @@ impl FeatureLevel {
     pub const FILES: Self = Self(4);
     /// Adds the settings and formats that protect files from failing disks and lost sites.
     pub const RESILIENCE: Self = Self(5);
+    /// Adds the records behind findings, such as unconfirmed accounts and adopted copies.
+    pub const EVIDENCE: Self = Self(6);
     /// The highest level that this build supports.
-    pub const LATEST: Self = Self::RESILIENCE;
+    pub const LATEST: Self = Self::EVIDENCE;
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

@@ -81,7 +81,8 @@ pub fn alert_ledgers() -> Vec<Vec<u8>> {
 
 /// Checks that a ledger of alerts survives a round trip. Returns whether it has an incident.
 pub fn check_alert_ledger(input: &[u8]) -> bool {
-    let ledger = Tracker::restore(&String::from_utf8_lossy(input)).shared_ledger();
-    assert_eq!(Tracker::restore(&ledger).shared_ledger(), ledger);
+    let ledger = Tracker::restore(&[(); 2].map(|()| String::from_utf8_lossy(input).into_owned()))
+        .shared_ledger();
+    assert_eq!(Tracker::restore(&[ledger.clone(), String::new()]).shared_ledger(), ledger);
     ledger != Tracker::default().shared_ledger()
 }

@@ -181,27 +181,17 @@ for (const state of ["failed", "missing"]) {
   });
 }
 
-test("the cluster page reports overdue certificates and name problems", async ({
-  ui,
-  page,
-  cluster,
-}) => {
+test("the cluster page lists the daemon's findings as text", async ({ ui, page, cluster }) => {
   const status = await cluster.api("GET", "status");
-  const expires_ms = status.time_ms + 1000;
-  Object.assign(status.peer_details[status.peer_id], {
-    certificates: [
-      { kind: "root", domain: "", expires_ms, overdue_ms: expires_ms },
-      { kind: "acme", domain: "files.example", expires_ms, overdue_ms: 1 },
-    ],
-    tls_problems: ["<b> is not covered"],
-    local_name_problem: "a.local is taken",
-  });
+  const message = "<b> is not covered";
+  const since_ms = status.time_ms - 600_000;
+  status.findings.push({ severity: "failure", message, remedy: "Run `this`.", since_ms });
   const publish = await controlFeed(page);
   await ui.signIn("cluster");
   await publish(status);
-  await expect(page.getByRole("alert")).toHaveText([
-    /files.example was not renewed/,
-    /<b> is not covered/,
-    /a.local is taken/,
-  ]);
+  const items = ui.region("Needs attention").getByRole("listitem");
+  await expect(items).toHaveCount(status.findings.length);
+  await expect(items.last()).toContainText(`${message} (for 10 min)`);
+  await expect(items.last().locator("code")).toHaveText("this");
+  await ui.inspect("findings");
 });

@@ -24,6 +24,8 @@ class Inbox(socketserver.ThreadingTCPServer):
         self.messages: list[str] = []
         self.logins: set[str] = set()
         self.heartbeats = 0
+        # The greetings and mailboxes that the mail server refuses.
+        self.refused = {"[127.0.0.1]"}
         self.bodies_by_path: dict[str, str] = {}
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.root = certificates.create(f"root-{self.server_address[1]}")
@@ -73,7 +75,9 @@ class Smtp(socketserver.StreamRequestHandler):
     def converse(self) -> None:
         self.reply("220 ready")
         while words := self.rfile.readline().decode().split():
-            if words[0] == "EHLO":
+            if words[-1].removeprefix("TO:").strip("<>") in self.server.refused:
+                self.reply("550 not welcome here")
+            elif words[0] == "EHLO":
                 self.reply("250-hello")
                 self.reply("250 AUTH PLAIN" if isinstance(self.request, ssl.SSLSocket) else "250 STARTTLS")
             elif words[0] == "STARTTLS":

@@ -91,7 +91,7 @@ def check_alerts(suite: Suite, speedup: int) -> None:
     suite.stack.callback(lambda: Path("mail.log").write_text("\n\n".join(mail.messages)))
     mail.start()
     assert hosts[0].run("shoal", "alert", "test", status=None).returncode, "the HTTP receiver is still down"
-    assert mail.count("Test message") == 1 and mail.logins == {f"\0ann\0{SECRET}/"}
+    assert mail.count("Test message") == 3 and mail.logins == {f"\0ann\0{SECRET}/"}
 
     def expect(text: str, *inboxes: Inbox) -> None:
         started = time.monotonic()

@@ -1,11 +1,6 @@
-//! `shoal doctor`: queries every endpoint, runs the checks and prints the findings.
+//! `shoal doctor`: prints the cluster's findings, after checking what only this client can see.
 
-mod admin_token;
-mod copies;
-mod encryption;
-mod friends;
-mod oidc;
-mod webhooks;
+mod older_peer;
 
 use cli_base::failure::Failure;
 use cli_base::output;
@@ -13,7 +8,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
 use futures::future::join_all;
-use protocol_api::doctor::{Check, Finding, Severity, check_cluster};
+use protocol_api::doctor::{Check, Finding, Severity};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
@@ -40,27 +35,31 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
     }
     let mut findings = check_endpoints(&snapshots, &errors, endpoints.uses_socket());
     // During a partition or an upgrade, use the best-informed peer.
-    let best = snapshots
-        .iter()
+    let mut best = snapshots
+        .into_iter()
         .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
-    findings.extend(best.into_iter().flat_map(check_cluster));
-    if let Some(snapshot) = best {
-        findings.extend(copies::two_machines(endpoints, snapshot).await);
+    if let Some(snapshot) = &mut best {
+        if snapshot.status.findings.is_none() {
+            Box::pin(older_peer::assess(endpoints, snapshot)).await;
+        }
+        findings.extend(check_version(snapshot));
+        findings.append(&mut snapshot.status.notes);
+        findings.extend(snapshot.status.findings.take().unwrap_or_default());
     }
-    if best.is_some_and(|snapshot| snapshot.status.health.quorum && !snapshot.is_legacy) {
-        findings.extend(encryption::check(endpoints).await);
-        findings.extend(Box::pin(admin_token::check(endpoints)).await);
-        findings.extend(webhooks::check(endpoints).await);
-        findings.extend(Box::pin(oidc::check(endpoints)).await);
-        findings.extend(Box::pin(friends::check(endpoints)).await);
-    }
+    // The problems come last, where a terminal still shows them.
+    findings.sort_by_key(|finding| finding.severity != Severity::Ok);
     let worst = findings.iter().map(|finding| finding.severity).fold(Severity::Ok, Ord::max);
-    let health = best.map(|snapshot| &snapshot.status.health);
+    let status = best.as_ref().map(|snapshot| &snapshot.status);
+    let health = status.map(|status| &status.health);
+    let safety = status.and_then(|status| status.safety.as_ref());
     let printed = if json {
-        output::json(&json!({ "severity": worst, "health": health, "findings": findings }))
+        output::json(&json!({
+            "severity": worst, "health": health, "safety": safety, "findings": findings,
+        }))
     } else {
+        let summary = safety.map(|it| &*it.summary).or(health.map(|it| &*it.summary));
         let unknown = "The cluster could not be checked: no endpoint returned its status.";
-        output::text(&render(health.map_or(unknown, |health| &health.summary), &findings))
+        output::text(&render(summary.unwrap_or(unknown), &findings))
     };
     match errors.first() {
         Some(fault) if best.is_none() => Err(Failure::Status(fault.kind.exit_status())),
@@ -97,7 +96,22 @@ fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault], uses_socket: bool) 
             check.report(Severity::Failure, message, remedy);
         }
     }
-    check.or_pass(format!("{0} of {0} reachable from this machine", snapshots.len()))
+    check.or_pass(format!("{0} of {0} reachable from this machine", snapshots.len()));
+    check.findings
+}
+
+fn check_version(Snapshot { endpoint, status, is_legacy }: &Snapshot) -> Vec<Finding> {
+    let mut check = Check::new("versions");
+    let client = env!("CARGO_PKG_VERSION");
+    let versions = || status.peers.iter().filter_map(|it| Some(&it.stats.as_ref()?.version));
+    if *is_legacy {
+        let message = format!("{endpoint} runs an older version than this client");
+        check.report(Severity::Warning, message, "Upgrade the older peers, one at a time.");
+    } else if let Some(version) = versions().next().filter(|_| versions().all(|it| it != client)) {
+        let message = format!("versions differ: {client} on this client; {version} on the peers");
+        check.report(Severity::Warning, message, "Install the same version of shoal and shoald.");
+    }
+    check.findings
 }
 
 fn render(summary: &str, findings: &[Finding]) -> String {
@@ -115,7 +129,7 @@ fn render(summary: &str, findings: &[Finding]) -> String {
         lines.extend(
             remedy.iter().flat_map(|remedy| wrap(&format!("Remedy: {remedy}"), width - INDENT)),
         );
-        let mut margin = format!("{label:9}{check}");
+        let mut margin = format!("{label:9}{}", output::plain(check));
         for line in lines {
             text += &format!("{:INDENT$}{line}\n", std::mem::take(&mut margin));
         }

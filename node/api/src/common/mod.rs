@@ -14,6 +14,7 @@ pub(crate) mod file_details;
 pub(crate) mod folder_links;
 pub(crate) mod guests;
 pub(crate) mod headers;
+pub(crate) mod meetings;
 pub(crate) mod params;
 pub(crate) mod passwords;
 pub(crate) mod problem;
@@ -71,7 +72,7 @@ impl Api {
 pub(crate) struct Services {
     pub(crate) monitor: Monitor,
     pub(crate) guests: GuestLimits,
-    pub(crate) meetings: crate::http::friend_replies::Meetings,
+    pub(crate) meetings: meetings::Meetings,
     sessions: Mutex<SessionStore>,
     pub(crate) cookie_names: CookieNames,
     pub(crate) passwords: Passwords,
@@ -88,7 +89,7 @@ impl Services {
         Self {
             monitor: Monitor::start(api.node.clone(), facts, is_stopping),
             guests: GuestLimits::new(guest_rate),
-            meetings: Default::default(),
+            meetings: meetings::Meetings::default(),
             sessions: Mutex::default(),
             cookie_names: CookieNames::new(api.node.cluster(), api.node.peers().view().own()),
             passwords: Passwords::default(),

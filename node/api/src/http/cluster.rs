@@ -150,23 +150,26 @@ pub(super) async fn admin_token(
     caller: Caller,
 ) -> Result<Json<api::AdminTokenFile>, Failure> {
     caller.must_be_admin()?;
-    let read = |state: &dyn Source| {
-        let mut file = api::AdminTokenFile::default();
-        if let Some(binding) = token_file::binding(state)?
-            && token_file::issued(state)?.iter().any(|token| token.id == binding.token)
-        {
-            file.id = Some(binding.token.to_string());
-            file.peer_ids = binding.peers.iter().map(ToString::to_string).collect();
-            file.bound = true;
-        } else if let Some(token) = token_file::founding(state)? {
-            let members = query::members(state, None, PAGE_MAX)?;
-            let founder = members.iter().find(|member| member.joined == token.created);
-            file.id = Some(token.id.to_string());
-            file.peer_ids.extend(founder.map(|member| member.peer.to_string()));
-        }
-        Ok(file)
-    };
-    Ok(Json(api.node.meta().read(GUARDED, read).await?))
+    Ok(Json(api.node.meta().read(GUARDED, admin_token_file).await?))
+}
+
+pub(super) fn admin_token_file(
+    state: &dyn Source,
+) -> Result<api::AdminTokenFile, protocol_metadata::metadata::SourceError> {
+    let mut file = api::AdminTokenFile::default();
+    if let Some(binding) = token_file::binding(state)?
+        && token_file::issued(state)?.iter().any(|token| token.id == binding.token)
+    {
+        file.id = Some(binding.token.to_string());
+        file.peer_ids = binding.peers.iter().map(ToString::to_string).collect();
+        file.bound = true;
+    } else if let Some(token) = token_file::founding(state)? {
+        let members = query::members(state, None, PAGE_MAX)?;
+        let founder = members.iter().find(|member| member.joined == token.created);
+        file.id = Some(token.id.to_string());
+        file.peer_ids.extend(founder.map(|member| member.peer.to_string()));
+    }
+    Ok(file)
 }
 
 /// Moves a peer's blocks to other peers.

@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use node_peer::cluster::all_members;
 use node_services::meta::Freshness;
 use protocol_api as api;
+use protocol_base::Fault;
 use protocol_metadata::metadata::{Op, SettingOp, Source, query};
 
 use super::proposed;
@@ -22,7 +23,7 @@ type Encryption = Result<Json<api::ClusterEncryption>, Failure>;
 /// Works without quorum.
 #[utoipa::path(get, path = "/api/v1/cluster/encryption", responses((status = 200, body = api::ClusterEncryption)))]
 pub(super) async fn show(State(api): State<Arc<Api>>) -> Encryption {
-    describe(&api, Freshness::Local).await
+    Ok(Json(describe(&api, Freshness::Local).await?))
 }
 
 /// Sets whether every member must encrypt its data.
@@ -39,10 +40,13 @@ pub(super) async fn set(
 ) -> Encryption {
     caller.must_be_admin()?;
     proposed(&api, &caller, &headers, Op::Setting(SettingOp::RequireEncryption(required))).await?;
-    describe(&api, Freshness::Latest).await
+    Ok(Json(describe(&api, Freshness::Latest).await?))
 }
 
-async fn describe(api: &Api, freshness: Freshness) -> Encryption {
+pub(super) async fn describe(
+    api: &Api,
+    freshness: Freshness,
+) -> Result<api::ClusterEncryption, Fault> {
     let read = |state: &dyn Source| {
         let mut members = Vec::new();
         for member in all_members(state)? {
@@ -55,5 +59,5 @@ async fn describe(api: &Api, freshness: Freshness) -> Encryption {
         members.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(api::ClusterEncryption { required: query::requires_encryption(state)?, members })
     };
-    Ok(Json(api.node.meta().read(freshness, read).await?))
+    api.node.meta().read(freshness, read).await
 }

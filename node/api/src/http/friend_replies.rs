@@ -5,8 +5,7 @@
 //! grants nothing. The inviter checks the reply against its open invitations, dials those addresses
 //! and redeems that invitation.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::HeaderMap;
@@ -25,6 +24,7 @@ use super::documents::time_text;
 use super::{connectivity, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
+use crate::common::meetings::Meetings;
 use crate::common::problem::Failure;
 
 /// How long the inviter's request waits for the link, within which a client still waits.
@@ -35,27 +35,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval between ordinary dials to a cluster that has replied. A meeting needs none.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The running meetings, one for each invitation. They are lost when this peer stops.
-#[derive(Default)]
-pub(crate) struct Meetings(Mutex<BTreeMap<[u8; 32], oneshot::Sender<()>>>);
-
-impl Meetings {
-    /// Runs `meeting` in the background, in place of an earlier one for the same invitation.
-    fn start(&self, api: &Api, hash: [u8; 32], meeting: impl Future<Output = ()> + Send + 'static) {
-        let (keep, replaced) = oneshot::channel();
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        running.retain(|_, keep| !keep.is_closed());
-        running.insert(hash, keep);
-        api.node.env().spawn("friends.meet", async move {
-            tokio::select! {
-                biased; // an earlier meeting must not outlive its replacement
-                _ = replaced => {}
-                () = meeting => {}
-            }
-        });
-    }
-}
 
 /// Waits for the inviter of an unreachable `ticket`, and returns the error that holds the reply.
 pub(super) async fn offer(

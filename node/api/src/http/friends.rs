@@ -239,7 +239,10 @@ async fn describe(api: &Api, cluster: ClusterId) -> Result<api::FriendInfo, Faul
     Ok(friends.find(|friend| friend.id == id).ok_or(FriendRefusal::NoFriend(id))?)
 }
 
-pub(super) async fn describe_all(api: &Api, freshness: Freshness) -> Result<api::FriendList, Fault> {
+pub(super) async fn describe_all(
+    api: &Api,
+    freshness: Freshness,
+) -> Result<api::FriendList, Fault> {
     let read = |state: &dyn Source| {
         let options = (query::audience(state)?, query::address(state)?);
         Ok((options, query::friends(state)?, all_members(state)?))
@@ -264,7 +267,12 @@ pub(super) async fn describe_all(api: &Api, freshness: Freshness) -> Result<api:
         connectivity: relays::explain(
             &reach,
             friend,
-            connectivity::of_friend(&api.node.friend_status(friend), own.state, kinds(friend), name_of),
+            connectivity::of_friend(
+                &api.node.friend_status(friend),
+                own.state,
+                kinds(friend),
+                name_of,
+            ),
         ),
     };
     let friends = friends.iter().map(document).collect();

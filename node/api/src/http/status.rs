@@ -19,12 +19,22 @@ use crate::monitor::INTERVAL;
 
 /// Returns the health of the cluster and the load of every peer.
 ///
-/// Works without quorum. A snapshot is reused for one second.
+/// Works without quorum. A snapshot is reused for one second. Only administrators get the text of
+/// findings that can name files, accounts or receivers.
 #[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = api::Status)))]
 pub(super) async fn show(
     Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
 ) -> Result<Response, Failure> {
-    Ok(Json(&*services.monitor.status().await?).into_response())
+    Ok(Json(&*status_for(&services, &caller).await?).into_response())
+}
+
+async fn status_for(services: &Services, caller: &Caller) -> Result<Arc<api::Status>, Fault> {
+    let mut status = services.monitor.status().await?;
+    if !caller.is_admin() {
+        api::doctor::redact(Arc::make_mut(&mut status), caller.user().name.as_str());
+    }
+    Ok(status)
 }
 
 /// Streams the cluster status as server-sent events.
@@ -53,8 +63,8 @@ pub(super) async fn events(
             if api.is_stopping() {
                 return None;
             }
-            credential.local_caller(&api, &services).await.ok()??;
-            let status = services.monitor.status().await.ok()?;
+            let caller = credential.local_caller(&api, &services).await.ok()??;
+            let status = status_for(&services, &caller).await.ok()?;
             let event = Event::default().event("status").json_data(&*status);
             Some((event, (api.node.env().now().after(INTERVAL), slot)))
         }

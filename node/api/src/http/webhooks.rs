@@ -9,7 +9,7 @@ use node_drivers::env::check_webhook;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
-use protocol_base::WallTime;
+use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::Op;
 use protocol_metadata::metadata::notification::query::{self, Status};
 use protocol_metadata::metadata::notification::{
@@ -79,15 +79,23 @@ async fn list_webhooks(
     State(api): State<Arc<Api>>,
     caller: Caller,
 ) -> Result<Json<api::WebhookList>, Failure> {
-    let statuses = api.node.meta().read(Freshness::Latest, query::statuses).await?;
-    let is_admin = caller.must_be_admin().is_ok();
+    let webhooks = describe_all(&api, Freshness::Latest, caller.is_admin()).await?;
+    Ok(Json(api::WebhookList { webhooks }))
+}
+
+pub(super) async fn describe_all(
+    api: &Api,
+    freshness: Freshness,
+    is_admin: bool,
+) -> Result<Vec<api::WebhookInfo>, Fault> {
+    let statuses = api.node.meta().read(freshness, query::statuses).await?;
     let now = api.node.env().wall();
     let info = |status: Status| api::WebhookInfo {
         name: status.webhook.name.to_string(),
         arn: status.webhook.name.arn(),
         status: is_admin.then(|| document(status, now)),
     };
-    Ok(Json(api::WebhookList { webhooks: statuses.into_iter().map(info).collect() }))
+    Ok(statuses.into_iter().map(info).collect())
 }
 
 /// Defines a webhook. Its signing secret appears only in this response.

@@ -8,7 +8,7 @@ use node_drivers::env::real::RealEnv;
 use node_peer::cluster::was_removed;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::{Health, Status};
+use protocol_api::Health;
 use tracing::error;
 
 /// The pause between two probes. It stays within the members' rate limit for non-members.
@@ -21,16 +21,9 @@ pub(crate) fn removal_reason(node: &Node<RealEnv>) -> Option<String> {
     node.meta().is_removed().then(|| format!("this peer was removed from the cluster; {REMEDY}"))
 }
 
-/// Replaces the summaries of a removed peer, which would ask the operator to start the others.
-pub(super) fn explain(node: &Node<RealEnv>, mut status: Status) -> Status {
-    if node.meta().is_removed() {
-        let summary = format!("{}; {REMEDY}.", Health::REMOVED);
-        if let Some(safety) = &mut status.safety {
-            safety.summary.clone_from(&summary);
-        }
-        status.health.summary = summary;
-    }
-    status
+/// Returns the summary of a removed peer. The usual ones would ask the operator to start the others.
+pub(super) fn summary(node: &Node<RealEnv>) -> Option<String> {
+    node.meta().is_removed().then(|| format!("{}; {REMEDY}.", Health::REMOVED))
 }
 
 /// Probes the other members for as long as this peer has no quorum.

@@ -10,8 +10,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::{View, fetch_stats};
 use protocol_api::{
-    Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus, Safety, SafetyFacts,
-    Status,
+    Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus, SafetyFacts, Status,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
@@ -29,7 +28,11 @@ pub(super) enum Purpose {
     Alerts,
 }
 
-pub(super) async fn take(node: &Node<RealEnv>, purpose: Purpose) -> Result<Status, Fault> {
+/// Returns a status without findings, and what the count of copies adds to it.
+pub(super) async fn take(
+    node: &Node<RealEnv>,
+    purpose: Purpose,
+) -> Result<(Status, SafetyFacts), Fault> {
     let cluster = cluster(node).await?;
     let responses = join_all(cluster.peers.iter().map(|peer| query(node, peer))).await;
     let mut peers = Vec::new();
@@ -84,7 +87,7 @@ pub(super) async fn take(node: &Node<RealEnv>, purpose: Purpose) -> Result<Statu
             .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
-    let mut status = Status {
+    let status = Status {
         feature_level,
         gc_paused,
         timeouts: node.meta().timeouts(),
@@ -100,10 +103,9 @@ pub(super) async fn take(node: &Node<RealEnv>, purpose: Purpose) -> Result<Statu
         peers,
         classes,
         peer_details,
-        safety: None,
+        ..Status::default()
     };
-    status.safety = Some(Safety::assess(&status, &safety_facts));
-    Ok(status)
+    Ok((status, safety_facts))
 }
 
 /// Returns whether the topology is up to date for a member, and the member has found nothing to

@@ -1,7 +1,7 @@
 // Where Shoal sends a message when something needs attention.
 
 import { addAlert, listAlerts, removeAlert, testAlert } from "../../api/alerts.js";
-import { html } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog } from "../../ui/dialog.js";
 import {
@@ -10,6 +10,7 @@ import {
   emptyState,
   iconButton,
   loaded,
+  notice,
   pageHeader,
   userText,
 } from "../../ui/elements.js";
@@ -27,6 +28,9 @@ const FORMATS = {
   discord: "Discord",
   heartbeat: "Heartbeat every minute",
 };
+
+const LONE_MACHINE =
+  "A machine cannot report its own death. For that, create a check at an uptime monitor, and add its URL as a heartbeat.";
 
 /** @type {import("../../lib/routes.js").Page} */
 export function alertsPage(_params, signal) {
@@ -67,6 +71,7 @@ export function alertsPage(_params, signal) {
 
   return () => html`
     ${pageHeader("Alerts", "Get a message when a machine, a disk or your files need attention.", actions)}
+    ${list.value?.receivers.some((receiver) => receiver.notice) ? notice("warn", LONE_MACHINE) : nothing}
     <div class="card">${loaded(list, "alerts", content)}</div>
   `;
 }
@@ -75,10 +80,15 @@ export function alertsPage(_params, signal) {
 async function sendTest(receiver) {
   toast("Sending a test…");
   try {
-    const { error } = await testAlert(receiver.id);
+    const { error, tests = [] } = await testAlert(receiver.id);
     receiver.error = error;
     if (error) throw new Error(error);
-    toast("The test was sent. Check that it arrived.");
+    const untested = tests.filter(({ is_sent }) => is_sent === null).map(({ machine }) => machine);
+    toast(
+      untested.length
+        ? `The test was sent, but not from ${untested.join(", ")}. Repeat it when every machine is on and upgraded.`
+        : "The test was sent from every machine. Check that it arrived.",
+    );
   } catch (error) {
     toastError("The test failed", error);
   }

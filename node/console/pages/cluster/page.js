@@ -26,7 +26,7 @@ import { inviteTable } from "./invites.js";
 import { repairCard, scrubCard } from "./maintenance.js";
 import { peerCard } from "./peers.js";
 import { replacementReminder } from "./replace/page.js";
-import { problemNotices, safetyBanner } from "./safety.js";
+import { findingList, safetyBanner } from "./safety.js";
 import { settingsCard, versionsCard } from "./settings.js";
 
 /** @import { Capacity, Lock, Peer, Status } from "../../api/types.js" */
@@ -60,7 +60,7 @@ export function clusterPage(_params, signal) {
           : html`<p class="padded muted">Unavailable until quorum is restored.</p>`,
       );
     return html`
-      ${feed.disconnected ? nothing : [safetyBanner(status), problemNotices(status)]}
+      ${feed.disconnected ? nothing : [safetyBanner(status), findingList(status)]}
       ${isAdmin() ? replacementReminder() : nothing} ${totals(status, feed.history)}
       <div class="tiles">
         ${repeat(

@@ -1,12 +1,11 @@
-// Whether the files are safe, and the problems with certificates and names that peers report.
+// Whether the files are safe, and what needs attention.
 
-import { date, visible } from "../../lib/format.js";
+import { duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { notice } from "../../ui/elements.js";
+import { badge, card } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
-import { peerName } from "./members.js";
 
-/** @import { Certificate, Status } from "../../api/types.js" */
+/** @import { Finding, Status } from "../../api/types.js" */
 
 /** @type {Record<string, string>} */
 const TONES = {
@@ -16,6 +15,9 @@ const TONES = {
   unavailable: "bad",
   data_lost: "bad",
 };
+
+/** @type {Record<string, [string, "bad" | "warn"]>} */
+const SEVERITIES = { failure: ["Failure", "bad"], warning: ["Warning", "warn"] };
 
 /**
  * Shows a message of the daemon, which puts commands between backticks.
@@ -28,9 +30,9 @@ function message(text) {
 }
 
 /** @param {Status} status */
-export function safetyBanner({ safety, health }) {
+export function safetyBanner({ safety, health, findings }) {
   const { state, summary } = safety ?? health;
-  const needsAttention = state === "safe" && health.state !== "healthy";
+  const needsAttention = state === "safe" && (health.state !== "healthy" || findings?.length);
   const tone = needsAttention ? "warn" : (TONES[state] ?? "warn");
   return html`<div class="notice health ${tone}" role="status" aria-label="Health">
     ${icon(tone === "good" ? "check" : "warning")}
@@ -42,39 +44,28 @@ export function safetyBanner({ safety, health }) {
 }
 
 /**
- * @param {Certificate} certificate
- * @param {number} nowMs
- */
-function overdueText({ kind, domain, expires_ms }, nowMs) {
-  const expiry = `${expires_ms > nowMs ? "expires" : "expired"} on ${date(new Date(expires_ms).toJSON())}`;
-  if (kind === "root") {
-    return `The cluster's root certificate ${expiry}. Run \`shoal cluster ca --replace\`.`;
-  }
-  if (kind === "file") return `The certificate file ${expiry}. Replace it with a new one.`;
-  return `The certificate${domain && ` for ${domain}`} was not renewed and ${expiry}. Run \`shoal doctor\`.`;
-}
-
-/**
- * Shows each problem once, with the peers that report it.
+ * Lists the daemon's findings, which are also those of `shoal doctor` and the alerts.
  * @param {Status} status
  */
-export function problemNotices({ peers, peer_details, time_ms }) {
-  /** @type {Map<string, string[]>} */
-  const reporters = new Map();
-  for (const peer of peers) {
-    const {
-      certificates = [],
-      tls_problems = [],
-      local_name_problem,
-    } = peer_details?.[peer.peer_id] ?? {};
-    const overdue = certificates
-      .filter(({ overdue_ms }) => overdue_ms <= time_ms)
-      .map((certificate) => overdueText(certificate, time_ms));
-    for (const problem of [...overdue, ...tls_problems, local_name_problem]) {
-      if (problem) reporters.set(problem, [...(reporters.get(problem) ?? []), peerName(peer)]);
-    }
-  }
-  return [...reporters].map(([problem, names]) =>
-    notice("warn", html`<b>${names.join(", ")}:</b> ${message(problem)}`),
+export function findingList({ findings, time_ms }) {
+  if (!findings?.length) return nothing;
+  /** @param {Finding} finding */
+  const item = ({ severity, since_ms, message: text, remedy }) => {
+    const [label, tone] = SEVERITIES[severity] ?? ["Unknown", "info"];
+    const ageMs = time_ms - (since_ms ?? time_ms);
+    const age = ageMs < 60_000 ? "" : ` (for ${duration(ageMs)})`;
+    return html`<li>
+      ${badge(label, tone)}
+      <div>
+        <p>${message(text)}${age}</p>
+        <small>${message(remedy ?? "")}</small>
+      </div>
+    </li>`;
+  };
+  return card(
+    "Needs attention",
+    html`<ul class="findings padded">
+      ${findings.map(item)}
+    </ul>`,
   );
 }

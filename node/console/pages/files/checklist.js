@@ -4,6 +4,7 @@ import { listUsers } from "../../api/access.js";
 import { listAlerts } from "../../api/alerts.js";
 import { apiUrl, request } from "../../api/client.js";
 import { currentSession } from "../../api/session.js";
+import { visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { readStored, store } from "../../lib/storage.js";
@@ -18,13 +19,14 @@ import { badge, card, iconButton, loaded } from "../../ui/elements.js";
  */
 async function loadSteps(signal) {
   /** @type {import("../../api/types.js").Status} */
-  const { health, safety } = await request("GET", apiUrl(["status"]), { signal });
+  const { health, safety, findings } = await request("GET", apiUrl(["status"]), { signal });
   // The banner reports the outage, and no step could be taken.
   if (!health.quorum) return [];
   const [{ receivers }, { users }] = await Promise.all([
     listAlerts(signal),
     listUsers(undefined, signal),
   ]);
+  const alertProblem = findings?.find(({ check }) => ["alerts", "lone-machine"].includes(check));
   return [
     {
       label: "Add machines",
@@ -35,8 +37,10 @@ async function loadSteps(signal) {
     {
       label: "Set up alerts",
       route: "alerts",
-      isDone: receivers.some(({ error, format }) => !error && format !== "heartbeat"),
-      reason: "Until then, nobody is told when a machine or a disk fails.",
+      isDone: !alertProblem && receivers.some(({ format }) => format !== "heartbeat"),
+      reason: alertProblem
+        ? `Not done: ${visible(alertProblem.message)}.`
+        : "Until then, nobody is told when a machine or a disk fails.",
     },
     {
       label: "Invite people",

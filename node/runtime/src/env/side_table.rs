@@ -12,7 +12,7 @@ use super::Map;
 #[repr(u8)]
 #[non_exhaustive]
 pub enum SideTable {
-    /// One row with the ledger of alerts.
+    /// One row with the ledger of alerts, and one with the failed deliveries.
     Alerts = b'a',
     /// The queued jobs, by job number.
     Jobs = b'j',

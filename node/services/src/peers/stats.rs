@@ -1,4 +1,4 @@
-//! Sends and serves the request by which a member fetches another member's statistics.
+//! Sends and serves the requests that a member's monitor answers: for statistics, and for a test alert.
 //!
 //! The response is JSON, so fields can be added.
 
@@ -18,10 +18,14 @@ const QUEUED_MAX: usize = 64;
 /// A pending request for this peer's statistics.
 pub(crate) type StatsRequest = oneshot::Sender<PeerReport>;
 
+/// The id of a receiver of alerts, and the channel for the encoded result of testing it.
+pub(crate) type AlertTestRequest = (u64, oneshot::Sender<Vec<u8>>);
+
 /// Connects the RPC handler to the task that measures this peer. Simulated peers have no such task.
 #[derive(Clone, Debug, Default)]
 pub struct StatsSource {
     requests: Arc<OnceLock<mpsc::Sender<StatsRequest>>>,
+    alert_tests: Arc<OnceLock<mpsc::Sender<AlertTestRequest>>>,
     details: Arc<Mutex<PeerDetails>>,
 }
 
@@ -43,6 +47,23 @@ impl StatsSource {
         self.requests.set(sender).ok().map(|()| receiver)
     }
 
+    /// Returns the stream of alert tests, to the first caller only.
+    pub fn take_alert_tests(&self) -> Option<mpsc::Receiver<AlertTestRequest>> {
+        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
+        self.alert_tests.set(sender).ok().map(|()| receiver)
+    }
+
+    /// Serves [`PeerRequest::TestAlert`].
+    ///
+    /// # Errors
+    /// [`Kind::Unavailable`] while this peer is starting or stopping.
+    pub async fn test_alert(&self, receiver: u64) -> Result<Reply, Fault> {
+        let (request, response) = oneshot::channel();
+        let tests = self.alert_tests.get().ok_or_else(not_running)?;
+        tests.send((receiver, request)).await.map_err(|_| not_running())?;
+        Ok(Reply::Inventory { body: response.await.map_err(|_| not_running())?.into() })
+    }
+
     /// Returns this peer's statistics, unless it is starting or stopping.
     pub async fn local(&self) -> Option<PeerReport> {
         let (request, response) = oneshot::channel();
@@ -56,9 +77,12 @@ impl StatsSource {
     /// [`Kind::Unavailable`] while this peer is starting or stopping.
     pub async fn serve(&self) -> Result<Reply, Fault> {
         let json = self.local().await.and_then(|stats| serde_json::to_vec(&stats).ok());
-        json.map(|json| Reply::Inventory { body: json.into() })
-            .ok_or_else(|| Fault::new(Kind::Unavailable, "this peer is starting or stopping"))
+        json.map(|json| Reply::Inventory { body: json.into() }).ok_or_else(not_running)
     }
+}
+
+fn not_running() -> Fault {
+    Fault::new(Kind::Unavailable, "this peer is starting or stopping")
 }
 
 /// Fetches another member's statistics. Returns `None` if its version has none.

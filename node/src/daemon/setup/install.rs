@@ -42,7 +42,8 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
         let upnp = flags.remove("upnp").filter(|wanted| file.get("upnp") != Some(wanted));
         changes.extend(upnp.map(|wanted| ("upnp".to_owned(), wanted)));
         changes.extend(super::relays::take_changes(machine, &file, &mut flags)?);
-        let announce = flags.remove("announce").filter(|wanted| file.get("announce") != Some(wanted));
+        let announce =
+            flags.remove("announce").filter(|wanted| file.get("announce") != Some(wanted));
         changes.extend(announce.map(|wanted| ("announce".to_owned(), wanted)));
         settings::check_compatible(machine, &file, &flags, request.port)?;
         let config = config_file::parse(machine, &file, &changes)?;

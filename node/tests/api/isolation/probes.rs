@@ -50,12 +50,14 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "large" | "contents" | "fold" | "give_up_newer_names" => vec!["true"],
         "mode" => vec!["best"],
         "homes" => vec!["all"],
+        "peer" => vec!["$peer"],
         "download" => vec![""],
         // These cannot select another user's data.
         "after"
         | "car-dups"
         | "chunker"
         | "dag-scope"
+        | "disk"
         | "entity-bytes"
         | "filename"
         | "cluster"

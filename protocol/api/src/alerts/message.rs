@@ -4,16 +4,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use super::LONE_MACHINE;
 use super::ledger::{Incident, Stage};
 use crate::Status;
 use crate::doctor::text::{duration_text, name};
-use crate::doctor::{Concern, Finding, Topic};
+use crate::doctor::{Concern, Finding, Rule, Topic};
 
 /// Together these stay below the 2,000 characters that Discord accepts.
 const SUBJECT_BYTES_MAX: usize = 200;
 const BODY_BYTES_MAX: usize = 1600;
 /// The most bytes of one name, finding or remedy.
-const PART_BYTES_MAX: usize = 500;
+const PART_BYTES_MAX: usize = 600;
 
 /// A message in plain text. The subject is a single line.
 #[derive(Clone, Debug, Default)]
@@ -27,9 +28,13 @@ impl Message {
     /// Returns the message of `shoal alert test`.
     pub fn test(status: &Status) -> Self {
         let sender = machine_name(status, Some(&status.peer_id));
-        let body = format!(
-            "This is a test from {sender}. Shoal will tell you here when something needs your attention."
-        );
+        let scope = match status.peers.len() {
+            1 => format!(
+                "a disk or a file needs your attention, while it is running. {LONE_MACHINE}"
+            ),
+            _ => "something needs your attention. Each machine sends its own test.".to_owned(),
+        };
+        let body = format!("This is a test from {sender}. Shoal will tell you here when {scope}");
         Self { subject: subject(status, "Test message"), body, topics: Vec::new() }
     }
 
@@ -121,6 +126,11 @@ fn headline(topic: &Topic, incident: &Incident) -> String {
         (Concern::Certificate, true) => format!("Renewal of {item} is no longer due"),
         (Concern::Follow, false) => format!("The copy in {item} has stalled"),
         (Concern::Follow, true) => format!("The copy in {item} is no longer stalled"),
+        (Concern::Other, is_over) => {
+            let problem = Rule::problem_of(topic.source().unwrap_or_default().0);
+            let place = topic.peer.as_ref().map(|_| format!(" on {machine}")).unwrap_or_default();
+            format!("{}{place}: {problem}", if is_over { "Resolved" } else { "Problem" })
+        }
     }
 }
 

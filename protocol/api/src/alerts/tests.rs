@@ -1,31 +1,40 @@
 //! Runs the trackers of three peers against one receiver, on simulated time.
 
+use protocol_base::topology::ReplicaCount;
 use protocol_base::{Instant, Prng};
+use protocol_blocks::transfer::Margin;
 
 use super::ledger::INCIDENTS_MAX;
-use super::{Message, Tracker};
-use crate::doctor::Snapshot;
+use super::{Message, Sent, Tracker};
 use crate::doctor::tests::{healthy, stats};
-use crate::{CertificateStatus, DiskState, DiskStatus, FollowInfo, FollowState, Status};
+use crate::doctor::{self, Concern, Facts, Receivers};
+use crate::{
+    CertificateStatus, CopyCount, DiskState, DiskStatus, FollowInfo, FollowState, SafetyFacts,
+    Status,
+};
 
 const RECEIVER: u64 = 7;
 const HEARTBEAT: u64 = 8;
 
 #[derive(Default)]
-struct World {
+pub(crate) struct World {
     trackers: [Tracker; 3],
     is_off: [bool; 3],
     cannot_send: [bool; 3],
     /// The pairs of peers that cannot reach each other, in ascending order.
     cuts: Vec<(usize, usize)>,
+    /// Whether the receiver of messages refuses them, while the heartbeat's works.
+    refuses_messages: bool,
     defect: Option<fn(&mut Status)>,
+    /// A defect that is applied last, and can also change the facts.
+    pub(crate) fault: Option<fn(&mut Status, &mut Facts)>,
     follows: Vec<FollowInfo>,
     now_ms: u64,
     heartbeats: u64,
 }
 
 impl World {
-    fn status(&self, own: usize) -> Status {
+    pub(crate) fn status(&self, own: usize) -> Status {
         let mut status = healthy();
         status.time_ms = 1_800_000_000_000 + self.now_ms;
         status.peer_id = status.peers[own].peer.peer_id.clone();
@@ -42,28 +51,35 @@ impl World {
             }
         }
         status.health.quorum = status.peer_details.len() >= 2;
+        let margin = Margin::new(2, 0);
+        let mut safety = SafetyFacts::new(ReplicaCount::new(3).unwrap());
+        safety.counted = Some(CopyCount { margin, target: margin, ..CopyCount::default() });
+        safety.is_verified = true;
+        let follows = Some(Ok(self.follows.clone()));
+        let mut facts = Facts { safety: Some(safety), follows, ..Facts::default() };
+        self.fault.inspect(|fault| fault(&mut status, &mut facts));
+        doctor::assess(&mut status, &facts);
         status
     }
 
-    fn run(&mut self, minutes: u64) -> Vec<Message> {
+    pub(crate) fn run(&mut self, minutes: u64) -> Vec<Message> {
         let mut inbox = Vec::new();
         for own in (0..minutes * 6).flat_map(|_| [2, 0, 1]) {
             self.now_ms += 3334;
             if self.is_off[own] {
-                self.trackers[own] = Tracker::restore(&self.trackers[own].saved_ledger());
+                self.trackers[own] = Tracker::restore(&self.trackers[own].saved());
                 continue;
             }
-            let snapshot = Snapshot { status: self.status(own), ..Snapshot::default() };
+            let status = self.status(own);
             let tracker = &mut self.trackers[own];
             let now = Instant::from_millis(self.now_ms);
-            for (id, message) in
-                tracker.observe(now, &snapshot, Some(&self.follows), &[RECEIVER], &[HEARTBEAT])
-            {
-                if self.cannot_send[own] {
-                    tracker.record(id, &message, Err("refused".into()));
+            let receivers = Receivers { messages: vec![RECEIVER], heartbeats: vec![HEARTBEAT] };
+            for (id, message) in tracker.observe(now, &status, &receivers) {
+                if self.cannot_send[own] || (self.refuses_messages && id == RECEIVER) {
+                    tracker.record(id, &message, &Sent::Failed("refused".into()));
                     continue;
                 }
-                tracker.record(id, &message, Ok(()));
+                tracker.record(id, &message, &Sent::Accepted);
                 self.heartbeats += u64::from(id == HEARTBEAT);
                 inbox.extend((id == RECEIVER).then_some(message));
             }
@@ -125,7 +141,39 @@ fn a_message_waits_until_any_peer_reaches_the_receiver() {
     assert!(world.heartbeats > 0);
     world.cannot_send = [false; 3];
     world.expect(10, &[]);
+    // The heartbeat works again, but the first peer has not sent a message since its failure.
+    world.trackers[0] = Tracker::restore(&world.trackers[0].saved());
+    assert_eq!(world.trackers[0].problems(), [("7".into(), "refused".into())].into());
+    world.trackers[0].record(RECEIVER, &Message::default(), &Sent::Accepted);
     assert!(world.trackers[0].problems().is_empty());
+}
+
+#[test]
+fn every_peer_withholds_the_heartbeat_while_an_alert_is_undelivered() {
+    let mut world = World { refuses_messages: true, ..World::default() };
+    world.is_off[0] = true;
+    world.expect(6, &[]);
+    assert!(std::mem::take(&mut world.heartbeats) > 0);
+    world.expect(30, &[]);
+    assert_eq!(world.heartbeats, 0);
+    world.refuses_messages = false;
+    world.expect(7, &["a is offline"]);
+    assert!(world.heartbeats > 0);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_month_with_reboots_and_power_cuts_sends_no_alert() {
+    let (mut world, mut prng) = (World::default(), Prng::new(1));
+    for day in 0..30 {
+        world.is_off = [day % 7 == 0; 3];
+        world.is_off[prng.index(3).unwrap()] = true;
+        let outage = 1 + prng.below(4);
+        world.expect(outage, &[]);
+        world.is_off = [false; 3];
+        world.expect(24 * 60 - outage, &[]);
+    }
+    assert_eq!(world.status(0).findings, Some(Vec::new()));
 }
 
 #[test]
@@ -223,13 +271,20 @@ fn random_faults_cause_no_flood_and_every_problem_ends() {
             world.cannot_send = [(); 3].map(|()| prng.chance(1, 3));
             inbox.extend(world.run(1 + prng.below(9)));
             let restarted = &mut world.trackers[prng.index(3).unwrap()];
-            *restarted = Tracker::restore(&restarted.saved_ledger());
+            *restarted = Tracker::restore(&restarted.saved());
         }
         world.cannot_send = [false; 3];
+        for tracker in &mut world.trackers {
+            tracker.record(RECEIVER, &Message::default(), &Sent::Accepted);
+        }
         // The majority hears of no sighting for up to 18 minutes, so the lost quorum can have a fourth
         // episode, which ends after 64 minutes. The offline machine has at most three.
         inbox.extend(world.run(70));
-        assert!((2..=14).contains(&inbox.len()), "seed {seed}: {inbox:#?}");
+        let is_outage = |it: &&Message| it.topics.iter().any(|it| it.concern != Concern::Other);
+        let outages = inbox.iter().filter(is_outage).count();
+        assert!((2..=14).contains(&outages), "seed {seed}: {inbox:#?}");
+        // Each peer's failed deliveries can begin and end once an hour.
+        assert!(inbox.len() - outages <= 6, "seed {seed}: {inbox:#?}");
         for topic in inbox.iter().flat_map(|message| &message.topics) {
             let last = inbox.iter().rfind(|message| message.topics.contains(topic)).unwrap();
             assert!(!last.body.contains("What to do"), "seed {seed}: {last:?}");
@@ -260,7 +315,8 @@ fn the_ledger_keeps_its_encoding_and_skips_unknown_problems() {
     let row = r#"[{"concern":"disk","peer":"p","item":"/d"},{"episode":2,"relapses":1,"since_ms":3,
         "stage":"over","sightings":4,"lost_files":5,
         "machine":"m","details":"d","delivered":{"7":"failure"}}]"#;
-    let tracker = Tracker::restore(&format!("[1,[{},{row}]]", row.replace("disk", "later")));
+    let tracker =
+        Tracker::restore(&[format!("[1,[{},{row}]]", row.replace("disk", "later")), String::new()]);
     let parse = |text: String| text.parse::<serde_json::Value>().unwrap();
     assert_eq!(parse(tracker.shared_ledger()), parse(format!("[1,[{row}]]")));
 }

@@ -4,18 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol_base::Instant;
+use serde_json::json;
 
 use super::ledger::{Incident, Ledger, Stage};
 use super::message::{Message, details, machine_name, plain};
-use crate::doctor::{self, Concern, Finding, Severity, Snapshot, Topic};
-use crate::{DiskState, FollowInfo, FollowState, PeerStatus, Status};
+use crate::doctor::{Alerts, Concern, Finding, REBOOT_TIME, Receivers, Severity, Topic};
+use crate::{DiskState, PeerStatus, Status};
 
 /// The pause between two calls of [`Tracker::observe`].
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The most time that one observation stands for. A peer that was paused saw nothing meanwhile.
 const STEP_MAX: Duration = Duration::from_secs(40);
-/// How long a machine may take to restart.
-const REBOOT_TIME: Duration = Duration::from_mins(5);
 /// How long a problem must be absent to be over. Each relapse multiplies this by four.
 const RECOVERY_TIME: Duration = Duration::from_mins(1);
 const RELAPSES_MAX: u32 = 4;
@@ -34,6 +33,8 @@ pub struct Tracker {
     /// For each open incident: its sightings, and for how long it has been absent since.
     absent: BTreeMap<Topic, (u64, Duration)>,
     deliveries: BTreeMap<u64, Delivery>,
+    /// Why this peer's last message or test failed, by receiver. Only a success ends an entry.
+    failures: BTreeMap<u64, String>,
     now: Option<Instant>,
     has_had_quorum: bool,
 }
@@ -43,15 +44,25 @@ pub struct Tracker {
 struct Delivery {
     /// The time since this peer had nothing to send, or since its last attempt.
     waited: Duration,
-    /// The pause after the last failure, and its reason.
-    failure: Option<(Duration, String)>,
+    /// The pause after the last failure.
+    pause: Option<Duration>,
+}
+
+/// The result of one attempt to reach a receiver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Sent {
+    Accepted,
+    /// Some recipients got the message, so it is not repeated.
+    Partly(String),
+    Failed(String),
 }
 
 impl Tracker {
-    /// Resumes from the result of [`Self::saved_ledger`].
-    pub fn restore(saved: &str) -> Self {
-        let mut tracker = Self::default();
-        tracker.ledger.merge(saved);
+    /// Resumes from the result of [`Self::saved`].
+    pub fn restore([ledger, failures]: &[String; 2]) -> Self {
+        let failures = serde_json::from_str(failures).unwrap_or_default();
+        let mut tracker = Self { failures, ..Self::default() };
+        tracker.ledger.merge(ledger);
         tracker
     }
 
@@ -60,30 +71,31 @@ impl Tracker {
         self.ledger.encode()
     }
 
-    /// Returns the ledger for the disk, which does not change while a problem merely continues.
-    pub fn saved_ledger(&self) -> String {
+    /// Returns the ledger and the failures for the disk. Neither changes while a problem merely continues.
+    pub fn saved(&self) -> [String; 2] {
         let mut ledger = self.ledger.clone();
         ledger.0.values_mut().for_each(|incident| incident.sightings = 0);
-        ledger.encode()
+        [ledger.encode(), json!(self.failures).to_string()]
     }
 
-    /// Returns why deliveries fail, by receiver.
+    /// Returns why the last attempt failed, by receiver.
     pub fn problems(&self) -> BTreeMap<String, String> {
-        let deliveries = self.deliveries.iter();
-        deliveries.filter_map(|(id, it)| Some((id.to_string(), it.failure.clone()?.1))).collect()
+        self.failures.iter().map(|(id, reason)| (id.to_string(), reason.clone())).collect()
     }
 
-    /// Runs the checks, and returns what to send now, by receiver. Pass each result to
-    /// [`Self::record`] before the next call. `follows` is `None` if they could not be read.
+    /// Returns when an open incident began, in Unix milliseconds.
+    pub fn since_ms(&self, topic: &Topic) -> Option<u64> {
+        self.ledger.0.get(topic).filter(|it| it.stage != Stage::Over).map(|it| it.since_ms)
+    }
+
+    /// Takes the findings of a status, and returns what to send now, by receiver. Pass each result to
+    /// [`Self::record`] before the next call.
     pub fn observe(
         &mut self,
         now: Instant,
-        snapshot: &Snapshot,
-        follows: Option<&[FollowInfo]>,
-        receivers: &[u64],
-        heartbeats: &[u64],
+        status: &Status,
+        Receivers { messages: receivers, heartbeats }: &Receivers,
     ) -> BTreeMap<u64, Message> {
-        let status = &snapshot.status;
         let step = now.since(self.now.replace(now).unwrap_or(now)).min(STEP_MAX);
         self.has_had_quorum |= status.health.quorum;
         let mut earlier_peers = 0;
@@ -94,29 +106,30 @@ impl Tracker {
             }
         }
 
-        let mut findings = doctor::check_cluster(snapshot);
-        findings.extend(doctor::check_follows(follows.unwrap_or_default()));
-        let present = worst_by_topic(&findings, status);
+        let findings = status.findings.as_deref().unwrap_or_default();
+        let present = worst_by_topic(findings, status);
         for (topic, finding) in &present {
             self.note_present(topic, finding, status, step, receivers);
         }
         self.note_absent(step, |topic| {
-            !present.contains_key(topic) && is_observable(topic, status, follows)
+            !present.contains_key(topic) && is_observable(topic, status, findings)
         });
         self.ledger.trim(receivers);
+        self.failures.retain(|id, _| receivers.contains(id) || heartbeats.contains(id));
 
         let mut due = BTreeMap::new();
         let mut deliveries = std::mem::take(&mut self.deliveries);
         for id in receivers.iter().chain(heartbeats) {
             let (message, wait) = if heartbeats.contains(id) {
-                (sends_heartbeat(*id, status).then(Message::default), HEARTBEAT_INTERVAL)
+                (self.sends_heartbeat(*id, status).then(Message::default), HEARTBEAT_INTERVAL)
             } else {
                 (self.undelivered(*id, status), TURN * earlier_peers + step)
             };
             let Some(message) = message else { continue };
             let mut delivery = deliveries.remove(id).unwrap_or_default();
             delivery.waited += step;
-            if delivery.waited >= delivery.failure.as_ref().map_or(wait, |(pause, _)| *pause) {
+            let is_withheld = heartbeats.contains(id) && self.has_unheard_news();
+            if delivery.waited >= delivery.pause.unwrap_or(wait) && !is_withheld {
                 due.insert(*id, message);
             }
             self.deliveries.insert(*id, delivery);
@@ -124,14 +137,19 @@ impl Tracker {
         due
     }
 
-    /// Records the result of sending a message.
-    pub fn record(&mut self, receiver: u64, message: &Message, result: Result<(), String>) {
-        let previous = self.deliveries.remove(&receiver).and_then(|delivery| delivery.failure);
-        if let Err(reason) = result {
-            let pause =
-                previous.map_or(CHECK_INTERVAL, |(pause, _)| RETRY_PAUSE_MAX.min(pause * 2));
-            let failure = Some((pause, plain(&reason)));
-            self.deliveries.insert(receiver, Delivery { waited: Duration::ZERO, failure });
+    /// Records the result of sending a message or a test.
+    pub fn record(&mut self, receiver: u64, message: &Message, result: &Sent) {
+        match result {
+            Sent::Accepted => self.failures.remove(&receiver),
+            Sent::Partly(reason) | Sent::Failed(reason) => {
+                self.failures.insert(receiver, plain(reason))
+            }
+        };
+        let previous = self.deliveries.remove(&receiver).and_then(|delivery| delivery.pause);
+        if matches!(result, Sent::Failed(_)) {
+            let pause = previous.map_or(CHECK_INTERVAL, |pause| RETRY_PAUSE_MAX.min(pause * 2));
+            self.deliveries
+                .insert(receiver, Delivery { waited: Duration::ZERO, pause: Some(pause) });
             return;
         }
         for topic in &message.topics {
@@ -142,7 +160,7 @@ impl Tracker {
     }
 
     /// Returns how long a problem must last to be reported.
-    fn delay(&self, concern: Concern, status: &Status) -> Duration {
+    fn delay(&self, concern: Concern, finding: &Finding, status: &Status) -> Duration {
         match concern {
             Concern::LostFiles => Duration::from_secs(30),
             // Otherwise a reboot can explain it: of all machines, or of one of two.
@@ -155,6 +173,10 @@ impl Tracker {
             | Concern::Space
             | Concern::Certificate => REBOOT_TIME,
             Concern::Follow => Duration::from_hours(1),
+            Concern::Other => match finding.rule().map(|rule| rule.alerts) {
+                Some(Alerts::From(_, delay)) => delay,
+                Some(Alerts::Never(_)) | None => REBOOT_TIME,
+            },
         }
     }
 
@@ -170,7 +192,7 @@ impl Tracker {
         let is_outgrown =
             previous.is_some_and(|it| it.stage != Stage::Over && it.is_outgrown(topic, status));
         if is_outgrown || previous.is_none_or(|incident| incident.stage == Stage::Over) {
-            let delay = self.delay(topic.concern, status);
+            let delay = self.delay(topic.concern, finding, status);
             let lasted = self.suspected.entry(topic.clone()).or_default();
             *lasted += step;
             if *lasted < delay && !is_outgrown {
@@ -235,28 +257,35 @@ impl Tracker {
         });
         Message::about(news.collect(), receiver, status)
     }
+
+    /// Returns whether there is news that none of the receivers of messages has accepted.
+    fn has_unheard_news(&self) -> bool {
+        self.ledger.0.iter().any(|(topic, Incident { delivered, stage, .. })| {
+            delivered.values().max().is_some_and(|heard| heard < stage)
+                && !self.absent.contains_key(topic)
+        })
+    }
+
+    /// Returns whether this peer has a quorum, and no earlier peer reaches the receiver. After a
+    /// failure it sends anyway, because only a success ends that finding.
+    fn sends_heartbeat(&self, receiver: u64, status: &Status) -> bool {
+        let id = receiver.to_string();
+        let mut earlier = status.peer_details.iter().filter(|(peer, _)| **peer < status.peer_id);
+        let is_first =
+            earlier.all(|(_, it)| it.alert_ledger.is_none() || it.alert_problems.contains_key(&id));
+        status.health.quorum && (is_first || self.failures.contains_key(&receiver))
+    }
 }
 
-/// Returns whether this peer has a quorum, and no earlier peer reaches the receiver.
-fn sends_heartbeat(receiver: u64, status: &Status) -> bool {
-    let id = receiver.to_string();
-    let mut earlier = status.peer_details.iter().filter(|(peer, _)| **peer < status.peer_id);
-    status.health.quorum
-        && earlier.all(|(_, it)| it.alert_ledger.is_none() || it.alert_problems.contains_key(&id))
-}
-
-fn worst_by_topic<'a>(
-    findings: &'a [Finding],
-    status: &Status,
-) -> BTreeMap<&'a Topic, &'a Finding> {
+fn worst_by_topic<'a>(findings: &'a [Finding], status: &Status) -> BTreeMap<Topic, &'a Finding> {
     // A peer without a quorum may itself be cut off, so it cannot judge the others.
-    let is_reliable = |topic: &&Topic| {
+    let is_reliable = |topic: &Topic| {
         status.health.quorum
             || matches!(topic.concern, Concern::Quorum | Concern::Disk | Concern::LostFiles)
     };
     let mut worst = BTreeMap::new();
     for finding in findings {
-        for topic in finding.topics.iter().filter(is_reliable) {
+        if let Some(topic) = finding.topic().filter(is_reliable) {
             let entry = worst.entry(topic).or_insert(finding);
             if finding.severity > entry.severity {
                 *entry = finding;
@@ -267,7 +296,7 @@ fn worst_by_topic<'a>(
 }
 
 /// Returns whether the checks had the data to find a problem. Missing data never ends one.
-fn is_observable(topic: &Topic, status: &Status, follows: Option<&[FollowInfo]>) -> bool {
+fn is_observable(topic: &Topic, status: &Status, findings: &[Finding]) -> bool {
     let is_involved = |member: &&PeerStatus| match &topic.peer {
         Some(id) => *id == member.peer.peer_id,
         // Every peer reports the shared certificates.
@@ -279,13 +308,21 @@ fn is_observable(topic: &Topic, status: &Status, follows: Option<&[FollowInfo]>)
         let stats = member.stats.as_ref();
         stats.is_some_and(|stats| stats.disks.iter().all(|disk| disk.state != DiskState::Unknown))
     };
-    let is_checking = |it: &FollowInfo| it.to == topic.item && it.state == FollowState::Checking;
+    let is_unknown = |finding: &Finding| {
+        topic.source().is_some_and(|(check, subject)| {
+            (finding.severity, &*finding.check) == (Severity::Unknown, check)
+                && (finding.subject.is_empty() || finding.subject == subject)
+                && (finding.peer_id.is_none() || finding.peer_id == topic.peer)
+        })
+    };
     status.health.quorum
+        && !findings.iter().any(is_unknown)
         && match topic.concern {
-            Concern::Quorum | Concern::Machine => true,
-            Concern::Follow => follows.is_some_and(|follows| !follows.iter().any(is_checking)),
-            Concern::LostFiles | Concern::Disk | Concern::Space | Concern::Certificate => {
-                status.peers.iter().filter(is_involved).all(has_reported)
-            }
+            Concern::Quorum | Concern::Machine | Concern::Follow => true,
+            Concern::LostFiles
+            | Concern::Disk
+            | Concern::Space
+            | Concern::Certificate
+            | Concern::Other => status.peers.iter().filter(is_involved).all(has_reported),
         }
 }

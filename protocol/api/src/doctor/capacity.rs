@@ -31,7 +31,9 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
     {
         let raw = bytes(capacity.raw_bytes);
         let message = format!("{} Most of the peers' {raw} cannot be used.", capacity.summary);
-        let remedy = format!("{grow}, or lower the replication factor, which deletes copies of all existing data.");
+        let remedy = format!(
+            "{grow}, or lower the replication factor, which deletes copies of all existing data."
+        );
         let advice = "one small machine limits the space, so run `shoal doctor`";
         check.report(Warning, message, &remedy).advise(Rank::Layout, advice);
     }

@@ -2,11 +2,11 @@
 
 use super::Severity::{Failure, Warning};
 use super::text::conversion;
-use super::{Check, Finding, Snapshot};
+use super::{Check, Facts, Rank};
+use crate::Status;
 
-pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
+pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     let classes = &status.classes;
-    let mut check = Check::new("classes");
     let peers = status.peers.iter().map(|member| &member.peer);
     let holders = peers.filter(|peer| !peer.drained && (peer.capacity > 0 || peer.used > 0));
     let offline = holders.filter(|peer| !peer.is_online()).count() as u64;
@@ -14,13 +14,19 @@ pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
         let class = &coded.class;
         if let Some(unmet) = &coded.unmet {
             let remedy = "Add a peer, correct the zones, or choose another class with `shoal bucket set BUCKET --class CLASS`, which may tolerate fewer losses.";
-            check.report(if coded.peers_tolerated == 0 { Failure } else { Warning }, unmet, remedy);
+            let severity = if coded.peers_tolerated == 0 { Failure } else { Warning };
+            let advice = format!("add a machine or zone for storage class {class}");
+            check.report(severity, unmet, remedy).about(class).advise(Rank::Urgent, advice);
         }
         let remedy = "Start the offline peers, or replace those that are lost for good.";
         if offline > coded.peers_tolerated {
-            check.report(Failure, format!("some data of class {class} may be unreadable"), remedy);
+            check
+                .report(Failure, format!("some data of class {class} may be unreadable"), remedy)
+                .about(class);
         } else if offline > 0 && offline == coded.peers_tolerated {
-            check.report(Warning, format!("class {class} may not survive another loss"), remedy);
+            check
+                .report(Warning, format!("class {class} may not survive another loss"), remedy)
+                .about(class);
         }
     }
     if let Some(message) = conversion(classes).filter(|_| classes.waiting_for.is_some()) {
@@ -28,13 +34,13 @@ pub(super) fn check(Snapshot { status, .. }: &Snapshot) -> Vec<Finding> {
         check.report(Warning, message, remedy);
     }
     if classes.coded.is_empty() {
-        return check.findings;
+        return;
     }
     let tolerances = classes.coded.iter().map(|coded| {
         let noun = if coded.peers_tolerated == 1 { "peer" } else { "peers" };
         format!("class {} tolerates the loss of {} {noun}", coded.class, coded.peers_tolerated)
     });
-    check.or_pass(tolerances.collect::<Vec<_>>().join("; "))
+    check.or_pass(tolerances.collect::<Vec<_>>().join("; "));
 }
 
 #[cfg(test)]
@@ -42,7 +48,8 @@ mod tests {
     use crate::{CodedClass, Peer, PeerStatus};
 
     use super::super::Severity::{self, Failure, Warning};
-    use super::{Snapshot, check};
+    use super::{Check, Facts, check};
+    use crate::doctor::Snapshot;
 
     /// Checks a cluster that uses class 2+1 and has this many offline peers.
     fn findings(offline: usize, change: fn(&mut Snapshot)) -> Vec<(Severity, String)> {
@@ -52,7 +59,9 @@ mod tests {
         snapshot.status.classes.coded =
             vec![CodedClass { class: "2+1".into(), peers_tolerated: 1, unmet: None }];
         change(&mut snapshot);
-        check(&snapshot).into_iter().map(|found| (found.severity, found.message)).collect()
+        let mut found = Check::new("classes");
+        check(&mut found, &snapshot.status, &Facts::default());
+        found.findings.into_iter().map(|found| (found.severity, found.message)).collect()
     }
 
     #[test]

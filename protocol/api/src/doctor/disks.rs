@@ -15,7 +15,8 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     for (peer, stats, disk) in notable_disks(status) {
         let state = format!("{} on {} is {}", disk.path, name(peer), disk.state.name());
         let free = disk.free_bytes.map(|free| format!(", {} free", bytes(free)));
-        let usage = format!("{state} ({} used{})", bytes(disk.used_bytes), free.unwrap_or_default());
+        let usage =
+            format!("{state} ({} used{})", bytes(disk.used_bytes), free.unwrap_or_default());
         let directory = shell_word(&disk.path);
         let advice = format!("check or replace the failed disk {} in {}", disk.path, name(peer));
         let finding = if disk.state.is_absent() {
@@ -24,25 +25,37 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
                 0 => "Nothing is left to refill".to_owned(),
                 left => format!("{} is left to refill", bytes(left)),
             };
-            let remedy = format!("Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace {} --disk {directory}`", peer_argument(status, peer));
+            let remedy = format!(
+                "Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace {} --disk {directory}`",
+                peer_argument(status, peer)
+            );
             let command = match stats.disks.len() {
                 1 => "move-blocks --source-lost --to NEW_DIR".to_owned(),
                 _ => format!("remove-disk {directory} --lost"),
             };
-            let remedy = &format!("{remedy}, or stop the peer and run `shoald {command}`, which gives up the copies on it.");
+            let remedy = &format!(
+                "{remedy}, or stop the peer and run `shoald {command}`, which gives up the copies on it."
+            );
             check.report(Failure, format!("{state}: {reason}. {refill}"), remedy)
         } else if disk.state == DiskState::ReadOnly {
             let reason = disk.error.as_deref().unwrap_or("no reason is known");
             let remedy = "Its blocks are still served. Check its file system and make it writable, or empty it with --drain-dir.";
             check.report(Failure, format!("{state}: {reason}"), remedy)
         } else if disk.state == DiskState::Full {
-            let remedy = "New blocks go to the peer's other disks. Free space on it, or add a disk.";
+            let remedy =
+                "New blocks go to the peer's other disks. Free space on it, or add a disk.";
             check.report(Warning, &usage, remedy)
         } else if disk.state == DiskState::Drained {
-            check.report(Warning, &usage, &format!("Stop the peer and run `shoald remove-disk {directory}`."))
+            check.report(
+                Warning,
+                &usage,
+                &format!("Stop the peer and run `shoald remove-disk {directory}`."),
+            )
         } else if disk.state == DiskState::Unknown {
             let message = format!("{} on {} did not report its space", disk.path, name(peer));
-            check.report(Unknown, message, "Run this again, and check the device if it persists.").alert_as(Concern::Disk)
+            check
+                .report(Unknown, message, "Run this again, and check the device if it persists.")
+                .alert_as(Concern::Disk)
         } else {
             check.note(usage);
             continue;
@@ -117,8 +130,12 @@ fn report_errors(
 pub(super) fn rescue_copies(check: &mut Check, status: &Status, _: &Facts) {
     for (peer, details) in reports(status) {
         for (path, problem) in &details.rescue_problems {
-            let message = format!("{path} on {} lacks recent small files or names: {problem}", name(peer));
-            check.report(Warning, message, "Free space on the disk, or check the device.").on(peer).about(path);
+            let message =
+                format!("{path} on {} lacks recent small files or names: {problem}", name(peer));
+            check
+                .report(Warning, message, "Free space on the disk, or check the device.")
+                .on(peer)
+                .about(path);
         }
     }
 }

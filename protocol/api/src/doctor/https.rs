@@ -4,44 +4,42 @@ use std::collections::BTreeSet;
 
 use super::Severity::{Failure, Warning};
 use super::text::{duration_text, name};
-use super::{Check, Concern, Finding, Snapshot};
-use crate::{CertificateStatus, PeerDetails};
+use super::{Check, Concern, Facts};
+use crate::{CertificateStatus, Peer, PeerDetails, Status};
 
 /// Shoal cannot tell whether a removed machine was erased, so its advice ends after 30 days.
 const EXPOSURE_ADVICE_MS: u64 = 30 * 86_400_000;
 
-pub(super) fn certificates(snapshot: &Snapshot) -> Vec<Finding> {
-    let mut check = Check::new("certificates");
-    let now = snapshot.status.time_ms;
+pub(super) fn certificates(check: &mut Check, status: &Status, _: &Facts) {
+    let now = status.time_ms;
     // Every peer reports the root and the ACME certificate.
     let mut seen = BTreeSet::new();
-    for member in &snapshot.status.peers {
-        let Some(details) = snapshot.status.peer_details.get(&member.peer.peer_id) else {
-            continue;
-        };
-        let peer = name(&member.peer);
+    for (member, details) in reports(status) {
+        let peer = name(member);
         for certificate in &details.certificates {
             let (subject, remedy) = describe(certificate, peer);
             if !seen.insert((subject.clone(), certificate.expires_ms)) {
                 continue;
             }
             let time = duration_text(certificate.expires_ms.abs_diff(now));
-            if now >= certificate.expires_ms {
-                check.report(Failure, format!("{subject} expired {time} ago"), remedy);
+            let finding = if now >= certificate.expires_ms {
+                check.report(Failure, format!("{subject} expired {time} ago"), remedy)
             } else if now >= certificate.overdue_ms {
-                check.report(Warning, format!("{subject} expires in {time}"), remedy);
+                check.report(Warning, format!("{subject} expires in {time}"), remedy)
             } else {
                 continue;
+            };
+            finding.about(&subject).alert_as(Concern::Certificate);
+            if matches!(certificate.kind.as_str(), "peer" | "file") {
+                finding.on(member);
             }
-            let is_own = matches!(certificate.kind.as_str(), "peer" | "file");
-            check.alert(Concern::Certificate, is_own.then_some(&member.peer), &subject);
         }
         for problem in &details.tls_problems {
             let remedy = "Check that peer's `tls-name` and `acme-*` settings, and its log.";
-            check.report(Warning, format!("{peer}: {problem}"), remedy);
+            check.report(Warning, format!("{peer}: {problem}"), remedy).on(member);
         }
     }
-    let exposed = reports(snapshot).filter_map(|(_, details)| details.root_exposed_ms).max();
+    let exposed = reports(status).filter_map(|(_, details)| details.root_exposed_ms).max();
     if let Some(age) =
         exposed.map(|at| now.saturating_sub(at)).filter(|it| *it < EXPOSURE_ADVICE_MS)
     {
@@ -52,24 +50,24 @@ pub(super) fn certificates(snapshot: &Snapshot) -> Vec<Finding> {
             "Unless you erased its disks or still use them here, run `shoal cluster ca --replace`. This advice ends after 30 days.",
         );
     }
-    if seen.is_empty() { check.findings } else { check.or_pass("no certificate is overdue") }
+    if !seen.is_empty() {
+        check.or_pass("no certificate is overdue");
+    }
 }
 
-pub(super) fn local_name(snapshot: &Snapshot) -> Vec<Finding> {
-    let mut check = Check::new("local-name");
-    for (peer, details) in reports(snapshot) {
+pub(super) fn local_name(check: &mut Check, status: &Status, _: &Facts) {
+    for (peer, details) in reports(status) {
         if let Some(problem) = &details.local_name_problem {
             let address = details.local_name.as_deref().unwrap_or("a peer's address");
             let remedy = format!("Until that is resolved, use {address}.");
-            check.report(Warning, format!("{peer}: {problem}"), &remedy);
+            check.report(Warning, format!("{}: {problem}", name(peer)), &remedy).on(peer);
         }
     }
-    check.findings
 }
 
-pub(super) fn reports(snapshot: &Snapshot) -> impl Iterator<Item = (&str, &PeerDetails)> {
-    let peers = snapshot.status.peers.iter().map(|member| &member.peer);
-    peers.filter_map(|peer| Some((name(peer), snapshot.status.peer_details.get(&peer.peer_id)?)))
+pub(super) fn reports(status: &Status) -> impl Iterator<Item = (&Peer, &PeerDetails)> {
+    let peers = status.peers.iter().map(|member| &member.peer);
+    peers.filter_map(|peer| Some((peer, status.peer_details.get(&peer.peer_id)?)))
 }
 
 /// Returns what to call a certificate, and how to renew it.

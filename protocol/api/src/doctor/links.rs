@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::text::name;
-use super::{Check, Finding};
+use super::{Check, Facts};
 use crate::{Link, Status};
 
 /// The most links to list. The status API has the rest.
 const LISTED_MAX: usize = 15;
 
 /// Lists relayed links first, then the slowest. A relayed link works, so it is not a warning.
-pub(super) fn check(status: &Status) -> Vec<Finding> {
+pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     let name_of = |id: &str| {
         let member = status.peers.iter().find(|member| member.peer.peer_id == id);
         member.map_or(id, |member| name(&member.peer)).to_owned()
@@ -39,5 +39,5 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
     });
     let omitted = links.len().saturating_sub(LISTED_MAX);
     let more = (omitted > 0).then(|| format!("{omitted} more are in GET /api/v1/status"));
-    listed.chain(more).flat_map(|message| Check::new("links").or_pass(message)).collect()
+    listed.chain(more).for_each(|message| check.note(message));
 }

@@ -1,46 +1,46 @@
-//! The health checks that `shoal doctor` prints and that the daemon sends alerts about.
+//! The health checks. Their findings are the one list behind the status sentence, `shoal doctor`, the
+//! console and the alerts.
+//!
+//! A check is a pure function of a [`Status`] and the [`Facts`] that a status lacks. [`RULES`] lists them.
 
+mod alert_path;
 mod capacity;
 mod checks;
 mod classes;
+mod copies;
 mod disks;
+mod features;
+mod finding;
 mod follows;
 mod https;
 mod links;
+mod machines;
+mod newer_names;
+mod reclaimable;
+mod relays;
+mod rules;
+#[cfg(test)]
+mod table_test;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod text;
 mod timeouts;
 
-use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 
-use crate::{Peer, Status};
+use crate::oidc::OidcSettings;
+use crate::{
+    AdminTokenFile, FollowInfo, FriendList, MemberEncryption, Safety, SafetyFacts, Status,
+    WebhookInfo,
+};
 
-pub use checks::{all as check_cluster, storage_peers};
-pub use follows::check as check_follows;
-
-/// A kind of problem that raises an alert, most urgent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Concern {
-    LostFiles,
-    Quorum,
-    Machine,
-    Disk,
-    Space,
-    Certificate,
-    Follow,
-}
-
-/// Identifies a problem while the figures in its message change.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Topic {
-    pub concern: Concern,
-    /// The id of the affected member, unless the whole cluster is affected.
-    pub peer: Option<String>,
-    /// The affected disk, certificate or folder, or else empty.
-    pub item: String,
-}
+pub use features::revocation_advice;
+pub(crate) use finding::Rank;
+pub use finding::{Check, Concern, Finding, Severity, Topic};
+pub use reclaimable::{Reclaimable, lacks_space};
+pub use relays::RelayFacts;
+pub(crate) use rules::REBOOT_TIME;
+pub use rules::{Alerts, RULES, Rule};
 
 /// The cluster as one endpoint sees it.
 #[derive(Clone, Debug, Default)]
@@ -53,74 +53,82 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub fn has_single_copies(&self) -> bool {
-        self.status.safety.as_ref().is_some_and(|safety| safety.single_copies)
+        has_single_copies(&self.status, &Facts::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Severity {
-    Ok,
-    /// The check lacks data for some peers.
-    Unknown,
-    Warning,
-    Failure,
+/// An input of a check: `None` if the check does not apply, or why the input could not be read.
+pub type Input<T> = Option<Result<T, String>>;
+
+/// What the checks need besides the status.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// `None` in a client, which cannot count copies.
+    pub safety: Option<SafetyFacts>,
+    pub degraded_writes: Option<bool>,
+    /// `None` unless the cluster [`lacks_space`].
+    pub reclaimable: Input<Reclaimable>,
+    pub receivers: Input<Receivers>,
+    pub encryption: Input<Vec<MemberEncryption>>,
+    /// `None` in a cluster without a CA. Setup did not create it, so its scripts keep that token.
+    pub admin_token: Input<AdminTokenFile>,
+    pub webhooks: Input<Vec<WebhookInfo>>,
+    pub sign_on: Input<OidcSettings>,
+    pub friends: Input<FriendList>,
+    pub relays: RelayFacts,
+    pub follows: Input<Vec<FollowInfo>>,
+    /// Whether a peer has paused garbage collection for the newer names on its disk.
+    pub is_held_for_names: Input<bool>,
+    pub stalled_followers: Vec<crate::StalledFollower>,
 }
 
-#[derive(Debug, Serialize)]
-pub struct Finding {
-    pub check: &'static str,
-    pub severity: Severity,
-    pub message: String,
-    /// Absent only for [`Severity::Ok`].
-    pub remedy: Option<String>,
-    /// What the owner is alerted about if the finding lasts.
-    #[serde(skip)]
-    pub topics: Vec<Topic>,
+/// The ids of the receivers of alerts.
+#[derive(Clone, Debug, Default)]
+pub struct Receivers {
+    pub messages: Vec<u64>,
+    pub heartbeats: Vec<u64>,
 }
 
-/// Collects the findings of one check.
-#[derive(Debug)]
-pub struct Check {
-    name: &'static str,
-    pub findings: Vec<Finding>,
-}
-
-impl Check {
-    pub fn new(name: &'static str) -> Self {
-        Self { name, findings: Vec::new() }
-    }
-
-    pub fn report(&mut self, severity: Severity, message: impl Into<String>, remedy: &str) {
-        let (message, remedy) = (message.into(), Some(remedy.to_owned()));
-        self.findings.push(Finding {
-            check: self.name,
-            severity,
-            message,
-            remedy,
-            topics: Vec::new(),
-        });
-    }
-
-    /// Makes the finding that was reported last raise an alert. The arguments are those of a [`Topic`].
-    fn alert(&mut self, concern: Concern, peer: Option<&Peer>, item: &str) {
-        if let Some(finding) = self.findings.last_mut() {
-            let peer = peer.map(|peer| peer.peer_id.clone());
-            finding.topics.push(Topic { concern, peer, item: item.to_owned() });
+/// Runs every check, and stores the findings and the sentence that follows from them in `status`.
+pub fn assess(status: &mut Status, facts: &Facts) {
+    let mut results = Vec::new();
+    for rule in RULES {
+        let mut check = Check::new(rule.name);
+        (rule.run)(&mut check, status, facts);
+        if rule.is_disruptive && has_single_copies(status, facts) {
+            for remedy in check.findings.iter_mut().filter_map(|it| it.remedy.as_mut()) {
+                remedy.push_str(" Some files may have one copy, so let repair finish before you stop or remove a peer.");
+            }
         }
+        results.extend(check.findings);
     }
+    let (notes, mut findings): (_, Vec<_>) =
+        results.into_iter().partition(|finding| finding.severity == Severity::Ok);
+    findings.sort_by_key(|finding| (Reverse(finding.severity), finding.rank));
+    (status.findings, status.notes) = (Some(findings), notes);
+    if let Some(safety) = &facts.safety {
+        status.safety = Some(Safety::assess(status, safety));
+    }
+}
 
-    /// Returns the findings, or a pass with `message` if there are none.
-    pub fn or_pass(self, message: impl Into<String>) -> Vec<Finding> {
-        if !self.findings.is_empty() {
-            return self.findings;
-        }
-        vec![Finding {
-            check: self.name,
-            severity: Severity::Ok,
-            message: message.into(),
-            remedy: None,
-            topics: Vec::new(),
-        }]
+/// Removes the text that only administrators may read. `user` still learns that there is a problem.
+pub fn redact(status: &mut Status, user: &str) {
+    let is_hidden = |finding: &Finding| {
+        finding.owner.as_deref() != Some(user) && finding.rule().is_none_or(|rule| rule.is_private)
+    };
+    status.notes.retain(|note| !is_hidden(note));
+    let Some(findings) = &mut status.findings else { return };
+    for finding in findings.iter_mut().filter(|finding| is_hidden(finding)) {
+        finding.message = finding.problem().to_owned();
+        finding.remedy = Some("Ask an administrator to run `shoal doctor`.".to_owned());
+        (finding.subject, finding.peer_id, finding.since_ms) = (String::new(), None, None);
+    }
+    findings.dedup();
+}
+
+fn has_single_copies(status: &Status, facts: &Facts) -> bool {
+    match &facts.safety {
+        Some(safety) => !safety.sole_holders.is_empty(),
+        None => status.safety.as_ref().is_some_and(|safety| safety.single_copies),
     }
 }

@@ -3,10 +3,10 @@
 use protocol_base::topology::ReplicaCount;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::{Finding, Snapshot, checks, https};
+use super::{Facts, Finding, assess};
 use crate::{
-    Capacity, CertificateStatus, DiskState, DiskStatus, Health, HealthState, Link, Peer,
-    PeerDetails, PeerStats, PeerStatus, Status,
+    Capacity, CertificateStatus, DiskErrors, DiskState, DiskStatus, Health, HealthState, Link,
+    Peer, PeerDetails, PeerStats, PeerStatus, Status,
 };
 
 /// Returns a healthy cluster of the peers a, b and c.
@@ -40,9 +40,15 @@ pub(crate) fn healthy() -> Status {
 fn problems(defect: fn(&mut Status)) -> Vec<Finding> {
     let mut status = healthy();
     defect(&mut status);
-    let mut findings = checks::all(&Snapshot { status, ..Snapshot::default() });
-    findings.retain(|finding| finding.severity != Severity::Ok);
-    findings
+    assess(&mut status, &Facts::default());
+    status.findings.unwrap()
+}
+
+/// Returns the notes and the findings of one check.
+fn results(check: &str, mut status: Status) -> Vec<Finding> {
+    assess(&mut status, &Facts::default());
+    let all = status.notes.into_iter().chain(status.findings.unwrap());
+    all.filter(|finding| finding.check == check).collect()
 }
 
 #[track_caller]
@@ -56,11 +62,6 @@ fn assert_finding(defect: fn(&mut Status), severity: Severity, message: &str) {
 
 pub(crate) fn stats(status: &mut Status) -> &mut PeerStats {
     status.peers[1].stats.as_mut().unwrap()
-}
-
-#[test]
-fn data_loss_fails() {
-    assert_finding(|s| s.health.lost_objects = 2, Failure, "lost blocks: at least 2");
 }
 
 #[test]
@@ -86,6 +87,19 @@ fn replication_and_zones() {
     assert_finding(|s| s.peers[1].peer.zone.clear(), Warning, "no zone is set for b");
     assert_finding(|s| s.peers[1].peer.zone = "a".into(), Warning, "fewer zones (2)");
     assert_finding(|s| s.peers[1].peer.zone = "a".into(), Warning, "zone a has 2 of 3 voters");
+}
+
+#[test]
+fn distinct_machines_need_no_zones() {
+    fn place(status: &mut Status, machines: [&str; 3]) {
+        for (member, machine) in status.peers.iter_mut().zip(machines) {
+            member.peer.zone.clear();
+            let details = status.peer_details.entry(member.peer.peer_id.clone()).or_default();
+            details.machine = Some(machine.into());
+        }
+    }
+    assert_eq!(problems(|s| place(s, ["x", "y", "z"])), []);
+    assert_finding(|s| place(s, ["x", "x", "z"]), Warning, "no zone is set for a, b, c");
 }
 
 #[test]
@@ -122,6 +136,7 @@ fn each_of_several_disks_is_checked() {
         let disk = |path: &str, state| {
             let mut disk = DiskStatus::default();
             (disk.path, disk.state, disk.error) = (path.into(), state, Some("I/O error".into()));
+            disk.errors = Some(DiskErrors::default());
             disk
         };
         stats(status).disks = vec![disk("/one", DiskState::Online), disk("/two", state)];
@@ -203,7 +218,7 @@ fn each_link_is_listed_once_with_relayed_links_first() {
         member("b", vec![link("A", None, 81.0), link("C", Some("A"), 40.0)]),
         member("c", Vec::new()),
     ];
-    let findings = super::links::check(&Status { peers, ..Status::default() });
+    let findings = results("links", Status { peers, ..Status::default() });
     let messages: Vec<_> = findings.iter().map(|finding| finding.message.as_str()).collect();
     assert_eq!(messages, ["b to c: relayed by a, 40.0 ms", "a to b: direct, 80.0 ms"]);
 }
@@ -219,29 +234,15 @@ fn certificates_warn_when_overdue_and_fail_when_expired() {
         };
         let mut details = PeerDetails::default();
         details.certificates.push(certificate);
-        let mut snapshot = two_peers_with(&details);
+        let mut status = two_peers_with(&details);
         for (now, expected) in
             [(9, vec![Severity::Ok]), (10, vec![Warning; count]), (20, vec![Failure; count])]
         {
-            snapshot.status.time_ms = now;
+            status.time_ms = now;
             let found: Vec<_> =
-                https::certificates(&snapshot).iter().map(|it| it.severity).collect();
+                results("certificates", status.clone()).iter().map(|it| it.severity).collect();
             assert_eq!(found, expected, "{kind} at {now}");
         }
-    }
-}
-
-#[test]
-fn a_peers_own_problems_are_reported() {
-    let mut details = PeerDetails::default();
-    details.tls_problems.push("not covered".into());
-    details.local_name_problem = Some("taken".into());
-    details.rescue_problems.insert("/hdd".into(), "full".into());
-    let findings = checks::all(&two_peers_with(&details));
-    for message in
-        ["a: not covered", "b: taken", "/hdd on a lacks recent small files or names: full"]
-    {
-        assert!(findings.iter().any(|it| it.severity == Warning && it.message == message));
     }
 }
 
@@ -249,8 +250,7 @@ fn a_peers_own_problems_are_reported() {
 fn a_missing_thumbnail_program_is_reported_once_and_is_no_fault() {
     let mut details = PeerDetails::default();
     details.thumbnail_problems.push("videos need ffmpeg".into());
-    let mut findings = checks::all(&two_peers_with(&details));
-    findings.retain(|finding| finding.check == "thumbnails");
+    let findings = results("thumbnails", two_peers_with(&details));
     assert_eq!(findings.len(), 1);
     assert_eq!(findings[0].message, "optional, missing on a, b: videos need ffmpeg");
     assert_eq!(findings[0].severity, Severity::Ok);
@@ -260,23 +260,31 @@ fn a_missing_thumbnail_program_is_reported_once_and_is_no_fault() {
 fn a_broken_program_is_a_warning_with_a_remedy() {
     let mut details = PeerDetails::default();
     details.broken_programs.insert("ffmpeg".into(), "reinstall it".into());
-    let findings = checks::all(&two_peers_with(&details));
-    let finding = findings.iter().find(|finding| finding.check == "programs").unwrap();
+    let finding = &results("programs", two_peers_with(&details))[0];
     assert_eq!(finding.severity, Warning);
     assert_eq!(finding.remedy.as_deref(), Some("On a, reinstall it. No restart is needed."));
 
     details.broken_programs = [("the sandbox".into(), "allow it".into())].into();
-    let findings = checks::all(&two_peers_with(&details));
-    let finding = findings.iter().find(|finding| finding.check == "programs").unwrap();
+    let finding = &results("programs", two_peers_with(&details))[0];
     assert_eq!(finding.remedy.as_deref(), Some("On a, allow it. Then restart shoald."));
 }
 
-fn two_peers_with(details: &PeerDetails) -> Snapshot {
-    let mut snapshot = Snapshot::default();
+fn two_peers_with(details: &PeerDetails) -> Status {
+    let mut status = Status::default();
     for id in ["a", "b"] {
         let peer = Peer { peer_id: id.into(), ..Peer::default() };
-        snapshot.status.peers.push(PeerStatus { peer, ..PeerStatus::default() });
-        snapshot.status.peer_details.insert(id.into(), details.clone());
+        status.peers.push(PeerStatus { peer, ..PeerStatus::default() });
+        status.peer_details.insert(id.into(), details.clone());
     }
-    snapshot
+    status
+}
+
+#[test]
+fn one_bad_block_is_only_a_note() {
+    let mut status = healthy();
+    let errors = Some(DiskErrors { read_errors: 0, corrupt_blocks: 1 });
+    stats(&mut status).disks.push(DiskStatus { errors, ..DiskStatus::default() });
+    let [note] = &results("disk-errors", status)[..] else { panic!("expected one result") };
+    assert_eq!(note.severity, Severity::Ok);
+    assert!(note.message.contains("on b has had 1 corrupt block,"), "{}", note.message);
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use protocol_base::timeouts::{LAN_ROUND_TRIP_MAX, TimeoutPreset};
 
-use super::{Check, Finding, Severity};
+use super::{Check, Facts, Severity};
 use crate::Status;
 
-pub(super) fn check(status: &Status) -> Vec<Finding> {
+pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     // Both ends measure a link. The lower result is less likely to include a passing stall.
     let mut round_trips: BTreeMap<(&str, &str), f64> = BTreeMap::new();
     for member in &status.peers {
@@ -20,12 +20,10 @@ pub(super) fn check(status: &Status) -> Vec<Finding> {
     }
     let slowest_ms = round_trips.into_values().fold(0.0, f64::max);
     let limit_ms = LAN_ROUND_TRIP_MAX.as_secs_f64() * 1_000.0;
-    let mut check = Check::new("timeouts");
     if status.timeouts == TimeoutPreset::Lan && slowest_ms > limit_ms {
         let message = format!(
             "the slowest round trip is {slowest_ms:.0} ms, but the lan preset is meant for up to {limit_ms:.0} ms"
         );
         check.report(Severity::Warning, message, "Run `shoal cluster config --timeouts wan`.");
     }
-    check.findings
 }

@@ -3,6 +3,8 @@
 use protocol_base::topology::ReplicaCount;
 use protocol_blocks::transfer::Margin;
 
+use crate::doctor::tests::healthy;
+use crate::doctor::{self, Facts};
 use crate::{
     Capacity, CapacityState, CodedClass, CopyCount, DiskState, DiskStatus, Health, HealthState,
     Peer, PeerStats, PeerStatus, Safety, SafetyFacts, Status,
@@ -21,14 +23,16 @@ fn cluster(layout: &str) -> TestCluster {
         let peer = Peer {
             peer_id: format!("id{index}"),
             name: format!("a{index}"),
+            zone: format!("a{index}"),
             capacity: "sS".contains(letter).into(),
             state: if reachable { "alive" } else { "dead" }.to_owned(),
             raft: if layout.len() == 2 && index == 1 { "learner" } else { "voter" }.to_owned(),
             ..Peer::default()
         };
-        status.peers.push(PeerStatus { peer, reachable, ..PeerStatus::default() });
+        status.peers.push(PeerStatus { peer, reachable, ..healthy().peers.remove(0) });
     }
     let copies = u8::try_from(layout.matches(['s', 'S']).count().min(3)).unwrap();
+    status.replicas = copies.into();
     let target = Margin::new(u64::from(copies) - 1, 0);
     let counted = Some(CopyCount { margin: target, target, ..CopyCount::default() });
     let facts = SafetyFacts {
@@ -51,7 +55,10 @@ impl TestCluster {
         status.health =
             Health::assess_with_facts(&peers, true, &status.repair, &status.classes, &self.facts)
                 .with_lost_objects(status.health.lost_objects);
-        let safety = Safety::assess(&self.status, &self.facts);
+        let degraded_writes = Some(self.facts.degraded_writes);
+        let facts = Facts { safety: Some(self.facts.clone()), degraded_writes, ..Facts::default() };
+        doctor::assess(status, &facts);
+        let safety = status.safety.clone().unwrap();
         assert_eq!(safety.state, state, "{safety:?}");
         assert_eq!(safety.failures_tolerated, tolerated, "{safety:?}");
         assert!(safety.summary.contains(words), "{safety:?}");
@@ -116,6 +123,7 @@ fn a_failed_disk_counts_until_its_blocks_are_refilled() {
     let disks = vec![DiskStatus {
         path: "/usb".to_owned(),
         state: DiskState::Failed,
+        error: Some("I/O error".to_owned()),
         ..DiskStatus::default()
     }];
     pair.status.peers[1].stats = Some(PeerStats { disks, ..refilling.clone() });
@@ -196,7 +204,7 @@ fn a_site_with_a_backlog_is_named() {
 #[test]
 fn files_are_not_called_safe_while_a_disk_has_failed() {
     let mut three = cluster("SSS");
-    let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }];
+    let disks = vec![DiskStatus { state: DiskState::Failed, ..DiskStatus::default() }; 2];
     three.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
     assert!(!three.check("at_risk", 2, "failed disk").summary.contains("safe"));
 }

@@ -45,7 +45,7 @@ impl FollowerRequest {
             Self::Notice { stall: Some(stall), .. } if !stall.folder.is_valid() => {
                 Err(FormatError::Malformed { what: NAME, detail: "invalid folder".to_owned() })
             }
-            request => Ok(Some(request)),
+            request @ (Self::Date { .. } | Self::Notice { .. }) => Ok(Some(request)),
         }
     }
 }

@@ -31,6 +31,7 @@ pub mod https;
 mod keys;
 mod lease;
 mod level;
+pub mod lineage;
 #[doc(hidden)]
 pub mod meter;
 mod name;
@@ -67,6 +68,8 @@ mod control_test;
 mod desired_test;
 #[cfg(test)]
 mod format_test;
+#[cfg(test)]
+mod lineage_test;
 #[cfg(test)]
 mod list_test;
 #[cfg(test)]

@@ -1,19 +1,21 @@
 //! Delivers one message over HTTP or SMTP.
 //!
-//! Errors quote neither the URL nor the server's response, which could repeat a secret.
+//! The server's response could repeat a secret, so only an administrator's test shows it.
 
 use std::time::Duration;
 
+use lettre::address::Envelope;
 use lettre::message::SinglePart;
 use lettre::transport::smtp::Error as SmtpError;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use node_drivers::env::real::RealEnv;
 use node_drivers::env::{check_webhook, http_client, https_client, root_cause};
 use node_parsers::alert_url::{self, Destination, Encryption, Format, Mail};
 use node_runtime::env::Env;
-use protocol_api::alerts::{Message, NewAlertReceiver};
+use protocol_api::alerts::{Message, NewAlertReceiver, Sent};
 use protocol_metadata::metadata::alerts::Receiver;
 use protocol_metadata::metadata::https::SecretBytes;
 use reqwest::{Client, RequestBuilder};
@@ -39,17 +41,26 @@ pub(crate) fn new_receiver(new: NewAlertReceiver) -> Result<Receiver, String> {
     })
 }
 
-/// Makes one attempt, and returns why it failed.
-pub(crate) async fn send(
+/// The result of one attempt.
+pub(super) struct Attempt {
+    pub(super) sent: Sent,
+    /// What a mail server said when it refused, with the recipient.
+    pub(super) responses: Vec<String>,
+}
+
+/// Makes one attempt.
+pub(super) async fn send(env: &RealEnv, receiver: &Receiver, message: &Message) -> Attempt {
+    let mut responses = Vec::new();
+    let delivery = Box::pin(deliver(env, receiver, message, &mut responses));
+    Attempt { sent: delivery.await.unwrap_or_else(Sent::Failed), responses }
+}
+
+async fn deliver(
     env: &RealEnv,
     receiver: &Receiver,
     message: &Message,
-) -> Result<(), String> {
-    let result = env.within(SEND_TIMEOUT, Box::pin(deliver(env, receiver, message))).await;
-    result.unwrap_or_else(|| Err(format!("no response within {} s", SEND_TIMEOUT.as_secs())))
-}
-
-async fn deliver(env: &RealEnv, receiver: &Receiver, message: &Message) -> Result<(), String> {
+    responses: &mut Vec<String>,
+) -> Result<Sent, String> {
     let url = &*String::from_utf8_lossy(&receiver.url.0);
     let Destination { format, encryption, .. } = alert_url::parse(url, Some(&receiver.format))?;
     // Loading the system's roots reads files.
@@ -57,7 +68,7 @@ async fn deliver(env: &RealEnv, receiver: &Receiver, message: &Message) -> Resul
     if let Format::Email(mail) = format {
         let email = compose(&mail, message)?;
         let transport = env.compute(move || transport(mail, encryption, ca_cert)).await;
-        return transport.map_err(explain)?.send(email).await.map(drop).map_err(explain);
+        return send_mail(env, &transport.map_err(|it| explain(&it))?, &email, responses).await;
     }
     let client = match encryption {
         Encryption::None => http_client()?,
@@ -65,11 +76,51 @@ async fn deliver(env: &RealEnv, receiver: &Receiver, message: &Message) -> Resul
             env.compute(move || https_client(ca_cert)).await?
         }
     };
-    let status = request(&client, url, &format, message).send().await.map_err(root_cause)?.status();
+    let response = env.within(SEND_TIMEOUT, request(&client, url, &format, message).send()).await;
+    let status = response.ok_or_else(timed_out)?.map_err(root_cause)?.status();
     if status.is_success() {
-        return Ok(());
+        return Ok(Sent::Accepted);
     }
     Err(format!("the server responded with {status}; check the URL and the format"))
+}
+
+/// Gives each recipient an envelope of their own, because one refused address would end a shared one.
+async fn send_mail(
+    env: &RealEnv,
+    transport: &AsyncSmtpTransport<Tokio1Executor>,
+    email: &lettre::Message,
+    responses: &mut Vec<String>,
+) -> Result<Sent, String> {
+    let (shared, bytes) = (email.envelope(), email.formatted());
+    let deadline = env.now().after(SEND_TIMEOUT);
+    let mut failures = Vec::new();
+    for (index, recipient) in shared.to().iter().enumerate() {
+        let envelope = Envelope::new(shared.from().cloned(), vec![recipient.clone()]);
+        let envelope = envelope.map_err(|error| error.to_string())?;
+        // Servers limit a client's connections, so the recipients take turns and share the time.
+        let waiting = u32::try_from(shared.to().len() - index).unwrap_or(u32::MAX);
+        let timeout = deadline.since(env.now()) / waiting.min(2);
+        match env.within(timeout, transport.send_raw(&envelope, &bytes)).await {
+            Some(Ok(_)) => {}
+            Some(Err(error)) => {
+                let response =
+                    std::error::Error::source(&error).filter(|_| error.status().is_some());
+                responses.extend(response.map(|text| format!("for {recipient} it said: {text}")));
+                failures.push(explain(&error));
+            }
+            None => failures.push(timed_out()),
+        }
+    }
+    let (failed, all) = (failures.len(), shared.to().len());
+    Ok(match failures.into_iter().next() {
+        None => Sent::Accepted,
+        Some(reason) if failed == all => Sent::Failed(reason),
+        Some(reason) => Sent::Partly(format!("{failed} of {all} recipients got nothing: {reason}")),
+    })
+}
+
+fn timed_out() -> String {
+    "the server did not respond in time".to_owned()
 }
 
 fn request(client: &Client, url: &str, format: &Format, message: &Message) -> RequestBuilder {
@@ -119,26 +170,37 @@ fn transport(
     };
     let mut builder =
         AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(mail.host).port(mail.port).tls(tls);
+    builder = builder.hello_name(ClientId::Domain(host_name()));
     if let Some((user, password)) = mail.login {
         builder = builder.credentials(Credentials::new(user, password));
     }
     Ok(builder.build())
 }
 
-fn explain(error: SmtpError) -> String {
+/// Some relays refuse the default greeting, which names the loopback address.
+fn host_name() -> String {
+    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
+    if is_valid && !name.is_empty() && name != "localhost" { name } else { "shoal".to_owned() }
+}
+
+fn explain(error: &SmtpError) -> String {
     match error.status() {
         Some(code) if error.is_transient() => {
             format!("the mail server deferred the message with code {code}")
         }
-        Some(code) => format!(
-            "the mail server refused with code {code}; check the user, the password and the addresses"
-        ),
+        Some(code) if matches!(u16::from(code), 530 | 534 | 535 | 538) => {
+            format!(
+                "the mail server refused the login with code {code}; check the user and the password"
+            )
+        }
+        Some(code) => format!("the mail server refused with code {code}"),
         None if error.is_response() => "the response is not SMTP; check the port".to_owned(),
         None if error.to_string().contains("InvalidContentType") => {
             "this port does not start with TLS; use smtp:// instead of smtps://".to_owned()
         }
         None => {
-            std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string)
+            std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
         }
     }
 }

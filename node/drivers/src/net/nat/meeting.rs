@@ -8,6 +8,8 @@
 //! router, and rounds follow the wall clock with over 30 s of silence between them. Other routers
 //! need no agreement between the clocks.
 
+#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

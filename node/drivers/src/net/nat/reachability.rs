@@ -12,8 +12,8 @@ use node_runtime::env::Reach;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::PEER_ADDRESSES_MAX;
 
-use super::{NamedRelays, RESERVATION_DURATION};
 use super::upnp::{Mapping, port_of};
+use super::{NamedRelays, RESERVATION_DURATION};
 use crate::net::discovery::{ip_of, is_quic, usable};
 use crate::net::identity::peer_from_libp2p;
 use crate::net::members::Role;
@@ -95,7 +95,8 @@ impl Reachability {
         let mut mapped = self.mapped().filter(|_| !is_ipv6);
         let model = if port == 0 {
             mapped.next().or(self.listening.iter().min_by_key(|address| is_quic(address)))?
-        } else if ip_of(announced).is_none() && self.listening.iter().any(|at| port_of(at) == port) {
+        } else if ip_of(announced).is_none() && self.listening.iter().any(|at| port_of(at) == port)
+        {
             mapped.find(|address| is_quic(address) == is_quic(announced)).unwrap_or(announced)
         } else {
             announced
@@ -105,7 +106,9 @@ impl Reachability {
 
     /// Returns the listening addresses that will last.
     pub(in crate::net) fn lasting(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.listening.iter().filter(|at| ip_of(at).is_none_or(|ip| !self.short_lived.contains(&ip)))
+        self.listening
+            .iter()
+            .filter(|at| ip_of(at).is_none_or(|ip| !self.short_lived.contains(&ip)))
     }
 
     pub(in crate::net) fn report(&self) -> Reach {

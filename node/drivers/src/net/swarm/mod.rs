@@ -171,7 +171,8 @@ impl SwarmTask {
         let listen = parse(&settings.listen)?;
         let bootstrap = parse(&settings.bootstrap)?;
         let with_mdns = settings.mdns && !listen.iter().all(is_loopback);
-        let announced = parse(&options.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
+        let announced =
+            parse(&options.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
         let transport = transport::with_relay(&key, stack, circuits)?;
         let private_addresses = PrivateAddresses::new();

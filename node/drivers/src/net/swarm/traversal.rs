@@ -52,7 +52,8 @@ impl SwarmTask {
         let Some(observed) = ip_of(&info.observed_addr) else { return };
         let dialled = without_peer(dialled);
         let observation = Observation { peer, can_relay: can_relay(&dialled), dialled, observed };
-        if self.parts.members.is_stranger(&peer) && !self.reachability.named_relays.contains(&peer) {
+        if self.parts.members.is_stranger(&peer) && !self.reachability.named_relays.contains(&peer)
+        {
             self.unverified.insert(id, observation);
         } else {
             self.add_observation(id, observation);

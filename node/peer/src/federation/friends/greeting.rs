@@ -103,7 +103,10 @@ pub(super) async fn own_roster<E: Env>(
     for member in members.iter().filter(|member| member.capacity_bytes > 0) {
         let live = view.peers().get(&member.peer).map(|info| info.addresses.as_slice());
         let own = live.filter(|it| !it.is_empty()).unwrap_or(&member.addresses);
-        peers.push((member.peer, host.as_ref().map_or_else(|| own.to_vec(), |it| with_host(own, it))));
+        peers.push((
+            member.peer,
+            host.as_ref().map_or_else(|| own.to_vec(), |it| with_host(own, it)),
+        ));
     }
     let mut peers: Vec<_> = peers.iter().map(|(peer, at)| (*peer, at.as_slice())).collect();
     // The coordinator runs the follows, so it must be among the contacts that receive changes.
