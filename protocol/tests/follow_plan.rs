@@ -327,4 +327,11 @@ fn adopted_content_stays_private_under_any_name_until_it_is_approved() {
     origin.set("secret", Some("docs/copy/secret"));
     assert_eq!(follower.settle(&origin).unapproved, 1);
     assert_eq!(published(&follower), ["equal", "missing", "renamed"]);
+
+    // An edit keeps the tag, and must still arrive.
+    origin.set("equal", Some("edited after it was given back"));
+    origin.files.get_mut("equal").unwrap().tags.insert("shoal-origin".into(), OWN.to_string());
+    let before = follower.file("equal").unwrap().content;
+    assert_eq!(follower.settle(&origin).own, 0);
+    assert_ne!(follower.file("equal").unwrap().content, before);
 }

@@ -72,7 +72,7 @@ pub(super) async fn run(
             if json {
                 return output::json(&found);
             }
-            let stay = if found.publish { "stay published" } else { "stay" };
+            let stay = if found.publish && found.files > 0 { "stay published" } else { "stay" };
             let line = format!("stopped following {cluster}:{from}; the files {stay} in {to}");
             return output::line(&output::plain(&line));
         }

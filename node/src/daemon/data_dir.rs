@@ -176,7 +176,8 @@ impl DataDir {
             Ok(_) if !is_moved && !is_unchanged => bail!(
                 "the data directory {} is a copy of another one or was restored from a backup. A duplicate or \
                  outdated peer can lose acknowledged writes. If this is the only copy and it is up to date, start once \
-                 with --moved. Otherwise, join with an empty directory and a new ticket",
+                 with --moved. Otherwise, join with an empty directory and a new ticket. If no peer is up to date, \
+                 `shoald export` and `shoald recover --from` read the newer names on a blocks disk",
                 self.path.display()
             ),
             Ok(_) => self.write_new("place", here.as_bytes()),

@@ -73,7 +73,8 @@ impl Machine {
         let quoted = finding["remedy"].as_str().unwrap().split('`');
         let mut lines = quoted.filter_map(|line| line.strip_prefix("sudo shoald "));
         let words: Vec<_> = lines.find(|it| it.starts_with(command)).unwrap().split(' ').collect();
-        offline(self.path(), &[words, self.flags(&[])].concat()).unwrap();
+        let consent: &[&str] = if command == "recover" { &["--yes"] } else { &[] };
+        offline(self.path(), &[words, self.flags(consent)].concat()).unwrap();
     }
 
     fn assert_exports_newer_files(&self, finding: &Value) {

@@ -116,7 +116,7 @@ def disk_corrupts_blocks(home):
             for offset in range(1 << 19, segment.stat().st_size, 1 << 20):
                 byte = os.pread(file.fileno(), 1, offset)
                 os.pwrite(file.fileno(), bytes([byte[0] ^ 1]), offset)
-    home.shoal("scrub", through=home.last)
+    home.shoal("scrub", "start", through=home.last)
     yield "disk-errors", "the disk or its cable is failing", f"Resolved on {home.last.name}: a disk keeps failing"
     wait_until("the scrub", lambda: home.api("GET", "status")["safety"]["settled"], 1)
     for finding in eventually(home.findings):
@@ -187,7 +187,7 @@ def copy_is_over_its_limit(home):
     origin.shoal("publish", "--folder", "docs/trip")
     home.shoal("friend", "add", origin.query("friend", "invite")["ticket"], "--as", "ann")
     eventually(lambda: home.shoal("follow", "add", "ann:docs/trip", "--to", "copies/ann", "--max-size", "1"))
-    finding = yield "follows", "copies/ann", "no longer stalled"
+    finding = yield "follows", "leaves no room", "no longer stalled"
     home.follow_advice(finding, "follow set")
 
 
@@ -204,6 +204,7 @@ def one_machine_cannot_send(home):
 
 
 def one_mailbox_is_closed(home):
+    home.mail.messages.clear()
     home.mail.refused.add("ann@example.com")
     assert "ann@example.com it said" in home.shoal("alert", "test", status=6)
     assert home.mail.count("Test message") == 3

@@ -30,7 +30,7 @@ pub(super) async fn check_resume(api: &Api) -> Result<(), Fault> {
         || members.iter().zip(&reports).filter_map(|(it, report)| Some((it, report.as_ref()?)));
     let held = reports().find_map(|(member, details)| {
         let (disk, names) = details.newer_names.first_key_value()?;
-        Some(names.message(disk, &member.name.to_string()))
+        Some(names.message(disk, member.name.as_ref()))
     });
     let absent = || "a disk was ahead of the cluster's history, and may be offline now".to_owned();
     if let Some(reason) = held.or_else(|| (hold == Hold::Requested).then(absent)) {

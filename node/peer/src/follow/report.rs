@@ -98,7 +98,10 @@ impl Progress {
         for (count, label) in [
             (counts.withdrawn, "Kept, but no longer published by the origin"),
             (counts.unapproved, "Adopted, and private until you approve"),
-            (counts.own, "Skipped as copies from this cluster"),
+            (
+                counts.own,
+                "Skipped as copies from this cluster (--adopt without --publish gets them)",
+            ),
             (counts.invalid, "Skipped because the name is too long or has a \"..\" folder"),
         ] {
             if count > 0 {

@@ -66,10 +66,16 @@ fn remedy(follow: &FollowInfo) -> Option<String> {
             "Check that {} holds nothing private, and then run `shoal follow approve {id}`.",
             follow.to
         ),
+        // An older coordinator also reports this for a folder that is no longer published.
+        (FollowState::UpToDate, _) if follow.files + follow.local_edits == 0 => {
+            format!("See what {cluster} publishes with `shoal ls {origin}`.")
+        }
         (FollowState::UpToDate, _) => {
             let file = diagnosis.first_local_edit.as_ref()?;
             let [from, to] = [file, &format!("{file}.local")].map(|name| shell_word(name));
-            format!("To keep your file and also get the origin's, run `shoal mv {from} {to}`.")
+            format!(
+                "To keep your file and also get the origin's, run `shoal mv {from} {to} --if-none-match '*'`."
+            )
         }
         (_, Some(StallCause::Unpublished)) => format!(
             "See what {cluster} publishes with `shoal ls {origin}`. Ask its owner to publish the \

@@ -30,8 +30,8 @@ use std::cmp::Reverse;
 
 use crate::oidc::OidcSettings;
 use crate::{
-    AdminTokenFile, FollowInfo, FriendList, MemberEncryption, Safety, SafetyFacts, Status,
-    WebhookInfo,
+    AdminTokenFile, FollowInfo, FriendList, HealthState, MemberEncryption, Safety, SafetyFacts,
+    Status, WebhookInfo,
 };
 
 pub use features::revocation_advice;
@@ -105,6 +105,13 @@ pub fn assess(status: &mut Status, facts: &Facts) {
     let (notes, mut findings): (_, Vec<_>) =
         results.into_iter().partition(|finding| finding.severity == Severity::Ok);
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.rank));
+    // Released clients know no findings, and show the health instead.
+    if let Some(finding) = findings.iter().find(|finding| finding.endangers_files)
+        && status.health.state == HealthState::Healthy
+    {
+        status.health.state = HealthState::Degraded;
+        status.health.summary = format!("Degraded: {}.", finding.message);
+    }
     (status.findings, status.notes) = (Some(findings), notes);
     if let Some(safety) = &facts.safety {
         status.safety = Some(Safety::assess(status, safety));
@@ -116,6 +123,9 @@ pub fn redact(status: &mut Status, user: &str) {
     let is_hidden = |finding: &Finding| {
         finding.owner.as_deref() != Some(user) && finding.rule().is_none_or(|rule| rule.is_private)
     };
+    for reason in status.peer_details.values_mut().flat_map(|it| it.alert_problems.values_mut()) {
+        "only an administrator can see why".clone_into(reason);
+    }
     status.notes.retain(|note| !is_hidden(note));
     let Some(findings) = &mut status.findings else { return };
     for finding in findings.iter_mut().filter(|finding| is_hidden(finding)) {

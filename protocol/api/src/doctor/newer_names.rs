@@ -23,8 +23,9 @@ impl NewerNames {
         format!(
             "Garbage collection waits meanwhile. To copy the files out, stop {peer} and run \
              `sudo shoald export {disks} --from {file} --to restored` there. To return the cluster to these \
-             names, which gives up its own changes since, stop every peer, run \
-             `sudo shoald recover --from {file} --yes` on {peer}, and start the others with --rejoin and a \
+             names instead, stop every peer and run `sudo shoald recover --from {file}` on {peer}. It first lists \
+             what that gives up: later changes and, without encryption, all passwords, keys and friends. \
+             The others then need --rejoin and a \
              ticket from `shoal cluster invite`. Otherwise {GIVE_UP}"
         )
     }

@@ -97,7 +97,7 @@ const ROWS: &[Row] = &[
         details(s).rescue_problems.insert("/hdd".into(), "full".into());
     }),
     ("alerts", Warning, "b cannot send to alert receiver 9", ALERTS, |s, _| {
-        details(s).alert_problems.insert("9".into(), "refused".into());
+        details(s).alert_problems.insert("9".into(), PRIVATE.into());
     }),
     ("lone-machine", Warning, "death of the only machine", SILENT, |s, f| {
         s.peers.truncate(1);

@@ -259,8 +259,11 @@ impl Planner {
         // Adopting writes no file, so it cannot loop. The origin may have got its files back from here.
         let is_adoptable =
             *adopts && local.as_ref().map(|it| it.root) == remote.as_ref().map(|it| it.root);
-        if remote.take_if(|it| !is_adoptable && trail::came_from(&it.tags, *own_cluster)).is_some()
-        {
+        // Nor can an update of an existing copy, or a copy that is not published again.
+        let is_copy = |it: &LocalFile| it.record.is_some_and(|record| record.follow == follow.id);
+        let may_loop =
+            !is_adoptable && !(*adopts && (!follow.publish || local.as_ref().is_some_and(is_copy)));
+        if remote.take_if(|it| may_loop && trail::came_from(&it.tags, *own_cluster)).is_some() {
             counts.own += 1;
         }
         let key = ObjectKey::try_from(format!("{}{path}", follow.to.prefix)).ok();
