@@ -28,6 +28,8 @@ log_in() { # MACHINE PROFILE
 
 fingerprint() { on "$1" shoal cluster ca --link | sed 's/.*#ca=//'; }
 
+peer_id() { on "$1" shoal top --json --count 1 | grep -oP '"peer_id":"\K[^"]+' | sed -n 1p; }
+
 fill() { command=${command//"$1"/"$2"}; }
 
 has_stopped() { ! grep -qs shoald "/proc/$1/cmdline"; }
@@ -97,6 +99,10 @@ prepare() {
             ;;
         off-site-copy:*fsck) on 5 shoald setup ;;
         friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && command="on 4 $command" ;;
+        friends:*/media/usb/*)
+            fill /media/usb/2024/ album/ && on 4 shoal follow rm copies/ann && command="on 4 $command"
+            ;;
+        friends:*'--folder copies/ann') on 4 shoal cluster config --audience friends && command="on 4 $command" ;;
         friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:photos/2024/oslo.jpg && command="on 4 $command" ;;
         search:*holiday*)
             shoal upload album/oslo.jpg --to photos/
@@ -120,11 +126,15 @@ prepare() {
             ;;
         installation:*recover) stop 5 && cp new.key /etc/shoal/encryption.key ;;
         networks:*setup*) machine=7 && command+=' --cluster office' ;;
+        operations:*'rm --deleted'*) shoal upload report.pdf --to photos/gone && shoal rm photos/gone ;;
         operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
         leaving:*uninstall) machine=7 ;;
         witness:*setup*) machine=8 ;;
+        disks:*acknowledge*) fill attic "$(peer_id 2)" && fill /mnt/usb/shoal /mnt/old ;;
+        relays:*--relay\ *) machine=10 && fill PEER_ID "$(peer_id 4)" && command+=' --cluster closed' ;;
+        relays:*--relay-for*) machine=11 && fill PEER_ID "$(peer_id 10)" ;;
         disks:*) machine=2 ;;
         system-disk:*export*) stop 4 && rm -r restored ;;
         system-disk:*setup*) machine=9 ;;

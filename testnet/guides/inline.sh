@@ -91,6 +91,14 @@ prepare_inline() {
             add --token "$(shoal key create --user ann)"
             ;;
         *'friend invite') add --as cy ;;
+        *'friend invite --address') add ann.example.net ;;
+        *'friend add') add "$(on 4 shoal friend invite)" --as ann ;;
+        *'follow approve'*)
+            link=adopted/$SECONDS && shoal upload public/1 --to "$link/" &&
+                shoal follow add ann:photos/2024 --to "$link" --max-size 1GB --adopt --publish
+            command="eventually shoal follow approve $link && shoal follow rm $link"
+            ;;
+        *'unpublish --folder'*) shoal upload scan.pdf --to docs/back/ && shoal publish --folder docs/back && fill copies/ann docs/back ;;
         *NAME:) fill NAME ann ;;
         *'follow confirm'*) follow && publish_notes && command="eventually $command" ;;
         *'follow set') follow && add copies/ann --max-size 80GB ;;
@@ -131,6 +139,10 @@ prepare_inline() {
             stop 3 && fill TICKET "$(shoal cluster invite)"
             command="HOME=$HOME/machine3 exec unshare --map-user=1000 --map-group=1000 $command"
             command="prints 'daemon started' ${command@Q} && eventually on 3 shoald setup"
+            ;;
+        *'--from NAMES'*)
+            stopped_peer 1 && fill DISK... "/mnt/$machine-1"
+            fill NAMES "$(compgen -G "/mnt/$machine-1/rescue/names-*.copy.backup")"
             ;;
         *'recover --from FILE')
             new_machine && shoald setup --cluster backup && sudo shoal cluster backup own.backup && stop "$machine"
