@@ -18,6 +18,9 @@ test("the first sign-in opens My files with a checklist", async ({ ui, page, clu
   await cluster.api("PATCH", "buckets/home-admin", { quota_bytes: 1024 });
   for (const key of ["Trip/a", "Trip 2/a"]) await cluster.put("home-admin", key, "12345");
   await page.reload();
+  await expect(steps.nth(1)).toContainText("death of the only machine");
+  await cluster.api("POST", "alerts", { url: `${cluster.url}/healthz`, format: "heartbeat" });
+  await page.reload();
   await expect(steps).toHaveText([/You have 1/, /Done/, /Done/, /originals/]);
   await expect(page.getByText("10 B of 1 KiB used")).toBeVisible();
 
