@@ -63,7 +63,7 @@ test("an administrator sets up a provider, a new user signs in and another links
   expect((await cluster.api("GET", "users/ann")).groups).toEqual(["team"]);
   await ui.page.reload();
   await expect(ui.region("Last refusal")).toContainText("/Staff");
-  await expect(ui.page.getByText("ann: no valid refresh token")).toBeVisible();
+  await expect(ui.page.getByText("ann: the provider issued no refresh token")).toBeVisible();
   await ui.inspect("single-sign-on");
 
   await page.request.delete(`${cluster.url}/api/v1/session`, { headers: { "X-Shoal-CSRF": "1" } });
