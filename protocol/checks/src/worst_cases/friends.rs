@@ -56,7 +56,7 @@ pub(super) fn rosters(world: &mut World) {
         FriendOp::Add { key, name: padded(0, 9), roster: next.clone() },
         FriendOp::SetRoster { cluster, sender: first.peers[0], roster: next },
         FriendOp::Rename { cluster, name: padded(0, 9) },
-        FriendOp::SetAddress { host: Some(vec!["a".repeat(62); 4].join(".")) },
+        FriendOp::SetAddress { host: Some(format!("{}.{}", "a".repeat(50), "b".repeat(49))) },
         FriendOp::Remove { cluster },
     ];
     world.measure(Actor::System, ops.map(Op::from));
