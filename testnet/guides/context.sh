@@ -126,7 +126,7 @@ prepare() {
             ;;
         installation:*recover) stop 5 && cp new.key /etc/shoal/encryption.key ;;
         networks:*setup*) machine=7 && command+=' --cluster office' ;;
-        operations:*'rm --deleted'*) shoal upload report.pdf --to videos/gone && shoal rm videos/gone ;;
+        operations:*'rm --deleted'*) shoal upload report.pdf scan.pdf --to videos/ && shoal rm videos/scan.pdf ;;
         operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;

@@ -328,7 +328,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "relay",
         value_name: "MULTIADDR",
-        help: "Up to two relays through which friends can reach this peer, such as `/dns4/relay.example.net/tcp/4779/p2p/PEER_ID`. A relay runs Shoal or any circuit relay v2, and has only a stranger's rights. Default: none.",
+        help: "Up to two relays through which friends can reach this peer, such as `/dns4/relay.example.net/tcp/4779/p2p/PEER_ID`. A relay runs Shoal or any circuit relay v2, and has only a non-member's rights. Default: none.",
     },
     SettingInfo {
         name: "relay-for",
