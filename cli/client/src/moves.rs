@@ -3,7 +3,10 @@
 //! A returned list of strings holds sentences for the user about those shares and links.
 
 use cli_base::target::{BucketPrefix, Name, segment};
-use protocol_api::{FileGrantList, Object, ObjectOp, RenamedFolder, ShareList, ShareNotices};
+use protocol_api::{
+    FileGrantList, MoveResult, MoveResults, Object, ObjectOp, RenamedFolder, ShareList,
+    ShareNotices,
+};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -22,6 +25,19 @@ pub async fn move_object(
     conditions: &Preconditions,
 ) -> Result<Object, Fault> {
     Box::pin(ObjectMove::new(from, version, to, conditions).send(endpoints)).await
+}
+
+/// Moves up to [`protocol_api::MOVES_MAX`] objects to free names, in any order. Returns a result for
+/// each, or `None` if the peer is too old to take a batch.
+pub async fn move_objects(
+    endpoints: &Endpoints,
+    bucket: &str,
+    moves: &[protocol_api::ObjectMove],
+) -> Result<Option<Vec<MoveResult>>, Fault> {
+    let path = format!("moves/{}", segment(bucket));
+    let request = ApiRequest::write(Method::POST, path, format!("move files in {bucket}"))
+        .json(&json!({ "moves": moves }));
+    Ok(request.send_if_routed::<MoveResults>(endpoints).await?.map(|batch| batch.results))
 }
 
 /// A [`move_object`] that keeps its request ids, so that it can be sent again.

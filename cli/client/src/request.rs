@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 
 use crate::endpoint::{Endpoint, Endpoints, REQUEST_TIMEOUT, Routing, UNAVAILABLE_TIMEOUT};
 use crate::error::EndpointError;
+use crate::late_edits::EditBase;
 use crate::response::{json_body, send_request};
 
 /// Extra time for the local peer to say why a write timed out. There is no other peer to try.
@@ -30,6 +31,8 @@ const REQUEST_HEADER: &str = "x-shoal-request";
 pub struct Preconditions {
     pub if_match: Option<Match>,
     pub if_none_match: Option<Match>,
+    /// The write fails if this edit would gain readers. Older peers reject the request.
+    pub edit_of: Option<EditBase>,
 }
 
 impl Preconditions {
@@ -117,7 +120,8 @@ impl ApiRequest {
     }
 
     pub fn conditions(self, conditions: &Preconditions) -> Self {
-        let request = self.if_match(conditions.if_match.as_ref());
+        let edit_of = conditions.edit_of.as_ref().map(|it| format!("{}/{}", it.version, it.key));
+        let request = self.parameter_if("edit_of", edit_of).if_match(conditions.if_match.as_ref());
         match &conditions.if_none_match {
             Some(value) => request.header("if-none-match", value.header()),
             None => request,
@@ -217,6 +221,20 @@ impl ApiRequest {
     /// Sends the request with failover, and returns the JSON body.
     pub async fn send<T: DeserializeOwned>(&self, endpoints: &Endpoints) -> Result<T, Fault> {
         self.send_with_status(endpoints).await.map(|(_, response)| response)
+    }
+
+    /// Like [`Self::send`], but returns `None` if the peer is too old to have the route.
+    pub async fn send_if_routed<T: DeserializeOwned>(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<Option<T>, Fault> {
+        match Box::pin(self.send(endpoints)).await {
+            // Only the error for an unknown route quotes the request's path.
+            Err(fault) if fault.kind == Kind::NotFound && fault.detail.contains("/api/v1/") => {
+                Ok(None)
+            }
+            response => response.map(Some),
+        }
     }
 
     /// Sends the request with failover, and ignores the response body.

@@ -80,7 +80,11 @@ pub(crate) struct PreconditionArgs {
 
 impl From<&PreconditionArgs> for Preconditions {
     fn from(args: &PreconditionArgs) -> Self {
-        Self { if_match: args.if_match.clone(), if_none_match: args.if_none_match.clone() }
+        Self {
+            if_match: args.if_match.clone(),
+            if_none_match: args.if_none_match.clone(),
+            edit_of: None,
+        }
     }
 }
 

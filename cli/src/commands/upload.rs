@@ -274,7 +274,7 @@ pub(crate) async fn update(
                 format!("cannot update {name}: it is a directory; use `shoal upload --tree`");
             return Err(Fault::new(Kind::Invalid, detail).into());
         }
-        let conditions = Preconditions { if_match: Some(version), if_none_match: None };
+        let conditions = Preconditions { if_match: Some(version), ..Preconditions::default() };
         let progress = &Progress::start(&source.name(), source.bytes());
         let uploader = Uploader { endpoints, storage: (*storage).into(), progress };
         let stored = uploader.put(&source, name, &Labels::of(before), &conditions).await;

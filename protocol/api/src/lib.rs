@@ -39,6 +39,7 @@ mod health;
 mod listeners;
 mod local_admin;
 mod lock;
+mod moves;
 mod object;
 pub mod oidc;
 mod peer_details;
@@ -112,6 +113,7 @@ pub use health::{Health, HealthState, clock_error, quorum_error};
 pub use listeners::{Listener, Listeners};
 pub use local_admin::{ADMIN_SOCKET, AdminTokenFile};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};
+pub use moves::{MOVES_MAX, MoveBatch, MoveResult, MoveResults, ObjectMove, Whereabouts};
 pub use object::{
     ContentInfo, Deleted, Listing, Object, ObjectOp, ObjectRequest, ObjectSchema, ObjectStatus,
     RetentionInfo, SetContent, Source, UploadBegun, Versions,
@@ -124,7 +126,7 @@ pub use permissions::{
 pub use photos::{Photo, PhotoList, PhotoMonth, PhotoMonths};
 pub use protocol_blocks::repair::{RepairStatus, ScrubProgress};
 pub use queue::{DeadLetter, Moved, Queue};
-pub use quota::{QuotaReport, SetQuota};
+pub use quota::{QuotaReport, SetQuota, Space};
 pub use range::{Part, RangeHeader};
 pub use s3_key::{S3_REGION, S3KeySecret};
 pub use safety::{COPIES_HEADER, Safety, SafetyFacts, ZONES_HEADER};

@@ -4,6 +4,15 @@ use protocol_metadata::metadata::{Usage, User, UserQuota};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+/// Response to `GET space/{bucket}`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Space {
+    /// `free_bytes`, plus the bucket's size if the user may list all of it.
+    pub total_bytes: u64,
+    /// What the cluster and the quotas that the user may know still allow.
+    pub free_bytes: u64,
+}
+
 /// A user's limits and usage. Response to `GET users/{name}/quota`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

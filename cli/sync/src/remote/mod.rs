@@ -54,5 +54,6 @@ pub fn replacing(version: Option<&str>) -> Preconditions {
     Preconditions {
         if_match: version.map(Match::version),
         if_none_match: "*".parse().ok().filter(|_| version.is_none()),
+        edit_of: None,
     }
 }

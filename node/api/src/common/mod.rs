@@ -20,6 +20,7 @@ pub(crate) mod passwords;
 pub(crate) mod problem;
 pub(crate) mod route;
 pub(crate) mod session_store;
+pub(crate) mod space;
 mod throttle;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

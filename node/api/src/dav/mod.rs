@@ -17,7 +17,6 @@ mod multistatus;
 mod propfind;
 mod proppatch;
 mod put;
-mod quota;
 mod spelling;
 mod transfer;
 mod tree;

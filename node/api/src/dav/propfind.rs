@@ -10,16 +10,17 @@ use node_runtime::env::Env;
 use protocol_api::dav::{DavPath, PropertyQuery, escape};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::BucketName;
+use protocol_metadata::metadata::SourceError;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::call::{Call, DavView, Depth};
 use super::error::Result;
 use super::get::media_type;
-use super::quota::{self, Space};
 use super::tree::DavEntry;
 use super::{aliases, multistatus};
 use crate::common::auth::GUARDED;
+use crate::common::space::{self, Space};
 
 /// The live properties that `allprop` returns.
 const LIVE_PROPERTIES: [&str; 9] = [
@@ -62,7 +63,7 @@ pub(super) async fn serve(call: &Call, body: Bytes) -> Result<Response> {
     let query = PropertyQuery::parse(&body)?;
     let depth = call.request.depth()?;
     let wants_quota = QUOTA_PROPERTIES.into_iter().any(|name| query.names_dav(name));
-    let cluster_free = if wants_quota { quota::cluster_free(call).await } else { None };
+    let cluster_free = if wants_quota { space::cluster_free(&call.services).await } else { None };
     let now = call.api.node.env().wall();
     let selection = Arc::new(PropertySelection { query, wants_quota, cluster_free, now });
     let shared = Arc::clone(&selection);
@@ -100,9 +101,9 @@ impl PropertySelection {
         let free = self.cluster_free;
         let (entry, space) = if path.bucket().is_some() {
             let tree = view.tree(path)?;
-            (tree.get(path)?, self.space(|| view.bucket_space(&tree.rights, free))?)
+            (tree.get(path)?, self.space(|| Space::of_bucket(view.state, &tree.rights, free))?)
         } else {
-            (DavEntry::implicit(path.clone(), self.now), self.space(|| view.user_space(free))?)
+            (DavEntry::implicit(path.clone(), self.now), self.user_space(view)?)
         };
         view.check_conditions(Some(&entry))?;
         let mut page = match (entry.path.is_folder(), depth) {
@@ -123,7 +124,7 @@ impl PropertySelection {
             return self.buckets(view, after);
         }
         let tree = view.tree(&folder)?;
-        let space = self.space(|| view.bucket_space(&tree.rights, self.cluster_free))?;
+        let space = self.space(|| Space::of_bucket(view.state, &tree.rights, self.cluster_free))?;
         let listing = tree.page(&folder, false, after)?;
         let mut responses = String::new();
         for prefix in listing.prefixes {
@@ -146,7 +147,8 @@ impl PropertySelection {
         let mut responses = String::new();
         for paths in view.shared_members()?.chunk_by(|one, other| one.bucket() == other.bucket()) {
             let tree = view.tree(&paths[0])?;
-            let space = self.space(|| view.bucket_space(&tree.rights, self.cluster_free))?;
+            let space =
+                self.space(|| Space::of_bucket(view.state, &tree.rights, self.cluster_free))?;
             for path in paths {
                 if let Some(entry) = tree.find(path)? {
                     responses += &self.describe(view, &entry, space)?;
@@ -165,7 +167,7 @@ impl PropertySelection {
         if after.is_none()
             && let Some(shared) = view.shared_folder()?
         {
-            let space = self.space(|| view.user_space(self.cluster_free))?;
+            let space = self.user_space(view)?;
             responses += &self.describe(view, &DavEntry::implicit(shared, self.now), space)?;
         }
         let home = view.home()?;
@@ -174,15 +176,23 @@ impl PropertySelection {
             let path = DavPath::new(bucket.name.clone(), "");
             let path = home.clone().filter(|home| *home == path).unwrap_or(path);
             let entry = DavEntry::implicit(path, bucket.created);
-            let space = self.space(|| view.bucket_space(rights, self.cluster_free))?;
+            let space = self.space(|| Space::of_bucket(view.state, rights, self.cluster_free))?;
             responses += &self.describe(view, &entry, space)?;
         }
         let last = found.last().filter(|_| found.len() == PAGE_BUCKETS);
         Ok(PropfindPage { responses, next: last.map(|last| last.bucket().name.to_string()) })
     }
 
-    fn space(&self, read: impl FnOnce() -> Result<Space>) -> Result<Space> {
-        if self.wants_quota { read() } else { Ok(Space::default()) }
+    fn user_space(&self, view: &DavView<'_>) -> Result<Space> {
+        let user = &view.request.caller.user().name;
+        self.space(|| Space::of_user(view.state, user, self.cluster_free))
+    }
+
+    fn space(
+        &self,
+        read: impl FnOnce() -> std::result::Result<Space, SourceError>,
+    ) -> Result<Space> {
+        Ok(if self.wants_quota { read()? } else { Space::default() })
     }
 
     fn describe(&self, view: &DavView<'_>, entry: &DavEntry, space: Space) -> Result<String> {

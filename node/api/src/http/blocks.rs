@@ -10,7 +10,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
-use node_peer::objects::{block_at_path, join_parts, put_block_for};
+use node_peer::objects::{block_at_path, join_parts, put_block_for, uploaded_block};
 use node_runtime::env::{Disk, Env};
 use percent_encoding::percent_decode;
 use protocol_api as api;
@@ -65,7 +65,9 @@ async fn unless_disk_is_full<T>(
 /// Its root must be published, pinned by the user, or the
 /// content of the object that `X-Shoal-Object` names as percent-encoded `BUCKET/KEY`. For an older
 /// version of the object, also send `X-Shoal-Version`.
-#[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query),
+///
+/// With `upload`, any user can read back a block that they sent in that unfinished upload.
+#[utoipa::path(get, path = "/api/v1/blocks/{cid}", params(("below" = Option<String>, Query), ("upload" = Option<String>, Query),
         ("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
     responses((status = 200, body = Vec<u8>), (status = 206, body = Vec<u8>), (status = 304),
         (status = 404, body = api::Problem), (status = 412, body = api::Problem)))]
@@ -93,7 +95,9 @@ pub(super) async fn read(
     let object = object_of(&headers)?;
     let principal = caller.principal.clone();
     let reads_any = move |state: &dyn Source| principal.may_read_any_cid(state);
-    let bytes = if !caller.is_admin() && !api.node.meta().read(GUARDED, reads_any).await? {
+    let bytes = if let Some(upload) = upload_of(&mut params)? {
+        Box::pin(uploaded_block(api.node.objects(), caller.actor(), upload, cid)).await?
+    } else if !caller.is_admin() && !api.node.meta().read(GUARDED, reads_any).await? {
         read_restricted(&api, caller, object, &above, cid).await?
     } else {
         match api.node.block_below(above.clone(), cid).await {

@@ -41,10 +41,12 @@ mod health_socket;
 mod home;
 mod info;
 mod invitations;
+mod late_edits;
 mod listeners;
 mod listings;
 mod locks;
 mod missing;
+mod moves;
 mod objects;
 mod observe;
 mod oidc;
@@ -200,6 +202,8 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(listings::list))
         .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
         .routes(routes!(listings::versions))
+        .routes(routes!(moves::move_many))
+        .routes(routes!(late_edits::whereabouts))
         .routes(routes!(listings::public_versions))
         .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))
@@ -257,6 +261,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .merge(webhooks::routes())
         .routes(routes!(quotas::show, quotas::set))
         .routes(routes!(quotas::room))
+        .routes(routes!(quotas::space))
         .routes(routes!(grants::list))
         .routes(routes!(grants::set, grants::revoke))
         .routes(routes!(audit::list))

@@ -22,8 +22,8 @@ use protocol_metadata::metadata::{
 };
 
 use super::{
-    access, acl, block_reuse, content, disclosure, documents, info, missing, named, proposed,
-    request_id, user_metadata,
+    access, acl, block_reuse, content, disclosure, documents, info, late_edits, missing, named,
+    proposed, request_id, user_metadata,
 };
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::conditions::Validators;
@@ -75,6 +75,7 @@ fn change_of(
     params(("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
         ("cid" = Option<String>, Query, description = "The root CID that the body must have"),
         ("public" = Option<bool>, Query), ("tag" = Option<Vec<String>>, Query),
+        ("edit_of" = Option<String>, Query, description = "`VERSION/KEY` of the edit's base; the write fails if it would gain readers"),
         ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
     responses((status = 200, body = api::ObjectSchema), (status = 201, body = api::ObjectSchema),
         (status = 412, body = api::Problem)))]
@@ -99,6 +100,7 @@ pub(super) async fn put(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
+    let caller = late_edits::guard(&api, caller, &name, &mut params).await?;
     disclosure::check_precondition(&api, &caller, &name, &change.precondition).await?;
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let metadata = user_metadata::of_upload(&api, &headers, &mut params).await?;
@@ -118,6 +120,7 @@ pub(super) async fn put(
 #[utoipa::path(patch, path = "/api/v1/objects/{bucket}/{*key}", request_body = Vec<u8>,
     params(("offset" = Option<u64>, Query), ("append" = Option<bool>, Query),
         ("replicas" = Option<u8>, Query), ("chunker" = Option<String>, Query),
+        ("edit_of" = Option<String>, Query, description = "`VERSION/KEY` of the edit's base; the write fails if it would gain readers"),
         ("metadata" = Option<Vec<String>>, Query, description = "User metadata as `NAME=VALUE`; can be repeated")),
     responses((status = 200, body = api::ObjectSchema), (status = 412, body = api::Problem)))]
 pub(super) async fn patch(
@@ -140,6 +143,7 @@ pub(super) async fn patch(
     };
     let change = change_of(&api, &caller, name_of(&bucket, &key)?, &headers)?;
     let name = change.name.clone();
+    let caller = late_edits::guard(&api, caller, &name, &mut params).await?;
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
     let metadata = user_metadata::of_edit(&mut params)?;
     let context = caller.objects(&api);
@@ -247,12 +251,14 @@ pub(super) async fn delete(
 /// With `name`, a restricted user need not have sent the blocks of one object that they may read.
 /// `X-Shoal-Object` names it as percent-encoded `BUCKET/KEY`, and `X-Shoal-Version` an older version.
 #[utoipa::path(post, path = "/api/v1/objects/{bucket}/{*key}", request_body = api::ObjectRequest,
-    params(("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
+    params(("edit_of" = Option<String>, Query, description = "`VERSION/KEY` of the edit's base; the write fails if it would gain readers"),
+        ("X-Shoal-Object" = Option<String>, Header), ("X-Shoal-Version" = Option<String>, Header)),
     responses((status = 200, body = api::ObjectSchema), (status = 412, body = api::Problem)))]
 pub(super) async fn act(
     State(api): State<Arc<Api>>,
     caller: Caller,
     Path((bucket, key)): Path<(String, String)>,
+    Query(query): Query<Vec<(String, String)>>,
     headers: HeaderMap,
     Json(api::ObjectRequest { op, metadata }): Json<api::ObjectRequest>,
 ) -> Result<Response, Failure> {
@@ -260,6 +266,7 @@ pub(super) async fn act(
     let name = name_of(&bucket, &key)?;
     let precondition = params::precondition(&headers)?;
     disclosure::check_precondition(&api, &caller, &name, &precondition).await?;
+    let caller = late_edits::guard(&api, caller, &name, &mut Params::new(query)).await?;
     let knows_content = !matches!(op, ObjectOp::Set { .. });
     let refers = matches!(op, ObjectOp::Name { .. });
     let op = op_of(name.clone(), op, precondition)?;

@@ -1,25 +1,28 @@
 //! `/api/v1/users/{name}/quota`: a user's storage usage and quota. `/api/v1/room`: whether a write fits.
+//! `/api/v1/space`: how much would.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::{Extension, Json};
 use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{
-    FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, check_room, query,
+    BucketName, FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, check_room, query,
 };
 
 use super::objects::name_of;
-use super::{named, proposed};
-use crate::common::Api;
+use super::{access, named, proposed};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::space::{Space, cluster_free};
+use crate::common::{Api, Services};
 
 /// Returns a user's quota and usage.
 ///
@@ -81,6 +84,27 @@ pub(super) async fn room(
     };
     api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns the space that a drive shows for a bucket.
+///
+/// The recipient of a share gets only the cluster's free space, which hides the owner's usage.
+#[utoipa::path(get, path = "/api/v1/space/{bucket}", responses((status = 200, body = api::Space)))]
+pub(super) async fn space(
+    State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
+    caller: Caller,
+    Path(bucket): Path<String>,
+) -> Result<Json<api::Space>, Failure> {
+    let bucket = named(BucketName::new(&bucket))?;
+    let in_cluster = cluster_free(&services).await;
+    let read =
+        move |state: &dyn Source, rights: &Rights| Ok(Space::of_bucket(state, rights, in_cluster)?);
+    let Space { used, available } =
+        access::in_bucket(&api, &caller, &bucket, GUARDED, read).await?;
+    let unknown = || Fault::new(Kind::Unavailable, "the cluster's free space is not known yet");
+    let free_bytes = available.ok_or_else(unknown)?;
+    Ok(Json(api::Space { total_bytes: used.saturating_add(free_bytes), free_bytes }))
 }
 
 async fn report(

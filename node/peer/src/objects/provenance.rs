@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use futures::future::{join_all, try_join_all};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
@@ -18,7 +19,7 @@ use protocol_base::limits::{
 use protocol_base::placement::Partition;
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Cid, Codec, Fault, Kind, OwnerId, PeerId};
-use protocol_metadata::metadata::{Source, UserName, query};
+use protocol_metadata::metadata::{Actor, Source, UserName, query};
 
 use super::replica::unexpected_reply;
 use super::{ObjectContext, Root, block, coded, presence};
@@ -119,6 +120,26 @@ pub async fn held_blocks<E: Env>(
     let uploads = uploads_of(context, user).await?;
     let (missing, _) = unreferenced(context, &uploads, cids).await;
     Ok(cids.iter().copied().filter(|cid| !missing.contains(cid)).collect())
+}
+
+/// Reads a block of one of the actor's unfinished uploads.
+///
+/// # Errors
+/// [`Kind::NotFound`] if the upload has ended or is another user's, or [`Kind::Conflict`] if it lacks
+/// the block.
+pub async fn uploaded_block<E: Env>(
+    context: &ObjectContext<E>,
+    actor: Actor,
+    upload: OwnerId,
+    cid: Cid,
+) -> Result<Bytes, Fault> {
+    let is_own = move |state: &dyn Source| query::is_upload_of(state, upload, &actor);
+    if !context.meta.read(Freshness::Latest, is_own).await? {
+        return Err(Fault::new(Kind::NotFound, format!("you have no unfinished upload {upload}")));
+    }
+    let (unsent, failure) = unreferenced(context, &[upload], &[cid]).await;
+    refuse(&unsent, failure)?;
+    block(context, Root::Named(cid)).await
 }
 
 async fn uploads_of<E: Env>(

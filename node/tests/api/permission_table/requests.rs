@@ -258,6 +258,11 @@ fn native(row: &Row) -> Template {
         "text-status" => {
             Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
         }
+        "whereabouts" => Some(request.query("version={key.version}").shows("{key}")),
+        "moves" => {
+            let moves = [json!({ "from": "{key}", "version": "{key.version}", "to": "{new}" })];
+            Some(send(row.operation).json(&json!({ "moves": moves })).shows("\"error\":null"))
+        }
         "room" => Some(request.query("size=1")),
         // A lease that ended during the test would look like a change by a denied request.
         "file-locks" => Some(
@@ -480,6 +485,7 @@ impl Native<'_> {
         Some(match (self.route.replace("HEAD", "GET").as_str(), self.row.variant) {
             ("GET content", _) => send(self.row.operation).shows("{pin}"),
             ("GET content/{cid}" | "GET blocks/{cid}" | "GET /ipfs/{cid}", "") => read("{key.cid}"),
+            ("GET blocks/{cid}", "owner's upload") => with(&cid, "?upload={upload}"),
             (_, "published") => read("{published.cid}"),
             (_, "whether it is public") => with("{key.cid}", "?meta").shows("public_cid"),
             (_, "pinned") => read("{pin}"),

@@ -5,6 +5,7 @@ mod golden;
 mod handover;
 mod history;
 mod homes;
+mod late_edits;
 mod lifetime;
 mod privacy;
 mod restores;

@@ -14,6 +14,7 @@ use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::Recipient;
 use crate::metadata::policy::Action;
+use crate::metadata::trash;
 
 /// Rejects an addition once `count` has reached `limit`.
 fn check_room(what: &str, count: u64, limit: usize) -> Result<(), AccountRefusal> {
@@ -65,6 +66,7 @@ impl Step<'_> {
         }
         self.remove_path_grants_of(&Recipient::Group(name.clone()))?;
         self.unmap_group(name)?;
+        self.delete(trash::rows::group_joined(name));
         self.delete(Section::Group.of(name.as_str()));
         Ok(())
     }
@@ -85,6 +87,7 @@ impl Step<'_> {
         check_room("groups for this user", groups.len() as u64, USER_GROUPS_MAX)?;
         groups.insert(name.clone());
         group.members += 1;
+        self.record_admission(trash::rows::group_joined(name))?;
         self.set(Section::Group.of(name.as_str()), &group)?;
         self.set(keys::member(name, user), user)?;
         Ok(self.set(Section::UserGroups.of(user.as_str()), &groups)?)

@@ -69,6 +69,11 @@ impl Step<'_> {
         if !self.keeps_history(&from.bucket)? {
             return Ok(());
         }
+        if self.level()? >= FeatureLevel::EVIDENCE
+            && let Some(user) = self.user().cloned()
+        {
+            self.add_record(&from.bucket, rows::mover(self.index), &user)?;
+        }
         for (rank, old) in history.iter().enumerate().filter(|(_, it)| !it.is_delete_marker()) {
             let version = if rank == 0 { self.index } else { old.version };
             let forward = Forward { name: to.clone(), version, labels: None };

@@ -28,6 +28,7 @@ mod handover;
 mod history;
 mod home;
 mod https;
+mod late_edit;
 mod leases;
 mod lock;
 mod login;
@@ -227,6 +228,7 @@ impl Step<'_> {
         self.cause = Cause::of(&command.op);
         self.authenticate(&command.actor)?;
         let outcome = self.dispatch_saving(command)?;
+        self.settle_readers(&command.op)?;
         self.settle_names(&command.op)?;
         self.settle_history()?;
         self.settle_quotas(Some(&command.op))?;

@@ -61,6 +61,7 @@ impl Step<'_> {
     }
 
     pub(super) fn delete_bucket_trash(&mut self, name: &BucketName) -> Result<(), Stop> {
+        self.delete(rows::bucket_opened(name));
         if self.draft_has(&rows::bucket(name))? {
             self.delete(rows::bucket(name));
         }

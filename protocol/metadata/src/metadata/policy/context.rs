@@ -5,6 +5,8 @@ use core::net::IpAddr;
 use protocol_base::limits::POLICY_HEADER_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::trash::late_edit::EditBase;
+
 /// A request header, or a property of the signature, that a condition can test. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -22,6 +24,9 @@ pub enum Header {
     /// In milliseconds.
     SignatureAge,
     ContentSha256,
+    /// The base of a late edit. No condition tests it. From feature level 6.
+    #[doc(hidden)]
+    EditOf,
 }
 
 impl Header {
@@ -58,6 +63,7 @@ impl Header {
             Self::SignatureVersion => "signatureversion",
             Self::SignatureAge => "signatureage",
             Self::ContentSha256 => "x-amz-content-sha256",
+            Self::EditOf => "edit_of",
         }
     }
 }
@@ -94,6 +100,20 @@ impl RequestContext {
     #[doc(hidden)]
     pub fn is_from_drive(&self) -> bool {
         self.header(Header::Drive).is_some()
+    }
+
+    /// Makes the request's write fail if this edit would gain readers. Needs feature level 6.
+    #[doc(hidden)]
+    pub fn set_edit_base(&mut self, EditBase { key, version }: &EditBase) {
+        // `set_header` would cut a long key. A native request has no S3 headers, so it has room.
+        self.headers.push((Header::EditOf, format!("{version}/{key}")));
+    }
+
+    /// Returns the value of [`Self::set_edit_base`].
+    #[must_use]
+    #[doc(hidden)]
+    pub fn edit_base(&self) -> Option<EditBase> {
+        self.header(Header::EditOf)?.parse().ok()
     }
 
     /// Returns whether the request is an S3 form upload. Every form is signed.

@@ -11,7 +11,7 @@ use crate::metadata::testing::World;
 use crate::metadata::trash::{self, RevertAction, Scope, TrashOp, TrashRefusal, rows};
 use crate::metadata::{
     Bucket, BucketSetting, Due, FeatureLevel, ObjectName, ObjectVersion, Op, Precondition, Refusal,
-    SettingOp, keys, query,
+    SettingOp, accounts, keys, query,
 };
 
 impl Generator {
@@ -47,6 +47,11 @@ pub(super) fn check(world: &World) {
     let existing = query::buckets(&world.map, None, usize::MAX).unwrap();
     let allowed: BTreeSet<Vec<u8>> = existing.iter().map(|it| rows::bucket(&it.name)).collect();
     assert!(section(1).all(|key| allowed.contains(&key)), "a period without a bucket");
+    let opened = Vec::from_iter(existing.iter().map(|it| rows::bucket_opened(&it.name)));
+    assert!(section(8).all(|key| opened.contains(&key)), "an admission without a bucket");
+    let groups = accounts::query::groups(&world.map).unwrap();
+    let joined = Vec::from_iter(groups.iter().map(|it| rows::group_joined(&it.name)));
+    assert!(section(9).all(|key| joined.contains(&key)), "an admission without a group");
     let is_latest = query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY;
     for ObjectName { bucket, key } in names() {
         let is_timed = world.map.contains_key(&rows::deletion(&bucket, &key)[..]);
@@ -56,7 +61,7 @@ pub(super) fn check(world: &World) {
     let expiring: BTreeSet<Vec<u8>> = section(5).map(|key| rows::expiring(&key).to_vec()).collect();
     let former_keys = world.map.keys().filter(|key| key.starts_with(&[keys::table::FILE, 9]));
     let records =
-        section(3).chain(section(4)).chain(section(6)).chain(former_keys.map(|key| key.to_vec()));
+        [3, 4, 6, 7].into_iter().flat_map(section).chain(former_keys.map(|key| key.to_vec()));
     assert_eq!(expiring, records.collect(), "every record expires");
 }
 

@@ -24,7 +24,7 @@ const CHANGES_MAX: usize = 2048;
 pub(in crate::metadata) type Position = (WallTime, u64);
 
 /// Splits the key of a [`rows::change`] into its start, without the terminator, and its position.
-fn split_change(row: &[u8]) -> Result<(&[u8], Position), ApplyError> {
+pub(super) fn split_change(row: &[u8]) -> Result<(&[u8], Position), ApplyError> {
     let without_last = |bytes: usize| &row[..row.len().saturating_sub(bytes)];
     let at = WallTime::from_unix_millis(table::number_in(without_last(8))?);
     Ok((without_last(17), (at, table::number_in(row)?)))

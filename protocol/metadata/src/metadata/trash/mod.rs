@@ -4,11 +4,13 @@
 
 mod deleted;
 mod history;
+pub mod late_edit;
 pub mod lineage;
 mod obstacle;
 mod rehearsal;
 pub(super) mod rows;
 mod scan;
+mod trail;
 
 use protocol_base::limits::HISTORY_QUOTA_FACTOR;
 use protocol_base::{Kind, WallTime};
@@ -80,6 +82,9 @@ pub enum TrashRefusal {
          remove old versions with `shoal rm --version`"
     )]
     HistoryFull,
+    /// From feature level 6.
+    #[error("the edited file was moved or deleted, and the edit could reach new readers here")]
+    NewReaders,
 }
 
 impl TrashRefusal {
@@ -90,7 +95,7 @@ impl TrashRefusal {
             Self::MovedOutOfReach => Kind::Denied,
             Self::Obstructed(_) => Kind::Conflict,
             Self::HistoryFull => Kind::Full,
-            Self::Changed => Kind::Precondition,
+            Self::Changed | Self::NewReaders => Kind::Precondition,
         }
     }
 }

@@ -3,6 +3,7 @@
 use protocol_base::{Cid, WallTime};
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::accounts::GroupName;
 use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{self, Key};
@@ -55,7 +56,7 @@ pub(in crate::metadata) struct Labels {
     pub(in crate::metadata) metadata: UserMetadata,
 }
 
-/// When a row of [`change`], [`forward`] or [`stable`] was written.
+/// When a row of [`change`], [`forward`], [`mover`] or [`stable`] was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct Recorded {
     pub(in crate::metadata) bucket: BucketName,
@@ -128,4 +129,19 @@ pub(in crate::metadata) fn expired_by(now: WallTime) -> (Vec<u8>, Vec<u8>) {
 /// The prefix of the records that some content was current for a while. Each ends in a log index.
 pub(in crate::metadata) fn stable(bucket: &BucketName, root: Cid) -> Key {
     section(6).terminated(bucket.as_str()).bytes(root.digest())
+}
+
+/// The user whose command at this log index moved an object. From feature level 6.
+pub(in crate::metadata) fn mover(index: u64) -> Vec<u8> {
+    section(7).number(index).end()
+}
+
+/// The log index at which a whole bucket last gained readers. From feature level 6.
+pub(in crate::metadata) fn bucket_opened(bucket: &BucketName) -> Vec<u8> {
+    section(8).text(bucket.as_str()).end()
+}
+
+/// The log index at which a group last gained a member. From feature level 6.
+pub(in crate::metadata) fn group_joined(group: &GroupName) -> Vec<u8> {
+    section(9).text(group.as_str()).end()
 }

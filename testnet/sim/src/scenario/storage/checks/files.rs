@@ -54,6 +54,31 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// A late edit must not bring a deleted file back below a link that is newer than the deletion.
+pub(super) fn late_edits(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, command, context, .. } = change;
+    let (Op::Put { bucket, key, .. }, Some(base)) = (&command.op, context.edit_base()) else {
+        return Ok(());
+    };
+    let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
+    let [marker, last, ..] = before.versions(&name) else { return Ok(()) };
+    let is_revived = before.is_deleted(&name)
+        && after.root(&name).is_some()
+        && last.object.version == base.version
+        && !last.object.is_delete_marker();
+    let exposes = |link: &&Share| {
+        link.bucket == *bucket
+            && link.id > marker.object.version
+            && link.expires.is_none()
+            && link.scope.covers(key.as_str())
+            && !after.ended_shares.contains(&link.id)
+    };
+    match after.shares.values().find(exposes).filter(|_| is_revived) {
+        Some(link) => Err(format!("{link:?} serves a late edit of {name:?}")),
+        None => Ok(()),
+    }
+}
+
 /// Returns whether a command reports that a name is replaced, or restores something under it.
 pub(super) fn changes_hands(change: &Change<'_>, bucket: &BucketName, key: &str) -> bool {
     let Change { before, after, command, .. } = change;

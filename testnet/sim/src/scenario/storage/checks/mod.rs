@@ -51,6 +51,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, shares::links),
     (Property::Permitted, shares::drop_boxes),
     (Property::Permitted, files::links),
+    (Property::Permitted, files::late_edits),
     (Property::Permitted, path_grants::check),
     (Property::Permitted, path_grants::homes),
     (Property::Permitted, recipients::check),

@@ -1,12 +1,13 @@
-//! The requests of a mounted drive: editors' saves, and renames of shared files and folders.
+//! The requests of a mounted drive: editors' saves, late edits, and renames of shared files and folders.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol_base::Fault;
-use protocol_metadata::metadata::share::ShareOp;
+use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret};
+use protocol_metadata::metadata::trash::late_edit::EditBase;
 use protocol_metadata::metadata::{
-    Access, Actor, Content, ContentType, ObjectKey, ObjectName, Op, Precondition,
+    Access, Actor, Content, ContentType, Label, ObjectKey, ObjectName, Op, Precondition,
 };
 use protocol_samples::ops;
 
@@ -51,6 +52,29 @@ pub(super) async fn save(mut client: Client) -> Result<(), Fault> {
         }
     }
     Ok(())
+}
+
+/// Sends an edit of a file that was deleted meanwhile, often after its folder was linked.
+pub(super) async fn edit_late(mut client: Client) -> Result<(), Fault> {
+    let (name, base) = client.version()?;
+    let actor = client.actor(&name.bucket, Access::Write)?;
+    delete(&client, &actor, &name).await?;
+    if client.one_in(2) {
+        let folder = name.key.as_str().trim_end_matches(|it| it != '/');
+        let link = NewShare {
+            secret: ShareSecret(u128::from(client.prng.below(u64::MAX)).to_be_bytes()),
+            bucket: name.bucket.clone(),
+            scope: Scope::Folder(folder.to_owned()),
+            label: Label::default(),
+            ttl_ms: None,
+            password: None,
+        };
+        client.commit(actor.clone(), Op::Share(ShareOp::Create(Box::new(link))), None).await?;
+    }
+    let base = EditBase { key: name.key.clone(), version: base.object.version };
+    Arc::make_mut(&mut client.context).set_edit_base(&base);
+    let bytes = client.content();
+    write(&client, &actor, &name, bytes).await
 }
 
 /// Renames the file or folder of a link.

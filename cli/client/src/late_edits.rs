@@ -1,0 +1,30 @@
+//! Finds where the file of an unsent edit went.
+
+use cli_base::target::Name;
+pub use protocol_api::Whereabouts;
+use protocol_base::Fault;
+
+use crate::endpoint::Endpoints;
+use crate::request::ApiRequest;
+
+/// The version on which an edit is based, and the key that it had.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EditBase {
+    pub key: String,
+    pub version: u64,
+}
+
+/// Asks where the file is now, and whether the edit would gain readers at `target`. That defaults to
+/// the file's key, or else its old one. Returns `None` if the peer is too old to tell.
+pub async fn whereabouts(
+    endpoints: &Endpoints,
+    bucket: &str,
+    base: &EditBase,
+    target: Option<&str>,
+) -> Result<Option<Whereabouts>, Fault> {
+    let name = Name { bucket: bucket.to_owned(), key: base.key.clone() };
+    let request = ApiRequest::get(name.path("whereabouts"), format!("find where {name} went"))
+        .parameter("version", base.version)
+        .parameter_if("target", target);
+    request.send_if_routed(endpoints).await
+}

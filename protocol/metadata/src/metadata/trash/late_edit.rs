@@ -1,0 +1,196 @@
+//! Decides whether a *late edit*, one whose file has since moved or been deleted, would gain readers.
+//!
+//! A computer that was offline cannot know that its copy was taken out of a folder before the folder
+//! was shared. Gateways and the state machine share this rule.
+
+use core::str::FromStr;
+use std::collections::BTreeSet;
+
+use protocol_base::WallTime;
+
+use super::lineage::Position;
+use super::rows;
+use super::trail::Trail;
+use crate::metadata::access::Access;
+use crate::metadata::command::ObjectName;
+use crate::metadata::files::rows::{self as file_rows, LinkTarget, Tenure};
+use crate::metadata::files::sharing::{self, Sharing};
+use crate::metadata::name::{BucketName, ObjectKey, UserName};
+use crate::metadata::path_grant::rows::SharedPath;
+use crate::metadata::path_grant::{self, PathGrant, Recipient};
+use crate::metadata::policy::{Action, Operation, Rights};
+use crate::metadata::source::{Source, SourceError};
+use crate::metadata::{accounts, query, share, table};
+
+/// The links above one file that are examined. Any more count as new readers.
+const LINKS_MAX: usize = 256;
+
+/// The version on which an edit is based, and the key that it had.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EditBase {
+    pub key: ObjectKey,
+    pub version: u64,
+}
+
+impl FromStr for EditBase {
+    type Err = ();
+
+    /// Parses `VERSION/KEY`.
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (version, key) = text.split_once('/').ok_or(())?;
+        Ok(Self { key: key.parse().map_err(drop)?, version: version.parse().map_err(drop)? })
+    }
+}
+
+/// Where an edit's file is now, and whether the edit must wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// `None` if the file is deleted, unknown or closed to the user.
+    pub key: Option<ObjectKey>,
+    pub gains_readers: bool,
+}
+
+/// Judges a write of the edit to `target`, which defaults to the file's key, or else its old one.
+pub fn judge(
+    source: &dyn Source,
+    user: &UserName,
+    rights: &Rights,
+    base: &EditBase,
+    target: Option<&ObjectKey>,
+    now: WallTime,
+) -> Result<Verdict, SourceError> {
+    let bucket = &rights.bucket().name;
+    let trail = Trail::of(source, rights.bucket(), base.key.clone(), base.version)?;
+    let current = trail.key.as_ref().map(|it| query::object(source, bucket, it)).transpose()?;
+    let tags = current.flatten().map(|version| version.tags);
+    let key = trail.key.filter(|key| {
+        let read = Operation::on_object(Action::GetObject, key.as_str());
+        rights.allows(&read.with_existing_tags(tags.as_ref()))
+    });
+    let target = target.or(key.as_ref()).unwrap_or(&base.key);
+    let joins_file = key.as_ref().is_some_and(|key| folder_of(key) == folder_of(target));
+    let stays_in_folder = folder_of(&base.key) == folder_of(target);
+    let is_recorded = trail.departure.is_some() && (joins_file || stays_in_folder);
+    let gains_readers =
+        if joins_file && trail.movers.iter().all(|mover| mover.as_ref() == Some(user)) {
+            false
+        } else if !is_recorded && rights.base_access() < Some(Access::Write) {
+            // With invented bases, a recipient could probe for the owner's other shares. The answer
+            // therefore ignores them, and allows only a conflict copy beside an existing file.
+            !stays_in_folder || query::object(source, bucket, &base.key)?.is_none()
+        } else {
+            let departure = trail.departure.unwrap_or((WallTime::default(), base.version));
+            let readers = EarlierReaders { source, bucket, key: &base.key, departure, joins_file };
+            !readers.include_those_of(target, user, now)?
+        };
+    Ok(Verdict { key, gains_readers })
+}
+
+fn folder_of(key: &ObjectKey) -> &str {
+    key.as_str().rsplit_once('/').map_or("", |(folder, _)| folder)
+}
+
+/// Those who could read a file when it left its name.
+struct EarlierReaders<'a> {
+    source: &'a dyn Source,
+    bucket: &'a BucketName,
+    key: &'a ObjectKey,
+    departure: Position,
+    /// Whether the edit goes to the moved file. Only the readers that the move added are then new.
+    joins_file: bool,
+}
+
+impl EarlierReaders<'_> {
+    /// Returns whether they include every present reader of `target`, apart from the edit's author.
+    fn include_those_of(
+        &self,
+        target: &ObjectKey,
+        author: &UserName,
+        now: WallTime,
+    ) -> Result<bool, SourceError> {
+        let groups = accounts::query::grants_on(self.source, self.bucket)?;
+        let admissions = groups.keys().map(rows::group_joined);
+        for row in admissions.chain([rows::bucket_opened(self.bucket)]) {
+            if self.has_grown(&row)? {
+                return Ok(false);
+            }
+        }
+        let grants = self.grants_above(target)?;
+        let mut earlier = BTreeSet::from([Recipient::User(author.clone())]);
+        for grant in grants.iter().chain(&self.grants_above(self.key)?) {
+            let has_new_members = match &grant.recipient {
+                Recipient::Group(group) => self.has_grown(&rows::group_joined(group))?,
+                Recipient::User(_) => false,
+            };
+            if !has_new_members && self.was_shared_by(grant.id, grant.key.as_str())? {
+                earlier.insert(grant.recipient.clone());
+            }
+        }
+        Ok(grants.iter().all(|grant| earlier.contains(&grant.recipient))
+            && self.include_links_to(target, now)?
+            && (self.rows_above(Sharing::Publication, target)?.is_empty()
+                || self.was_published()?))
+    }
+
+    fn include_links_to(&self, target: &ObjectKey, now: WallTime) -> Result<bool, SourceError> {
+        let mut members = Vec::new();
+        for row in self.rows_above(Sharing::Link, target)? {
+            let Some(LinkTarget { group, .. }) = table::get(self.source, &row)? else { continue };
+            let prefix = file_rows::members(group).end();
+            members.extend(table::rows(self.source, &prefix, None, LINKS_MAX + 1)?);
+            if members.len() > LINKS_MAX {
+                return Ok(false);
+            }
+        }
+        for (member, _) in members {
+            if let Some(link) = share::query::share(self.source, table::number_in(&member)?)?
+                && link.expires.is_none_or(|expires| now < expires)
+                && !self.was_shared_by(link.id, link.scope.key())?
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn was_published(&self) -> Result<bool, SourceError> {
+        for row in self.rows_above(Sharing::Publication, self.key)? {
+            let tenure: Option<Tenure> = table::get(self.source, &file_rows::tenure(&row))?;
+            if self.joins_file || tenure.is_some_and(|it| it.shared_since < self.departure.1) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether the link or grant `id`, which leads to `path` now, gave access to the file.
+    fn was_shared_by(&self, id: u64, path: &str) -> Result<bool, SourceError> {
+        let key = self.key.as_str();
+        let covers = |path: &str| key == path || (path.ends_with('/') && key.starts_with(path));
+        let path_then = sharing::former_key(self.source, id, self.departure)?;
+        Ok((self.joins_file && covers(path))
+            || (id < self.departure.1 && covers(path_then.as_deref().unwrap_or(path))))
+    }
+
+    /// Returns whether the bucket or group of `row` has admitted someone since the file left.
+    fn has_grown(&self, row: &[u8]) -> Result<bool, SourceError> {
+        Ok(!self.joins_file && table::get::<u64>(self.source, row)? > Some(self.departure.1))
+    }
+
+    fn grants_above(&self, key: &ObjectKey) -> Result<Vec<PathGrant>, SourceError> {
+        let mut grants = Vec::new();
+        for row in self.rows_above(Sharing::Grant, key)? {
+            let path = table::get::<SharedPath>(self.source, &row)?.unwrap_or_default();
+            grants.extend(path_grant::query::load(self.source, &path.ids)?);
+        }
+        Ok(grants)
+    }
+
+    /// Returns the [`Sharing::row`] of `key` and of each folder above it that is shared in this way.
+    fn rows_above(&self, wanted: Sharing, key: &ObjectKey) -> Result<Vec<Vec<u8>>, SourceError> {
+        let name = ObjectName { bucket: self.bucket.clone(), key: key.clone() };
+        let mut shared = sharing::covering(self.source, &name)?;
+        shared.retain(|(kind, _)| *kind == wanted);
+        Ok(shared.iter().map(|(kind, path)| kind.row(self.bucket, path)).collect())
+    }
+}
