@@ -2,7 +2,8 @@
 
 use cli_base::target::Name;
 pub use protocol_api::Whereabouts;
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
+use serde_json::Value;
 
 use crate::endpoint::Endpoints;
 use crate::request::ApiRequest;
@@ -12,6 +13,22 @@ use crate::request::ApiRequest;
 pub struct EditBase {
     pub key: String,
     pub version: u64,
+}
+
+/// Returns the last version in which `key` had the content `root`, or 0 if none is recorded. Returns
+/// `None` if the peer is too old to tell.
+pub async fn base_version(
+    endpoints: &Endpoints,
+    bucket: &str,
+    key: &str,
+    root: &str,
+) -> Result<Option<u64>, Fault> {
+    let name = Name { bucket: bucket.to_owned(), key: key.to_owned() };
+    let request = ApiRequest::get(name.path("whereabouts"), format!("find where {name} went"));
+    let found = request.parameter("root", root).send_if_routed::<Value>(endpoints).await?;
+    let invalid = || Fault::new(Kind::Internal, format!("the peer gave no version for {name}"));
+    let version = |found: Value| found["version"].as_str()?.parse().ok();
+    found.map(|found| version(found).ok_or_else(invalid)).transpose()
 }
 
 /// Asks where the file is now, and whether the edit would gain readers at `target`. That defaults to
