@@ -1,8 +1,8 @@
-//! The files that a sync reads: ignore rules, its stored state, and a process's memory map.
+//! The files that a sync reads: ignore rules, its stored state, a Git index, and a process's memory map.
 #![no_main]
 
 use cli_base::platform::written_mapping;
-use cli_plan::two_way::{ignore, ledger};
+use cli_plan::two_way::{git_index, ignore, ledger};
 use protocol_base::{Cid, Codec};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
@@ -21,6 +21,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         if let Some((path, _)) = written_mapping(line) {
             assert!(line.ends_with(path.as_os_str().as_encoded_bytes()));
         }
+    }
+    for index in [bytes, &[b"DIRC\0\0\0", bytes].concat()] {
+        assert!(git_index::paths(index).iter().flatten().all(|path| !path.contains('\0')));
     }
     drop(ledger::replay(bytes));
     // A valid header lets the input reach the decoder.

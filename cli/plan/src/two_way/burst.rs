@@ -4,21 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_base::target::parents;
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
 use super::base::Base;
 use super::groups::database_of;
 use super::ledger::{Ledger, Record};
+use super::mass_change::Gauge;
 use super::{FileAction, FileState, Reason, Target, View, below};
 
-/// Changing more files than this is a mass change in any folder.
-const CHANGES_MAX: usize = 500;
-/// From this many files, changing over half of the folder is a mass change.
-const MAJORITY_FILES_MIN: usize = 10;
-/// From this many files, emptying the folder is a mass deletion.
-const EMPTIED_FILES_MIN: usize = 3;
 /// The files that Git writes when it switches, merges or resets a branch.
 const CHECKOUT_MARKS: [&str; 2] = [".git/HEAD", ".git/ORIG_HEAD"];
 
@@ -63,12 +57,27 @@ impl BurstFile {
             || (reason == Reason::Rewrites(self.target()) && is_replaced)
     }
 
-    const fn is_damaged(&self) -> bool {
+    pub const fn is_damaged(&self) -> bool {
         self.is_deleted || self.is_rewritten
+    }
+
+    /// Whether the file has both new content and a new name, which is typical of ransomware.
+    pub(super) fn is_suspect(&self) -> bool {
+        self.is_damaged() && self.new_name().is_some()
     }
 }
 
-type Burst = BTreeMap<String, BurstFile>;
+pub(super) type Burst = BTreeMap<String, BurstFile>;
+
+/// Returns the prefix of the working tree, if the path is one of the [`CHECKOUT_MARKS`].
+pub(super) fn work_tree_of(path: &str) -> Option<&str> {
+    CHECKOUT_MARKS.iter().find_map(|mark| path.strip_suffix(mark))
+}
+
+/// A repository that Git is using has not been read, so only the time shows a write there.
+fn is_written(file: &FileState, target: Target) -> bool {
+    file.cid_towards(target).is_some() || file.base.is_none() || file.time_to_push().is_some()
+}
 
 /// Yields the path without one ending, then without two, and so on.
 fn shorter_names(path: &str) -> impl Iterator<Item = &str> {
@@ -88,28 +97,50 @@ impl View {
         edits.collect()
     }
 
+    /// Returns the working trees with a recent checkout, each with the side that receives it.
+    pub fn checkouts(&self, ledger: &Ledger) -> BTreeSet<(String, Target)> {
+        let noted =
+            ledger.burst.iter().filter_map(|(path, it)| Some((work_tree_of(path)?, it.target())));
+        let pending = self.files.iter().filter_map(|(path, file)| {
+            let work_tree = work_tree_of(path)?;
+            let target = file.wanted(self.bugs)?.target()?;
+            (file.differs() && is_written(file, target)).then_some((work_tree, target))
+        });
+        noted.chain(pending).map(|(work_tree, target)| (work_tree.to_owned(), target)).collect()
+    }
+
     /// Holds the mass changes. Returns the paths that may be the start of one, because a file has
     /// been both rewritten and renamed.
-    pub fn hold_bursts(&mut self, ledger: &Ledger) -> Vec<String> {
+    ///
+    /// `tracked` has the files of the [`Self::checkouts`], and `stored_at` returns when the bucket
+    /// last changed a path.
+    pub fn hold_bursts(
+        &mut self,
+        ledger: &Ledger,
+        tracked: &BTreeSet<String>,
+        stored_at: &dyn Fn(&str) -> Option<i64>,
+    ) -> Vec<String> {
         let mut burst = ledger.burst.clone();
         let sides = [Target::Local, Target::Remote];
         let pending = sides.map(|target| self.note_changes(ledger, target, &mut burst));
+        Gauge { view: self, ledger, tracked }.forget_ended(&mut burst, stored_at);
         let mut suspects = Vec::new();
         for (target, pending) in sides.into_iter().zip(pending) {
             for reason in [Reason::Rewrites(target), Reason::Deletions(target)] {
+                let folder = Gauge { view: self, ledger, tracked }.held_folder(&burst, reason);
                 let paths = pending.iter().filter(|(_, origin)| {
                     burst.get(origin).is_some_and(|file| file.belongs_to(reason))
+                        && folder.as_ref().is_none_or(|folder| origin.starts_with(folder))
                 });
                 let paths: Vec<&String> = paths.map(|(path, _)| path).collect();
-                let is_suspect = |file: &BurstFile| {
-                    file.belongs_to(reason) && file.is_damaged() && file.new_name().is_some()
-                };
-                if !self.is_mass_change(ledger, &burst, reason) {
-                    if burst.values().any(is_suspect) {
+                let Some(folder) = folder else {
+                    if burst.values().any(|file| file.belongs_to(reason) && file.is_suspect()) {
                         suspects.extend(paths.into_iter().cloned());
                     }
-                } else if !paths.is_empty() {
-                    self.bursts.insert(reason);
+                    continue;
+                };
+                if !paths.is_empty() {
+                    self.bursts.insert(reason, folder);
                     paths.into_iter().for_each(|path| self.hold(path, reason));
                 } else if pending.is_empty() && !self.is_preliminary {
                     // Someone has restored the files.
@@ -170,13 +201,9 @@ impl View {
                 continue;
             }
             if intact.contains(self.root_of(path)) {
-                // A repository that Git is using has not been read, so only the time shows a write.
-                let is_written = incoming(file).is_some()
-                    || file.base.is_none()
-                    || file.time_to_push().is_some();
                 let head = ledger.base(&format!("{}HEAD", self.root_of(path)));
-                if let Some(head) = head
-                    .filter(|_| is_written && CHECKOUT_MARKS.iter().any(|it| path.ends_with(it)))
+                if let Some(head) =
+                    head.filter(|_| is_written(file, target) && work_tree_of(path).is_some())
                 {
                     burst.entry(path.to_owned()).or_insert(BurstFile::new(target, head));
                 }
@@ -259,42 +286,5 @@ impl View {
             && head.is_some_and(|file| file.exists(target.other()))
             && (has_objects(target.other()) || !has_objects(target))
             && !objects().any(|it| it.local_cid.is_some() && it.remote.is_some() && it.differs())
-    }
-
-    fn is_mass_change(&self, ledger: &Ledger, burst: &Burst, reason: Reason) -> bool {
-        let counted = || burst.iter().filter(|(_, it)| it.belongs_to(reason) && it.is_damaged());
-        let count = counted().count();
-        let is_deletion = matches!(reason, Reason::Deletions(_));
-        match self.max_delete {
-            Some(limit) if is_deletion => {
-                return burst.values().filter(|it| it.is_deleted).count() > limit;
-            }
-            Some(limit) if count <= limit => return false,
-            _ if count > CHANGES_MAX => return true,
-            _ => {}
-        }
-        let work_trees: Vec<&str> = burst
-            .iter()
-            // A checkout excuses no deletion, because the files may never have been in Git.
-            .filter(|(_, file)| !file.is_damaged() && !is_deletion)
-            .filter_map(|(path, _)| CHECKOUT_MARKS.iter().find_map(|it| path.strip_suffix(it)))
-            .collect();
-        let is_checkout = |path: &str| {
-            work_trees.iter().any(|it| path.starts_with(it))
-                && !parents(path).any(|it| it.ends_with(".git"))
-        };
-        let count = counted().filter(|(path, _)| !is_checkout(path)).count();
-        let is_synced = |path: &&str| ledger.files.contains_key(*path);
-        let removed =
-            burst.iter().filter(|(path, it)| it.is_gone && !is_synced(&path.as_str())).count();
-        let added = burst.values().filter_map(BurstFile::new_name).filter(is_synced).count();
-        let total = (self.synced_files + removed).saturating_sub(added);
-        // The many files of a repository would hide that most documents were rewritten.
-        let in_git = || {
-            let paths = ledger.files.keys().filter(|path| !is_deletion && path.contains(".git/"));
-            paths.filter(|path| !burst.get(*path).is_some_and(BurstFile::is_damaged)).count()
-        };
-        (count >= MAJORITY_FILES_MIN && count > total.saturating_sub(in_git()) / 2)
-            || (is_deletion && count >= EMPTIED_FILES_MIN && count >= total)
     }
 }

@@ -7,11 +7,13 @@
 pub mod base;
 pub mod burst;
 mod folder_moves;
+pub mod git_index;
 pub mod groups;
 pub mod ignore;
 pub mod ledger;
 #[cfg(test)]
 mod ledger_test;
+mod mass_change;
 mod path;
 mod read_only;
 mod renames;
@@ -28,6 +30,7 @@ pub use self::folder_moves::DirectoryMove;
 use self::folder_moves::FolderMove;
 use self::groups::{Group, Install};
 use self::ledger::Record;
+pub use self::mass_change::REST_SECONDS;
 pub use self::path::{FileAction, FileState, FolderAction, FolderState};
 pub use self::waiting::{Reason, below, subtree};
 pub use crate::direction::Target;
@@ -53,8 +56,8 @@ pub struct View {
     pub held: BTreeMap<String, Reason>,
     /// Those of the [`Self::backdated`] objects that equal one of their earlier versions.
     pub restored: BTreeSet<String>,
-    /// The mass changes among the reasons in `held`.
-    pub bursts: BTreeSet<Reason>,
+    /// The mass changes among the reasons in `held`, each with the prefix of the folder that waits.
+    pub bursts: BTreeMap<Reason, String>,
     /// The paths that the next round must look at again.
     pub revisited: BTreeSet<String>,
     /// The keys whose shares must end before the round writes anything.

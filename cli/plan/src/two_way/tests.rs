@@ -1,5 +1,7 @@
 //! Tests the rules that the model test cannot judge: which action is chosen, and folded names.
 
+use std::collections::BTreeSet;
+
 use cli_base::platform::names::Folding;
 use protocol_base::{Cid, Codec};
 
@@ -148,13 +150,22 @@ fn a_folder_that_changes_only_its_case_is_renamed_whole() {
 }
 
 /// Returns the reasons for which a round holds files, and updates the ledger as the round would.
-fn held(mut view: View, ledger: &mut Ledger) -> Vec<Reason> {
+fn held(view: View, ledger: &mut Ledger) -> Vec<Reason> {
+    let held = with_holds(view, ledger, &|_| None).held;
+    BTreeSet::from_iter(held.into_values()).into_iter().collect()
+}
+
+fn with_holds(
+    mut view: View,
+    ledger: &mut Ledger,
+    stored_at: &dyn Fn(&str) -> Option<i64>,
+) -> View {
     view.files
         .iter()
         .for_each(|(path, it)| ledger.files.extend(it.base.map(|it| (path.clone(), it.into()))));
-    view.hold_bursts(ledger);
+    view.hold_bursts(ledger, &BTreeSet::new(), stored_at);
     view.records.drain(..).for_each(|record| ledger.apply(record));
-    std::collections::BTreeSet::from_iter(view.held.into_values()).into_iter().collect()
+    view
 }
 
 /// Returns a view in which the files with these numbers have the local content `new`.
@@ -204,5 +215,53 @@ fn a_branch_switch_is_no_mass_change_unless_git_objects_are_rewritten_too() {
         work.files.extend(git.files);
         work.groups.insert("p/.git/".into(), Group::default());
         assert_eq!(!held(work, &mut Ledger::default()).is_empty(), is_held, "{head} {object}");
+    }
+}
+
+#[test]
+fn a_mass_change_holds_the_smallest_folder_with_nearly_all_of_it() {
+    for (changes, max_delete, expected) in [
+        (&[("a/b/", 520, "y"), ("c/", 1, "y")][..], None, "a/b/"),
+        (&[("a/b/", 300, "y"), ("a/c/", 300, "y"), ("", 9, "y"), ("d/", 1, "x")], None, "a/"),
+        (&[("a/", 5000, "y"), ("c/", 10, "y"), ("d/", 1, "x")], None, ""),
+        (&[("a/", 499, "y"), ("c/", 2, "y")], None, ""),
+        (&[("a/", 520, "y"), ("c/", 3, "y")], None, ""),
+        (&[("a/b/", 520, "-"), ("a/", 1, "-"), ("c/", 1, "-"), ("d/", 1, "x")], None, "a/"),
+        (&[("a/", 520, "-"), ("c/", 1, "-"), ("d/", 1, "x")], Some(5), ""),
+    ] {
+        let files = changes.iter().flat_map(|(folder, count, new)| {
+            (0..*count).map(move |it| (format!("{folder}{it}"), Box::new(file([*new, "x", "x"]))))
+        });
+        let view =
+            View { files: files.collect(), synced_files: 9000, max_delete, ..View::default() };
+        let view = with_holds(view, &mut Ledger::default(), &|_| None);
+        assert_eq!(Vec::from_iter(view.bursts.values()), [expected], "{changes:?}");
+        let inside =
+            view.files.iter().filter(|(path, it)| path.starts_with(expected) && it.differs());
+        assert!(inside.map(|it| it.0).eq(view.held.keys()), "{changes:?}");
+    }
+}
+
+#[test]
+fn a_returning_computer_holds_only_what_a_watch_would_have_held() {
+    let held_of_20 = |new, seconds: &[Option<i64>], ledger: &mut Ledger| {
+        let files = (0..seconds.len()).map(|it| (it.to_string(), Box::new(file(["x", "x", new]))));
+        let view = View { files: files.collect(), synced_files: 20, ..View::default() };
+        let stored_at = |path: &str| Some(seconds[path.parse::<usize>().unwrap()]? * 1_000_000_000);
+        with_holds(view, ledger, &stored_at).held.len()
+    };
+    let every = |step: i64| Vec::from_iter((0..11).map(|number| Some(number * step)));
+    for new in ["y", "-"] {
+        for (seconds, expected) in [
+            (every(61), 0),
+            (every(59), 11),
+            ([vec![Some(-600)], every(1), vec![Some(600)]].concat(), 12),
+            ([vec![None; 10], vec![Some(0), Some(600)]].concat(), 12),
+        ] {
+            assert_eq!(held_of_20(new, &seconds, &mut Ledger::default()), expected, "{seconds:?}");
+        }
+        let mut ledger = Ledger::default();
+        held_of_20(new, &every(1), &mut ledger);
+        assert_eq!(held_of_20(new, &every(61), &mut ledger), 11, "later writes end no hold");
     }
 }

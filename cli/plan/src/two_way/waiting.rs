@@ -29,6 +29,10 @@ impl Reason {
         !matches!(self, Self::Open | Self::Incomplete)
     }
 
+    pub const fn is_deletion(self) -> bool {
+        matches!(self, Self::Deletions(_))
+    }
+
     pub const fn is_burst(self) -> bool {
         matches!(self, Self::Deletions(_) | Self::Rewrites(_))
     }
@@ -111,9 +115,9 @@ impl View {
     }
 
     /// Whether the removal of a folder from one side must wait for held files. A burst of deletions
-    /// keeps every folder, so that undoing it also brings back the empty ones.
+    /// keeps all of its folders, so that undoing it also brings back the empty ones.
     pub(super) fn keeps_folder(&self, path: &str, side: Target) -> bool {
-        self.bursts.contains(&Reason::Deletions(side))
+        self.bursts.get(&Reason::Deletions(side)).is_some_and(|held| path.starts_with(held))
             || self.held.range(below(path)).next().is_some()
     }
 

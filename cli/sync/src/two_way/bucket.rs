@@ -3,7 +3,7 @@
 use std::cell::{Cell, Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, BufReader, Seek, Write};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -16,8 +16,8 @@ use cli_client::metadata::read_object;
 use cli_client::moves;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
-use cli_plan::two_way::Target;
 use cli_plan::two_way::base::RemoteObject;
+use cli_plan::two_way::{Target, git_index};
 use cli_transfer::download::fetch::{Fetch, FetchError};
 use cli_transfer::remote::RemoteFile;
 use cli_transfer::room::Room;
@@ -47,6 +47,8 @@ const DEFAULT_MODE: u32 = 0o644;
 const ABOVE_INTERVAL: Duration = Duration::from_secs(10);
 /// The most files to remember as changing during their uploads.
 const BUSY_FILES_MAX: usize = 1000;
+/// The largest Git index to download into a temporary file.
+const GIT_INDEX_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct Bucket<'a> {
@@ -309,6 +311,33 @@ impl RemoteSide for Bucket<'_> {
 
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault> {
         Box::pin(versions::find_outdated(self, files)).await
+    }
+
+    async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
+        let deleted = Box::pin(versions::deleted_keys(self.side)).await?;
+        Ok(deleted.into_iter().filter_map(|(key, time)| Some((key, time?))).collect())
+    }
+
+    async fn read_git_index(&self, side: Target, path: &str) -> Result<Vec<String>, Fault> {
+        let local = resolve(&self.root, path)?;
+        let failed = |error: io::Error| io_fault("cannot read", &local, &error);
+        let mut file = match side {
+            Target::Local => platform::open_regular(&local).map_err(failed)?.0,
+            Target::Remote => {
+                let object = self.listing().get(path).map(|object| **object);
+                let object = object.filter(|it| it.size <= GIT_INDEX_BYTES_MAX);
+                let Some(object) = object else { return Ok(Vec::new()) };
+                let copy = tempfile::tempfile().map_err(failed)?;
+                let download = Download { path, object, staged: "", seed: Some(path) };
+                match self.fetch(&download, copy.try_clone().map_err(failed)?).await {
+                    Ok(()) => copy,
+                    Err(FetchError::Write(error)) => return Err(failed(error)),
+                    Err(FetchError::Fetch(fault)) => return Err(fault),
+                }
+            }
+        };
+        file.rewind().map_err(failed)?;
+        blocking(move || Ok(git_index::paths(BufReader::new(file)).unwrap_or_default())).await
     }
 
     async fn restore(&self, path: &str, cid: Cid, renamed: Option<&str>) -> Result<(), Fault> {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli_plan::backlog::Backlog;
+use cli_plan::two_way::REST_SECONDS;
 use cli_plan::two_way::ignore::is_ignore_file;
 use cli_transfer::filter::Filter;
 use cli_transfer::is_transient;
@@ -36,8 +37,7 @@ use crate::watch::{
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between rounds while transfers run, each of which is a change in the feed.
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
-/// A burst of deletions or rewrites has ended after this long without one.
-const REST_TIME: Duration = Duration::from_secs(60);
+const REST_TIME: Duration = Duration::from_secs(REST_SECONDS);
 /// How often to prune the trash and to look for objects that the cluster has lost.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(3600);
 

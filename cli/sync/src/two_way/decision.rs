@@ -69,10 +69,14 @@ impl Waiting {
         self.reason.starts_with("deleted")
     }
 
-    /// A decision covers only the paths that the user saw, except that a burst is undone whole.
+    /// A decision covers only the paths that the user saw, except that a burst is undone in the
+    /// whole folder that the question named.
     pub(super) fn is_answered_by(&self, id: &str, decision: Decision) -> bool {
         let is_burst = self.is_deletion() || self.reason.starts_with("rewritten");
-        id == self.id || (is_burst && decision == Decision::Merge && id.starts_with(&self.reason))
+        let [answered, asked] = [id, &self.id].map(|id| id.rsplit_once('-').map(|it| it.0));
+        // The bare reason names no folder, so it means the one that waits now.
+        let is_same_folder = answered == asked || id == self.reason;
+        id == self.id || (is_burst && decision == Decision::Merge && is_same_folder)
     }
 
     fn effect(&self, decision: Decision) -> Option<String> {

@@ -234,13 +234,17 @@ impl<'a> LiveListing<'a> {
     }
 }
 
+/// Converts a time in RFC 3339 to Unix nanoseconds.
+pub(super) fn parse_time(text: &str) -> Option<i64> {
+    chrono::DateTime::parse_from_rfc3339(text).ok()?.timestamp_nanos_opt()
+}
+
 pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
     // Other programs give these names other formats, which is no reason to leave out the file.
     let attribute = |entry: &str| {
         let value = object.metadata.get(entry)?;
         FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
     };
-    let written = chrono::DateTime::parse_from_rfc3339(&object.modified).ok();
     let version = object.version.as_deref().and_then(|text| text.parse().ok());
     let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
     let obstacle = object
@@ -255,7 +259,7 @@ pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject
             Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"))
         })?,
         modified: attribute("mtime").and_then(FileAttributes::mtime).map(to_nanos),
-        written: written.and_then(|time| time.timestamp_nanos_opt()).unwrap_or_default(),
+        written: parse_time(&object.modified).unwrap_or_default(),
         mode: attribute("mode").and_then(FileAttributes::mode),
         is_lost: false,
         seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),

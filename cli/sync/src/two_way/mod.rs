@@ -150,7 +150,7 @@ impl<'a> TwoWay<'a> {
             report.plan(verb, &format!("{path}/"));
         }
         for (reason, paths) in engine.agenda.borrow().waiting() {
-            let group = waiting::describe(self, reason, &paths);
+            let group = waiting::describe(self, reason, &paths, None);
             report.warn(&format!("a sync holds back {} paths ({})", group.count, group.reason));
             let verb = if reason == Reason::Deletions(Target::Local) {
                 "delete locally"
@@ -195,7 +195,10 @@ impl<'a> TwoWay<'a> {
 
     fn waiting(self, engine: &FolderEngine<'_>) -> Vec<(Reason, Waiting)> {
         let groups = engine.agenda.borrow().waiting().into_iter();
-        groups.map(|(reason, paths)| (reason, waiting::describe(self, reason, &paths))).collect()
+        let described = groups.map(|(reason, paths)| {
+            (reason, waiting::describe(self, reason, &paths, engine.held_burst(reason)))
+        });
+        described.collect()
     }
 }
 

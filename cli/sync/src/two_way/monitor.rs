@@ -85,7 +85,10 @@ impl Monitor {
         let is_held = matches!(result, Ok(Round::Held(_)));
         let waiting = if is_held { Vec::new() } else { session.sync.waiting(&session.engine) };
         for (reason, group) in &waiting {
-            let is_new = !status.waiting.iter().any(|old| old.reason == group.reason);
+            let is_new = !status
+                .waiting
+                .iter()
+                .any(|old| old.reason == group.reason && old.folder == group.folder);
             // An incomplete group is normal while another computer sends it.
             if self.is_watch && is_new && *reason != Reason::Incomplete {
                 output::warning(&format!(

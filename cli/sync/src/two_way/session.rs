@@ -176,6 +176,10 @@ impl<'a> Session<'a> {
             let by_id = answer.groups.iter().find(|(id, it)| group.is_answered_by(id, **it));
             let decision = by_id.map(|(_, it)| *it).or(by_number.filter(|_| group.is_deletion()));
             let Some(decision) = decision else { continue };
+            // An earlier undo has looked at both sides again, which can change this question.
+            if !self.sync.waiting(&self.engine).iter().any(|(_, now)| now.id == group.id) {
+                continue;
+            }
             let applied = Box::pin(self.engine.decide(reason, decision == Decision::Confirm)).await;
             if !applied.as_ref().is_err_and(is_transient) {
                 Answer::update(directory, |stored| {
@@ -183,14 +187,14 @@ impl<'a> Session<'a> {
                     stored.groups.retain(|id, _| !id.starts_with(&group.reason));
                 })?;
             }
-            round = applied.map(|()| Round::Acted)?;
+            if !applied? {
+                warn_of_lapse(directory);
+            }
+            round = Round::Acted;
         }
         // The question has changed or gone away, and its answer must not apply to a later one.
         if round == Round::Quiet && self.engine.agenda.borrow().unsettled == 0 {
-            output::warning(&format!(
-                "{} has changed since your decision, so it was not applied",
-                directory.display()
-            ));
+            warn_of_lapse(directory);
             Answer::clear(directory)?;
         }
         Ok(round)
@@ -222,6 +226,11 @@ impl<'a> Session<'a> {
             output::warning(&fault.detail);
         }
     }
+}
+
+fn warn_of_lapse(directory: &Path) {
+    let shown = directory.display();
+    output::warning(&format!("{shown} has changed since your decision, so it was not applied"));
 }
 
 /// Returns where the remote folder that was synced is now, if it was renamed.

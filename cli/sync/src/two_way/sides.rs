@@ -181,6 +181,16 @@ pub(super) trait RemoteSide {
     /// Returns those of the paths that had this content earlier, before an edit, deletion or move.
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault>;
 
+    /// Returns when each file in the bucket's trash was deleted.
+    async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
+        Ok(BTreeMap::new())
+    }
+
+    /// Returns the paths in the Git index that one side has at `path`.
+    async fn read_git_index(&self, _side: Target, _path: &str) -> Result<Vec<String>, Fault> {
+        Ok(Vec::new())
+    }
+
     /// Makes the latest version of `path` with this content current again, with its metadata. A
     /// move may have taken that version to `renamed`.
     async fn restore(&self, path: &str, cid: Cid, renamed: Option<&str>) -> Result<(), Fault>;

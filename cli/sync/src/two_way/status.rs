@@ -79,9 +79,11 @@ pub struct FolderStatus {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Waiting {
-    /// The reason, followed by a digest of all the paths.
+    /// The reason, a digest of `folder` unless that is empty, and a digest of all the paths.
     pub id: String,
     pub reason: String,
+    /// The prefix to which a mass change and its answer are limited. It is empty for no limit.
+    pub folder: String,
     pub message: String,
     pub paths: Vec<String>,
     pub count: usize,

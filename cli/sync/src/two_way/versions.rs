@@ -13,7 +13,7 @@ use protocol_api::{Object, ObjectOp, TrashList};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::bucket::Bucket;
-use super::listing::object_of;
+use super::listing::{object_of, parse_time};
 use crate::local::local_file;
 use crate::remote::{Side, replacing};
 
@@ -28,7 +28,7 @@ pub(super) async fn find_outdated(
     let Side { endpoints, folder } = bucket.side;
     let mut keys: Vec<String> = files.keys().cloned().collect();
     if keys.iter().any(|key| !bucket.listing.objects().contains_key(key)) {
-        keys = deleted_keys(bucket.side).await?;
+        keys = deleted_keys(bucket.side).await?.into_keys().collect();
         keys.extend(bucket.listing.objects().keys().cloned());
     }
     let (own, mut others): (BTreeSet<_>, BTreeSet<_>) =
@@ -66,14 +66,14 @@ pub(super) async fn find_outdated(
     Ok(outdated)
 }
 
-/// Returns the relative keys in the bucket's trash, if the user may list it.
-async fn deleted_keys(side: Side<'_>) -> Result<Vec<String>, Fault> {
+/// Returns the relative keys in the bucket's trash and when they were deleted, if the user may list it.
+pub(super) async fn deleted_keys(side: Side<'_>) -> Result<BTreeMap<String, Option<i64>>, Fault> {
     let location = side.folder.location();
     let path = format!("trash/{}", segment(&location.bucket));
     let request = ApiRequest::get(path, format!("list the trash of {location}"))
         .parameter("prefix", &location.prefix);
     let mut pages = Pages::new(side.endpoints, request, Some(LISTING_ENTRIES_MAX as u64), None);
-    let mut keys = Vec::new();
+    let mut keys = BTreeMap::new();
     loop {
         let entries = match pages.next::<TrashList>().await {
             Ok(Some(page)) => page.objects,
@@ -82,12 +82,9 @@ async fn deleted_keys(side: Side<'_>) -> Result<Vec<String>, Fault> {
             }
             Ok(None) | Err(_) => return Ok(keys),
         };
-        keys.extend(
-            entries
-                .iter()
-                .filter_map(|it| it.key.strip_prefix(&location.prefix))
-                .map(str::to_owned),
-        );
+        keys.extend(entries.iter().filter_map(|it| {
+            Some((it.key.strip_prefix(&location.prefix)?.to_owned(), parse_time(&it.deleted)))
+        }));
     }
 }
 

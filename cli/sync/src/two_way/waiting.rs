@@ -1,13 +1,19 @@
 //! Explains why a group of paths waits, and which commands end the wait.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use cli_plan::two_way::{Reason, Target};
 use sha2::{Digest, Sha256};
 
 use super::TwoWay;
+use super::engine::HeldBurst;
 use super::status::{LISTED_MAX, Waiting, command_for};
 
 /// How many paths a message names.
 const EXAMPLES_MAX: usize = 3;
+/// How many folders the summary of an answer names.
+const PLACES_MAX: usize = 4;
 /// How much of the paths' digest a group's id has.
 const ID_BYTES: usize = 4;
 
@@ -75,11 +81,37 @@ const fn wording(
     }
 }
 
-pub(super) fn describe(sync: TwoWay<'_>, reason: Reason, paths: &[String]) -> Waiting {
+fn digest(text: &str) -> String {
+    Sha256::digest(text).iter().take(ID_BYTES).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Counts the paths in each entry of a folder, as in `520 in build/, 12 in letters/`.
+fn places<'a>(folder: &str, paths: impl Iterator<Item = &'a String>) -> String {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for path in paths {
+        let start = if path.starts_with(folder) { folder.len() } else { 0 };
+        let end = path[start..].find('/').map_or(start, |slash| start + slash + 1);
+        *counts.entry(if end == 0 { "the top folder" } else { &path[..end] }).or_default() += 1;
+    }
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(_, count)| Reverse(*count));
+    let named = counts.iter().take(PLACES_MAX).map(|(place, count)| format!("{count} in {place}"));
+    let others: usize = counts.iter().skip(PLACES_MAX).map(|(_, count)| count).sum();
+    let within = if folder.is_empty() { String::new() } else { format!(" in {folder}") };
+    let others = (others > 0).then(|| format!("{others} elsewhere{within}"));
+    Vec::from_iter(named.chain(others)).join(", ").replace('`', "'")
+}
+
+pub(super) fn describe(
+    sync: TwoWay<'_>,
+    reason: Reason,
+    paths: &[String],
+    burst: Option<HeldBurst>,
+) -> Waiting {
     let (name, explanation, confirm, merge) = wording(reason);
-    let digest = Sha256::digest(paths.join("\0"));
-    let digits: String = digest.iter().take(ID_BYTES).map(|byte| format!("{byte:02x}")).collect();
-    let id = format!("{name}-{digits}");
+    let folder = burst.as_ref().map(|burst| burst.folder.clone()).unwrap_or_default();
+    let limit = if folder.is_empty() { String::new() } else { format!("-{}", digest(&folder)) };
+    let id = format!("{name}{limit}-{}", digest(&paths.join("\0")));
     // A name must not pass for one of the message's commands.
     let mut message = paths[..paths.len().min(EXAMPLES_MAX)].join(", ").replace('`', "'");
     if paths.len() > EXAMPLES_MAX {
@@ -90,13 +122,18 @@ pub(super) fn describe(sync: TwoWay<'_>, reason: Reason, paths: &[String]) -> Wa
         message += "; if Git is not running, delete the .lock file that it left in its repository";
     }
     for (verb, effect) in [("merge", merge), ("confirm", confirm)] {
-        if let Some(effect) = effect {
-            message += &format!("; to {effect}, run {}", command_for(verb, sync.directory, &id));
+        let Some(effect) = effect else { continue };
+        message += &format!("; to {effect}");
+        if let Some(burst) = &burst {
+            let undone = burst.synced.iter().filter(|_| verb == "merge");
+            message += &format!(" ({})", places(&folder, paths.iter().chain(undone)));
         }
+        message += &format!(", run {}", command_for(verb, sync.directory, &id));
     }
     Waiting {
         id,
         reason: name.to_owned(),
+        folder,
         message,
         paths: paths.iter().take(LISTED_MAX).cloned().collect(),
         count: paths.len(),

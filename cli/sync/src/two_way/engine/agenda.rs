@@ -88,6 +88,8 @@ pub(crate) struct Agenda {
     pub(super) round: u64,
     /// What the last round held, and saw there. Every round looks at these paths again.
     pub(super) held: BTreeMap<String, (Reason, Box<FileState>)>,
+    /// The prefix of the folder that waits, for each mass change in `held`.
+    pub(super) bursts: BTreeMap<Reason, String>,
     pub(super) incomplete: BTreeMap<String, Group>,
     pub(super) kept_folders: Vec<(String, Target)>,
     /// The side that had no room, for each such failure.
@@ -146,10 +148,6 @@ impl Agenda {
     /// Returns when a round is due although nothing has changed.
     pub(crate) fn recheck_after(&self) -> Option<Duration> {
         self.held.values().any(|(reason, _)| *reason == Reason::Open).then_some(OPEN_RECHECK)
-    }
-
-    pub(super) fn bursts(&self) -> BTreeSet<Reason> {
-        self.held.values().map(|(reason, _)| *reason).filter(|reason| reason.is_burst()).collect()
     }
 
     fn is_full(&self, path: &str) -> bool {

@@ -142,17 +142,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     }
 
     /// Applies `shoal folder confirm`, or else `shoal folder merge`, to the paths that the last round
-    /// held for this reason.
-    pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<(), Fault> {
+    /// held for this reason. Returns false, and does nothing, if a burst has spread beyond the
+    /// folder that the user was asked about.
+    pub(crate) async fn decide(&self, reason: Reason, is_confirmed: bool) -> Result<bool, Fault> {
+        let folder = self.agenda.borrow().bursts.get(&reason).cloned().unwrap_or_default();
         if reason.is_burst() && !is_confirmed {
             Box::pin(self.find_whole_burst()).await?;
+            if self.agenda.borrow().bursts.get(&reason).is_some_and(|it| !it.starts_with(&folder)) {
+                return Ok(false);
+            }
         }
         let held = self.agenda.borrow().held.clone().into_iter().filter(|(_, it)| it.0 == reason);
         let mut held: HeldFiles = held.map(|(path, (_, file))| (path, *file)).collect();
         let mut records = Vec::new();
         match reason {
-            Reason::Open | Reason::NoRoom(_) => return Ok(()),
-            Reason::Unignored if !is_confirmed => return Ok(()),
+            Reason::Open | Reason::NoRoom(_) => return Ok(false),
+            Reason::Unignored if !is_confirmed => return Ok(false),
             Reason::Unignored | Reason::Outdated => {
                 let ledger = self.ledger.borrow();
                 let roots: BTreeSet<&str> =
@@ -192,18 +197,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                         .iter()
                         .map(|(path, it)| Record::Approved(path.clone(), it.cid_towards(target)))
                         .collect(),
-                    false => Box::pin(self.undo(reason, target, &held)).await?,
+                    false => Box::pin(self.undo(reason, target, &folder, &held)).await?,
                 };
                 let ledger = self.ledger.borrow();
-                let burst = ledger.burst.iter().filter(|(_, file)| file.belongs_to(reason));
+                let burst = ledger
+                    .burst
+                    .iter()
+                    .filter(|(path, file)| file.belongs_to(reason) && path.starts_with(&folder));
                 records.extend(burst.map(|(path, _)| Record::Burst(path.clone(), None)));
             }
         }
         self.commit(records)?;
         let mut agenda = self.agenda.borrow_mut();
         agenda.held.retain(|_, (other, _)| *other != reason);
+        agenda.bursts.remove(&reason);
         agenda.scope = None;
-        Ok(())
+        Ok(true)
     }
 
     /// Adds to a held burst the files that the last round left out, because they were unreported,
@@ -222,10 +231,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         &self,
         reason: Reason,
         target: Target,
+        folder: &str,
         held: &HeldFiles,
     ) -> Result<Vec<Record>, Fault> {
         let mut burst = self.ledger.borrow().burst.clone();
-        burst.retain(|_, file| file.belongs_to(reason));
+        burst.retain(|path, file| file.belongs_to(reason) && path.starts_with(folder));
         // A watch that was stopped had no chance to forget its last edits.
         let written = |path: &String| self.remote.listing().get(path).map(|object| object.written);
         let times = held.values().filter_map(|file| match target {
@@ -282,7 +292,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
         }
         let agenda = self.agenda.borrow();
-        let folders = agenda.kept_folders.iter().filter(|(_, side)| *side == target);
+        let folders = agenda
+            .kept_folders
+            .iter()
+            .filter(|(path, side)| *side == target && format!("{path}/").starts_with(folder));
         records.extend(folders.map(|(path, _)| Record::Folder(path.clone(), false)));
         Ok(records)
     }
@@ -310,10 +323,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     /// Takes the files that a held burst has already replaced out of the trash, so that they wait with
     /// the others. Returns whether there were any.
     pub(super) async fn put_back(&self) -> Result<bool, Fault> {
-        let reasons = self.agenda.borrow().bursts();
+        let bursts = self.agenda.borrow().bursts.clone();
         let mut changes = Vec::new();
         for (path, file) in &self.ledger.borrow().burst {
-            if file.is_outgoing || !reasons.iter().any(|reason| file.belongs_to(*reason)) {
+            let mut held = bursts.iter().filter(|(_, folder)| path.starts_with(*folder));
+            if file.is_outgoing || !held.any(|(reason, _)| file.belongs_to(*reason)) {
                 continue;
             }
             let take = |name: &str| {

@@ -14,6 +14,7 @@
 
 mod act;
 mod agenda;
+mod bursts;
 mod completion;
 mod consent;
 mod groups;
@@ -37,6 +38,8 @@ use protocol_base::{Cid, Fault};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::agenda::{Agenda, Event, Omission};
+use self::bursts::Checkouts;
+pub(super) use self::bursts::HeldBurst;
 use super::sides::{Continuity, LocalSide, RemoteSide};
 
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +87,7 @@ pub(super) struct Engine<L, R> {
     hashes: RefCell<BTreeMap<String, (LocalFile, Cid)>>,
     /// Whether the content of each backdated object was an earlier version, so that the engine asks once.
     restores: RefCell<BTreeMap<String, (Cid, bool)>>,
+    checkouts: RefCell<Checkouts>,
     /// Where recently discarded content is, in case another name needs it.
     discarded: RefCell<BTreeMap<Cid, String>>,
     /// Where the recent contents of each path are in the trash.
@@ -107,6 +111,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             settings,
             hashes: RefCell::default(),
             restores: RefCell::default(),
+            checkouts: RefCell::default(),
             discarded: RefCell::default(),
             trashed: RefCell::default(),
             unsaved: RefCell::default(),
@@ -124,6 +129,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let mut agenda = self.agenda.borrow_mut();
             agenda.drop_backlog();
             agenda.held.clear();
+            agenda.bursts.clear();
             return Ok(Round::Held(Hold::OtherBucket));
         }
         // An ignore file that is half saved would let ignored files through.
@@ -246,7 +252,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.commit(vec![Record::ForgetDeletions, Record::Rest])
     }
 
-    /// Ends a burst of changes, so that later ones are counted afresh. A held burst does not end.
+    /// Ends a burst of changes, so that later ones are counted afresh. In a held folder it goes on.
     pub(super) fn rest(&self) -> Result<(), Fault> {
         self.discarded.take();
         self.trashed.take();
@@ -255,15 +261,24 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.restores.take();
         }
         let agenda = self.agenda.borrow();
+        if !agenda.bursts.is_empty() {
+            let mut ended = self.ledger.borrow().burst.clone();
+            ended.retain(|path, file| {
+                // `--max-delete` adds up the deletions of both sides, wherever they are.
+                let is_counted = file.is_deleted && self.settings.max_delete.is_some();
+                let is_held = agenda.bursts.values().any(|folder| path.starts_with(folder));
+                file.is_damaged() && !is_held && !is_counted
+            });
+            return self.commit(ended.into_keys().map(|path| Record::Burst(path, None)).collect());
+        }
+        self.checkouts.take();
         let has_approvals = !self.ledger.borrow().approved.is_empty();
         let has_ended = if has_approvals {
             !agenda.has_backlog()
         } else {
             !self.ledger.borrow().burst.is_empty()
         };
-        self.commit(Vec::from_iter(
-            (has_ended && agenda.bursts().is_empty()).then_some(Record::Rest),
-        ))
+        self.commit(Vec::from_iter(has_ended.then_some(Record::Rest)))
     }
 
     fn has_flag(&self, flag: Flag) -> bool {

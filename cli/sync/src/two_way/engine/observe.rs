@@ -54,7 +54,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.find_outdated(&view).await?;
         }
         self.find_restored(&mut view).await?;
-        self.adjust(&mut view, scope, &open);
+        Box::pin(self.read_checkouts(&view)).await?;
+        let deleted_at = Box::pin(self.deletion_times(&view)).await?;
+        self.adjust(&mut view, scope, &open, &deleted_at);
         let mut plan = plan(&view);
         let records = std::mem::take(&mut view.records);
         if view.bursts.is_empty() && records.iter().all(|it| matches!(it, Record::Burst(..))) {
@@ -102,7 +104,13 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     }
 
     /// Applies the rules that concern several paths at once.
-    fn adjust(&self, view: &mut View, scope: Option<&Scope>, open: &BTreeSet<String>) {
+    fn adjust(
+        &self,
+        view: &mut View,
+        scope: Option<&Scope>,
+        open: &BTreeSet<String>,
+        deleted_at: &BTreeMap<String, i64>,
+    ) {
         let ledger = self.ledger.borrow();
         let mut agenda = self.agenda.borrow_mut();
         let is_preliminary = view.is_preliminary;
@@ -131,7 +139,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 && !ledger.remote_intents.contains_key(*root)
         });
         view.records.extend(ended.map(|root| Record::Claims(root.clone(), None)));
-        let mut related = view.hold_bursts(&ledger);
+        let stored_at = |path: &str| {
+            let written = self.remote.listing().get(path).map(|object| object.written);
+            written.or(deleted_at.get(path).copied())
+        };
+        let mut related = view.hold_bursts(&ledger, &self.checkouts.borrow().tracked, &stored_at);
         view.pause_whole_groups();
         related.extend(view.find_directory_moves(&ledger));
         // A single run sees no further changes, so only a watch waits for them.
@@ -170,13 +182,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             *plan = RoundPlan { files: std::mem::take(&mut plan.files), ..RoundPlan::default() };
             return;
         }
-        if agenda.bursts().is_empty() && view.held.values().any(|reason| reason.is_burst()) {
+        view.bursts.retain(|reason, _| view.held.values().any(|held| held == reason));
+        if !view.bursts.is_empty() && view.bursts != agenda.bursts {
             // The burst's first files may still be queued.
             agenda.drop_backlog();
         }
         view.groups.retain(|_, group| {
             group.members.iter().any(|it| view.held.get(it) == Some(&Reason::Incomplete))
         });
+        agenda.bursts = view.bursts;
         agenda.incomplete = view.groups;
         agenda.kept_folders = std::mem::take(&mut plan.kept_folders);
         agenda.held.clear();
