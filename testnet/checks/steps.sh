@@ -47,7 +47,7 @@ step_ruff() { "$ruff" check --no-cache --line-length 120 testnet; }
 # The other Python files are tests.
 step_mypy() {
     "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
-        testnet/api/generator testnet/e2e/{run.py,harness,measure}
+        testnet/api/generator testnet/e2e/{run.py,harness,measure} testnet/guides
 }
 
 # Runs Prettier, ESLint and TypeScript.

@@ -2,8 +2,10 @@
 # Machines 1 to 3 are the cluster `home`, 4 is `offsite`, 5 is `spare`, and the others join or start later.
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154
 
-first_pages=(s3-clients applications websites folders two-way-sync webdav accounts encryption erasure-coding)
-last_pages=(witness disks system-disk outside-access leaving disaster-recovery)
+host_names=([1]=study [2]=attic [3]=garage)
+first_pages=(first-machines README moving-files how-files-are-kept symptoms deployment monitoring recovery upgrades leaving)
+first_pages+=(folders search two-way-sync s3-clients applications websites webdav sharing trash accounts encryption erasure-coding off-site-copy)
+last_pages=(witness disks system-disk outside-access disaster-recovery)
 
 # Prints why a command cannot run here, if it cannot.
 obstacle() {
@@ -21,6 +23,25 @@ obstacle() {
     esac
 }
 
+# Passes for commands that are safe to repeat, and whose output can depend on work in the background.
+is_query() {
+    case $1 in
+        *' '@(search|ls|cat|status|show|doctor|fsck)?( *)) ;;
+        'shoal '@(cluster config|alert test|bucket classes|bucket wait *)) ;;
+        *) false ;;
+    esac
+}
+
+says() { grep -q "$1" <<<"$("${@:2}")"; }
+
+is_safe() { says '"state": "safe"' on 1 shoal cluster status --json; }
+
+start_receiver() {
+    python3 -c 'from wsgiref.simple_server import make_server
+make_server("127.0.0.1", 8080, lambda _, respond: respond("200 OK", []) and []).serve_forever()' &>/dev/null &
+    eventually curl -s http://127.0.0.1:8080
+}
+
 log_in() { # MACHINE PROFILE
     on "$1" shoal key create | shoal login "https://127.0.0.$1:4780/#ca=$(fingerprint "$1")" --profile "$2" &&
         on "$1" shoal cluster ca >"$2.pem"
@@ -33,6 +54,8 @@ peer_id() { on "$1" shoal top --json --count 1 | grep -oP '"peer_id":"\K[^"]+' |
 fill() { command=${command//"$1"/"$2"}; }
 
 has_stopped() { ! grep -qs shoald "/proc/$1/cmdline"; }
+
+has_ended() { ! kill -0 "$1"; }
 
 stop() { # MACHINE
     local pid
@@ -49,90 +72,98 @@ prints() { # TEXT COMMAND
 }
 
 create_clusters() {
-    mkdir -p album docs public Documents /etc/wireguard /mnt/{usb,offsite,one,two,old,new,hdd}
-    echo 'The notice period' | tee README.md {docs,Documents}/a.txt album/oslo.jpg public/index.html {report,scan}.pdf restic-password
+    mkdir -p album public Documents /etc/wireguard /mnt/{usb,offsite,one,two,old,new,hdd}
+    echo 'A sample' | tee album/oslo.jpg public/index.html {report,scan}.pdf restic-password
+    echo 'The notice period is three months.' >Documents/lease.txt
+    echo 'Book the ferry to Oslo.' >holiday.txt
     sed -n '/^```json/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >media.json
     sed -n '/^```xml/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >cors.xml
     PASSWORD='a long walk by the sea'
-    on 4 shoald setup --cluster offsite --tls-name offsite.example.net --blocks-dir /mnt/one --blocks-dir /mnt/two
+    on 4 shoald setup --cluster offsite --tls-name offsite.example.net --blocks-dir /mnt/one --blocks-dir /mnt/two &&
+        on 4 shoal upload report.pdf --to archive/
 }
 
 # Runs before each command. It may fill in `command`, also with the answers to setup's questions,
 # and choose the `machine` for `sudo` and `shoald`.
 prepare() {
     case $1 in
-        'README: sudo shoald setup') command+=' --cluster home --tls-name home.example.net' ;;
-        README:*--join*) machine=3 && on 2 shoald setup --join "$(on 1 shoal cluster invite)" --blocks-dir /mnt/old ;;
-        README:*upload*) log_in 1 default && log_in 1 home && log_in 4 offsite ;;
+        'first-machines: sudo shoald setup') command+=' --cluster home --tls-name home.example.net' ;;
+        first-machines:*--join*) machine=2 && command+=' --blocks-dir /mnt/old' ;;
+        first-machines:*status)
+            on 3 shoald setup --join "$(on 1 shoal cluster invite)" &&
+                log_in 1 default && log_in 1 home && log_in 4 offsite && shoal home --create &&
+                shoal cluster config --url https://home.local:4780 && eventually is_safe
+            ;;
+        'README: sudo shoald setup') machine=12 && command+=' --cluster other' ;;
+        README:*--join*) machine=13 && fill TICKET "$(on 12 shoal cluster invite)" && command+=' && stop 13 && stop 12' ;;
+        monitoring:*'alert add'*) start_receiver ;;
         applications:*'alias set shoal'*) export AWS_CA_BUNDLE=$HOME/shoal.crt SSL_CERT_FILE=$HOME/shoal.crt ;;
         applications:*'alias set old'*)
             OLD_ENDPOINT=https://offsite.example.net:4781
             cat offsite.pem >>shoal.crt
             read -r OLD_ACCESS_KEY OLD_SECRET_KEY < <(on 4 shoal key create --s3 | cut -d= -f2 | xargs)
-            on 4 shoal upload report.pdf --to archive/
             ;;
         applications:*get-json*) mc anonymous set download old/archive && mc ilm rule add --expire-days 9 old/archive ;;
         websites:*' mb '*) export AWS_CA_BUNDLE=$HOME/shoal.crt ;;
         folders:*--watch) command="prints transferred ${command@Q}" ;;
-        'monitoring: shoal top') command="prints home ${command@Q}" ;;
-        *'shoal login '*'--user ann')
+       
+        *'shoal login '*'--user admin')
             fill FINGERPRINT "$(fingerprint 1)"
-            sudo shoal user passwd ann <<<"$PASSWORD"
+            sudo shoal user passwd admin <<<"$PASSWORD"
             command+=" <<<${PASSWORD@Q}"
-            export XDG_CONFIG_HOME=$HOME/ann
+            ;;
+        two-way-sync:*'folder ls')
+            shoal folder run &>folder.log &
+            folder_service=$!
+            eventually says 'up to date' shoal folder ls
             ;;
         two-way-sync:*@(merge|confirm)*)
+            has_ended "$folder_service" || { kill "$folder_service" && eventually has_ended "$folder_service"; }
             seq -f Documents/%g 200 | xargs touch
-            shoal sync --two-way Documents shoal://home-ann/documents && rm Documents/*
-            ! shoal sync --two-way Documents shoal://home-ann/documents
+            shoal sync --two-way Documents shoal://home-admin/Documents && rm Documents/[0-9]*
+            ! shoal sync --two-way Documents shoal://home-admin/Documents
             ;;
-        webdav:*TOKEN* | accounts:*disable*)
-            unset XDG_CONFIG_HOME AWS_CA_BUNDLE RCLONE_CA_CERT SSL_CERT_FILE
-            fill TOKEN "$(shoal key create --user ann)"
-            shoal grant backup --user ann --write
-            ;;
+        webdav:*TOKEN*) unset AWS_CA_BUNDLE RCLONE_CA_CERT SSL_CERT_FILE && fill TOKEN "$(shoal key create)" ;;
         accounts:*'user create'*) shoal user rm ann --to admin ;;
         encryption:*setup*) machine=5 && command+=' --cluster spare' ;;
         encryption:*rotate-key*)
             log_in 5 spare && stop 5 && cp -p /etc/shoal/encryption.key old.key && cp -p old.key new.key
             openssl rand -hex 32 >new.key
             ;;
-        off-site-copy:*fsck) on 5 shoald setup ;;
-        friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && command="on 4 $command" ;;
-        friends:*/media/usb/*)
-            fill /media/usb/2024/ album/ && on 4 shoal follow rm copies/ann && command="on 4 $command"
-            ;;
-        friends:*'--folder copies/ann') on 4 shoal cluster config --audience friends && command="on 4 $command" ;;
-        friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:photos/2024/oslo.jpg && command="on 4 $command" ;;
-        search:*holiday*)
-            shoal upload album/oslo.jpg --to photos/
-            shoal upload report.pdf --to papers/lease.pdf --content-type text/plain
-            ;;
-        search:*--text*) command="eventually $command" ;;
-        sharing:*PASSWORD*) rm readme.md && URL=$(shoal share create notes/readme.md --password <<<"$PASSWORD") ;;
-        sharing:*download*) URL=$(shoal share create notes/readme.md) ;;
-        sharing:*-T*) URL=$(shoal share create notes/inbox/ --upload) ;;
+        off-site-copy:*'offsite fsck') cp new.key /etc/shoal/encryption.key && on 5 shoald setup ;;
+        friends:*'friend add'*) fill TICKET "$(shoal friend invite --as ben)" && on 4 shoal home --create && command="on 4 $command" ;;
+        friends:*/media/usb/*) fill /media/usb/Photos/ album/ && on 4 shoal follow rm home-admin/Ann && command="on 4 $command" ;;
+        friends:*'--folder home-admin/Ann') on 4 shoal cluster config --audience friends && command="on 4 $command" ;;
+        friends:*'follow ls') eventually on 4 shoal stat home-admin/Ann/oslo.jpg && command="on 4 $command" ;;
+        friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:home-admin/Photos/oslo.jpg && command="on 4 $command" ;;
+        search:*papers*) shoal bucket create papers ;;
+        search:*'notice period'*) eventually says lease.txt shoal search notice ;;
+        sharing:*PASSWORD*) rm oslo.jpg && URL=$(shoal share create home-admin/Photos/oslo.jpg --password <<<"$PASSWORD") ;;
+        sharing:*download*) URL=$(shoal share create home-admin/Photos/oslo.jpg) ;;
+        sharing:*-T*) URL=$(shoal share create home-admin/Inbox/ --upload) ;;
         trash:*'ls --deleted'*)
-            for key in reports/a home/a budget.ods budget.ods; do date +%N | shoal upload - --to docs/$key; done
-            shoal rm docs/reports/a && shoal user create laptop --restricted && shoal grant docs --user laptop --write
+            for key in Reports/{may,june}.pdf budget.ods budget.ods; do date +%N | shoal upload - --to "home-admin/$key"; done
+            shoal rm home-admin/Reports/may.pdf && shoal upload report.pdf --to docs/
             ;;
-        trash:*yesterday*) fill 'yesterday 18:00' "$(date -u +%FT%T.%3NZ)" ;;
-        trash:*'rm --deleted'*) shoal rm docs/reports/a ;;
-        trash:*' 17') fill 17 "$(shoal versions docs/budget.ods | awk 'END { print $1 }')" ;;
+        trash:*yesterday*)
+            fill 'yesterday 18:00' "$(date -u +%FT%T.%3NZ)" && shoal upload report.pdf --to home-admin/Reports/june.pdf
+            ;;
+        trash:*'rm --deleted'*) shoal rm home-admin/Reports/may.pdf ;;
+        trash:*VERSION) fill VERSION "$(shoal versions home-admin/budget.ods | awk 'END { print $1 }')" ;;
         configuration:*'shoald config'*) machine=6 ;;
         configuration:*--config*)
             command="HOME=$HOME/machine6 SHOAL_HTTP=127.0.0.6:4780 SHOAL_S3=off SHOAL_LISTEN=/ip4/127.0.0.6/tcp/0 $command"
             command="prints 'daemon started' ${command@Q}"
             ;;
-        installation:*recover) stop 5 && cp new.key /etc/shoal/encryption.key ;;
-        networks:*setup*) machine=7 && command+=' --cluster office' ;;
-        operations:*'rm --deleted'*) shoal upload report.pdf scan.pdf --to videos/ && shoal rm videos/scan.pdf ;;
-        operations:*'set archive'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
-        recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY archive/report.pdf ;;
+        installation:*recover) stop 5 ;;
+        networks:*setup*) machine=7 && command+=' --cluster office && stop 7' ;;
+       
+        operations:*'user quota'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
+        recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY home-admin/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
-        leaving:*uninstall) machine=7 ;;
+        leaving:*uninstall) machine=12 ;;
         witness:*setup*) machine=8 ;;
-        disks:*acknowledge*) fill attic "$(peer_id 2)" && fill /mnt/usb/shoal /mnt/old ;;
+        disks:*acknowledge*) eventually execute ;;
         relays:*--relay\ *) machine=10 && fill PEER_ID "$(peer_id 4)" && command+=' --cluster closed' ;;
         relays:*--relay-for*) machine=11 && fill PEER_ID "$(peer_id 10)" ;;
         disks:*) machine=2 ;;

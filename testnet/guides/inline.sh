@@ -8,14 +8,12 @@ create_inline_context() {
     mount -t tmpfs tmpfs /var/lib
     on 1 shoald setup --cluster home &&
         on 2 shoald setup --join "$(on 1 shoal cluster invite)" &&
-        on 3 shoald setup --name attic --join "$(on 1 shoal cluster invite)" &&
+        on 3 shoald setup --join "$(on 1 shoal cluster invite)" &&
         log_in 1 default && shoal user create ann --restricted && shoal user create laptop --restricted &&
         shoal upload report.pdf --to docs/ && shoal grant docs --user laptop --write &&
         publish_notes && on 4 shoal publish --folder photos/2024 &&
         shoal friend add "$(on 4 shoal friend invite --as ben)" --as ann &&
-        eventually shoal ls ann:photos/2024/ || return
-    python3 -c 'from wsgiref.simple_server import make_server
-make_server("127.0.0.1", 8080, lambda _, respond: respond("200 OK", []) and []).serve_forever()' &
+        eventually shoal ls ann:photos/2024/ && start_receiver
 }
 
 add() { command+=" $*"; }
@@ -62,6 +60,21 @@ prepare_inline() {
     case ${1#inline: } in
         'shoal '@(user|key|bucket|share|folder)) add ls ;;
         'shoal scrub') add status ;;
+        'shoal top') command="prints home ${command@Q}" ;;
+        'shoal follow') add ls ;;
+        'shoal cat --text')
+            shoal bucket set docs --index-contents true && shoal upload holiday.txt --to docs/
+            add docs/holiday.txt && command="eventually $command"
+            ;;
+        'shoal user quota') add ann ;;
+        'shoal folder add') add Documents shoal://docs/documents --no-service '&& shoal folder rm Documents' ;;
+        'shoal folder merge')
+            mkdir many && seq -f many/%g 200 | xargs touch && shoal sync --two-way many shoal://docs/many && rm many/* &&
+                ! shoal sync --two-way many shoal://docs/many && add many
+            ;;
+        'shoal follow add') add ann:photos/2024 --to copies/first --max-size 1GB '&& shoal follow rm copies/first' ;;
+        'shoal alert test') says 8080 shoal alert ls || shoal alert add http://127.0.0.1:8080/test ;;
+        *'-r home-admin') shoal home --create && date | shoal upload - --to home-admin/a && shoal upload scan.pdf --to home-admin/a ;;
         'shoal '@(user\ invite|user\ disable)) add ann '&& shoal user enable ann' ;;
         'shoal user passwd') add "<<<${PASSWORD@Q}" ;;
         'shoal session revoke') add --all --user ann ;;
@@ -98,16 +111,16 @@ prepare_inline() {
                 shoal follow add ann:photos/2024 --to "$link" --max-size 1GB --adopt --publish
             command="eventually shoal follow approve $link && shoal follow rm $link"
             ;;
-        *'unpublish --folder'*) shoal upload scan.pdf --to docs/back/ && shoal publish --folder docs/back && fill copies/ann docs/back ;;
+        *'unpublish --folder'*) shoal upload scan.pdf --to docs/back/ && shoal publish --folder docs/back && add docs/back ;;
         *NAME:) fill NAME ann ;;
-        *'follow confirm'*) follow && publish_notes && command="eventually $command" ;;
+        *'follow confirm'*) follow && publish_notes && command="eventually $command copies/ann" ;;
         *'follow set') follow && add copies/ann --max-size 80GB ;;
         *'follow rm') follow && add copies/ann ;;
         *'folder '@(run|rm))
             mkdir "folder-${1##* }" && shoal folder add "folder-${1##* }" "shoal://docs/${1##* }" --no-service
             if [[ $1 == *rm ]]; then add folder-rm; else command="prints folder-run ${command@Q}"; fi
             ;;
-        *'alert add URL') fill URL http://127.0.0.1:8080/topic ;;
+       
         *'queue '@(retry|forget)) add --all ;;
         *'cluster backup') add metadata.backup --force ;;
         *'config --url') add https://home.local:4780 ;;
