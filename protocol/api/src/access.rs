@@ -5,6 +5,13 @@ use utoipa::ToSchema;
 
 use super::Account;
 
+/// Response to `GET whoami/key`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct UserKey {
+    /// 64 hexadecimal digits.
+    pub key: String,
+}
+
 /// A user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = UserDetails)]

@@ -66,8 +66,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use access::{
-    NewToken, NewUser, Secret, Session, SetDisplayName, SetUser, Token, Tokens, User, UserState,
-    Users,
+    NewToken, NewUser, Secret, Session, SetDisplayName, SetUser, Token, Tokens, User, UserKey,
+    UserState, Users,
 };
 pub use accounts::{
     AcceptInvitation, Account, BrowserSession, BrowserSessions, CheckInvitation, GROUP_PREFIX,

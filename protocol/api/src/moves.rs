@@ -47,6 +47,8 @@ pub struct MoveResult {
 /// Response to `GET whereabouts/{bucket}/{key}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Whereabouts {
+    /// The version to send in `edit_of`; 0 if no version with the requested root is recorded.
+    pub version: String,
     /// The file's key now; null if it is deleted, unknown, in another bucket or closed to the user.
     pub key: Option<String>,
     /// Whether a write with `edit_of` would be refused, because the edit would gain readers.

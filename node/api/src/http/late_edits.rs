@@ -9,15 +9,15 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
-use protocol_metadata::metadata::policy::{Action, Operation, RequestContext};
-use protocol_metadata::metadata::trash::TrashRefusal;
+use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
 use protocol_metadata::metadata::trash::late_edit::{self, EditBase, Verdict};
+use protocol_metadata::metadata::trash::{TrashRefusal, version_with};
 use protocol_metadata::metadata::{
     BucketName, FeatureLevel, ObjectKey, ObjectName, Refusal, Source, query,
 };
 
 use super::objects::{name_of, version_of};
-use super::{missing, named};
+use super::{access, missing, named};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::params::Params;
@@ -27,7 +27,8 @@ use crate::common::problem::Failure;
 ///
 /// Requires the right to write the key, and `target`.
 #[utoipa::path(get, path = "/api/v1/whereabouts/{bucket}/{*key}",
-    params(("version" = String, Query),
+    params(("version" = Option<String>, Query),
+        ("root" = Option<String>, Query, description = "The CID of that version, instead of its number"),
         ("target" = Option<String>, Query, description = "The key that the edit would be written to; by default the file's key, or else this one")),
     responses((status = 200, body = api::Whereabouts)))]
 pub(super) async fn whereabouts(
@@ -38,12 +39,29 @@ pub(super) async fn whereabouts(
 ) -> Result<Json<api::Whereabouts>, Failure> {
     let ObjectName { bucket, key } = name_of(&bucket, &key)?;
     let mut params = Params::new(query);
-    let version = params.take("version")?;
-    let version = version.ok_or_else(|| Failure::invalid("the parameter version is required"))?;
+    let version = match (params.take("version")?, params.parse("root", "a CID")?) {
+        (Some(version), None) => version_of(&version)?,
+        (None, Some(root)) => {
+            let key = key.clone();
+            let find = move |state: &dyn Source, rights: &Rights| {
+                // The answer confirms a guess of the file's earlier content.
+                if !rights.allows(&Operation::on_object(Action::GetObjectVersion, key.as_str())) {
+                    return Ok(None);
+                }
+                Ok(version_with(state, rights.bucket(), &key, root)?)
+            };
+            access::in_bucket(&api, &caller, &bucket, Freshness::Latest, find).await?.unwrap_or(0)
+        }
+        _ => return Err(Failure::invalid("exactly one of version and root is required")),
+    };
     let target = params.take("target")?.map(|key| named(ObjectKey::new(&key))).transpose()?;
-    let base = EditBase { key, version: version_of(&version)? };
+    let base = EditBase { key, version };
     let Verdict { key, gains_readers } = judge(&api, &caller, bucket, base, target).await?;
-    Ok(Json(api::Whereabouts { key: key.map(String::from), gains_readers }))
+    Ok(Json(api::Whereabouts {
+        version: version.to_string(),
+        key: key.map(String::from),
+        gains_readers,
+    }))
 }
 
 /// Applies the `edit_of` parameter of a write to `name`. From feature level 6, the commands of the

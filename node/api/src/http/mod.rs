@@ -249,6 +249,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(cluster::invites, cluster::invite))
         .routes(routes!(cluster::withdraw))
         .routes(routes!(users::whoami))
+        .routes(routes!(users::key))
         .routes(routes!(users::list, users::create))
         .routes(routes!(users::show, users::set, users::remove))
         .merge(account_state::routes())

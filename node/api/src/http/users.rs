@@ -29,6 +29,20 @@ pub(super) async fn whoami(caller: Caller) -> Json<api::User> {
     Json(documents::user(&caller.principal))
 }
 
+/// Returns a secret with which the user's clients recognise what they wrote, such as symlinks.
+///
+/// It gives no access to the cluster.
+#[utoipa::path(get, path = "/api/v1/whoami/key", responses((status = 200, body = api::UserKey)))]
+pub(super) async fn key(
+    State(api): State<Arc<Api>>,
+    caller: Caller,
+) -> Result<Json<api::UserKey>, Failure> {
+    let read = move |state: &dyn Source| accounts::query::signing_key(state, &caller.user().name);
+    let key = api.node.meta().read(GUARDED, read).await?;
+    let key = key.ok_or_else(|| Fault::new(Kind::NotFound, "this cluster has no signing key"))?;
+    Ok(Json(api::UserKey { key }))
+}
+
 /// Lists users.
 ///
 /// Requires an administrator.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use aws_lc_rs::hmac;
 use protocol_base::limits::{GRANTS_MAX, GROUP_MEMBERS_MAX, GROUPS_MAX, LIST_ROWS_MAX, USERS_MAX};
 
 use super::group::{Group, GroupGrant, GroupName};
@@ -11,6 +12,7 @@ use super::login::{Invitation, LoginSession, Password};
 use super::maker::{self, Issued};
 use super::oidc::{OidcAccount, OidcProvider};
 use super::state::{AccountState, DisabledBy, Profile};
+use crate::metadata;
 use crate::metadata::access::Access;
 use crate::metadata::keys::{next, user as user_key};
 use crate::metadata::name::{BucketName, Label, UserName};
@@ -213,4 +215,14 @@ pub(in crate::metadata) fn group_access(
     }
     let grants = grants_on(source, bucket)?;
     Ok(groups.iter().filter_map(|group| grants.get(group)).max().copied())
+}
+
+/// Returns a secret that is the same for all of a user's clients, and differs for a later user of the
+/// same name. Returns `None` if the cluster has not stored its own key.
+pub fn signing_key(source: &dyn Source, user: &UserName) -> Result<Option<String>, SourceError> {
+    let Some(seed) = metadata::query::catalog_key(source)? else { return Ok(None) };
+    let created: u64 = table::get(source, &metadata::keys::user_created(user))?.unwrap_or(0);
+    let label = format!("shoal user key {created} {user}");
+    let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &seed), label.as_bytes());
+    Ok(Some(metadata::s3::hex(key.as_ref())))
 }

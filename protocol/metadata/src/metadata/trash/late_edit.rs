@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use protocol_base::WallTime;
 
-use super::lineage::Position;
+use super::lineage::{Position, renamed_to};
 use super::rows;
 use super::trail::Trail;
 use crate::metadata::access::Access;
@@ -29,6 +29,7 @@ const LINKS_MAX: usize = 256;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EditBase {
     pub key: ObjectKey,
+    /// Zero for a new file, or if the version is unknown.
     pub version: u64,
 }
 
@@ -70,24 +71,38 @@ pub fn judge(
     let target = target.or(key.as_ref()).unwrap_or(&base.key);
     let joins_file = key.as_ref().is_some_and(|key| folder_of(key) == folder_of(target));
     let stays_in_folder = folder_of(&base.key) == folder_of(target);
-    let is_recorded = trail.departure.is_some() && (joins_file || stays_in_folder);
-    let gains_readers =
-        if joins_file && trail.movers.iter().all(|mover| mover.as_ref() == Some(user)) {
-            false
-        } else if !is_recorded && rights.base_access() < Some(Access::Write) {
-            // With invented bases, a recipient could probe for the owner's other shares. The answer
-            // therefore ignores them, and allows only a conflict copy beside an existing file.
-            !stays_in_folder || query::object(source, bucket, &base.key)?.is_none()
-        } else {
-            let departure = trail.departure.unwrap_or((WallTime::default(), base.version));
-            let readers = EarlierReaders { source, bucket, key: &base.key, departure, joins_file };
-            !readers.include_those_of(target, user, now)?
+    let is_recipient = rights.base_access() < Some(Access::Write);
+    let at_old_key = query::object(source, bucket, &base.key)?;
+    let compare = |is_move| {
+        let departure = trail.departure.unwrap_or((WallTime::default(), base.version));
+        let readers = EarlierReaders { source, bucket, key: &base.key, departure, is_move };
+        readers.include_those_of(target, user, now).map(|are_included| !are_included)
+    };
+    // With invented bases, a recipient could probe for the owner's other shares. Their answer
+    // therefore depends on those shares only after a recorded move or deletion.
+    let gains_readers = if joins_file {
+        trail.movers.iter().any(|mover| mover.as_ref() != Some(user)) && compare(true)?
+    } else if key.as_ref() == Some(&base.key) {
+        // This user is moving the file, which may have another user's edit.
+        !is_recipient && at_old_key.is_some_and(|it| it.owner != *user) && compare(true)?
+    } else if !stays_in_folder {
+        // The edit, or a new file, follows the folder that it was in.
+        let is_recorded = || -> Result<bool, SourceError> {
+            let renamed = renamed_to(source, rights.bucket(), folder_of(&base.key))?;
+            Ok(renamed.as_deref() == Some(folder_of(target)))
         };
+        (is_recipient && !is_recorded()?) || compare(base.version == 0)?
+    } else if trail.departure.is_some() || (base.version > 0 && !is_recipient) {
+        compare(false)?
+    } else {
+        // Without records, a file under the old key is taken for the same one.
+        at_old_key.is_none() && (is_recipient || compare(false)?)
+    };
     Ok(Verdict { key, gains_readers })
 }
 
 fn folder_of(key: &ObjectKey) -> &str {
-    key.as_str().rsplit_once('/').map_or("", |(folder, _)| folder)
+    key.as_str().trim_end_matches(|it| it != '/')
 }
 
 /// Those who could read a file when it left its name.
@@ -96,8 +111,8 @@ struct EarlierReaders<'a> {
     bucket: &'a BucketName,
     key: &'a ObjectKey,
     departure: Position,
-    /// Whether the edit goes to the moved file. Only the readers that the move added are then new.
-    joins_file: bool,
+    /// Whether the edit follows a move. Only the readers that the move added are then new.
+    is_move: bool,
 }
 
 impl EarlierReaders<'_> {
@@ -156,7 +171,7 @@ impl EarlierReaders<'_> {
     fn was_published(&self) -> Result<bool, SourceError> {
         for row in self.rows_above(Sharing::Publication, self.key)? {
             let tenure: Option<Tenure> = table::get(self.source, &file_rows::tenure(&row))?;
-            if self.joins_file || tenure.is_some_and(|it| it.shared_since < self.departure.1) {
+            if self.is_move || tenure.is_some_and(|it| it.shared_since < self.departure.1) {
                 return Ok(true);
             }
         }
@@ -168,13 +183,14 @@ impl EarlierReaders<'_> {
         let key = self.key.as_str();
         let covers = |path: &str| key == path || (path.ends_with('/') && key.starts_with(path));
         let path_then = sharing::former_key(self.source, id, self.departure)?;
-        Ok((self.joins_file && covers(path))
-            || (id < self.departure.1 && covers(path_then.as_deref().unwrap_or(path))))
+        let existed = self.is_move || id < self.departure.1;
+        Ok((self.is_move && covers(path))
+            || (existed && covers(path_then.as_deref().unwrap_or(path))))
     }
 
     /// Returns whether the bucket or group of `row` has admitted someone since the file left.
     fn has_grown(&self, row: &[u8]) -> Result<bool, SourceError> {
-        Ok(!self.joins_file && table::get::<u64>(self.source, row)? > Some(self.departure.1))
+        Ok(!self.is_move && table::get::<u64>(self.source, row)? > Some(self.departure.1))
     }
 
     fn grants_above(&self, key: &ObjectKey) -> Result<Vec<PathGrant>, SourceError> {

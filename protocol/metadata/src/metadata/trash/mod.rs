@@ -25,6 +25,7 @@ pub use deleted::{Deleted, list, own_period, period};
 pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
 pub use rehearsal::{Rehearsal, Rehearsed};
 pub use scan::{Page, Scope};
+pub use trail::version_with;
 
 pub(super) use deleted::{deadline, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::Cid;
+
 use super::lineage::{Position, split_change};
 use super::rows::{self, Replaced};
 use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::name::{ObjectKey, UserName};
-use crate::metadata::source::Source;
+use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::Bucket;
 use crate::metadata::{query, table};
 
@@ -78,6 +80,21 @@ impl Trail {
         }
         Ok(trail)
     }
+}
+
+/// Returns the last version in which a key is known to have had this content.
+pub fn version_with(
+    source: &dyn Source,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    root: Cid,
+) -> Result<Option<u64>, SourceError> {
+    let prefix = rows::changes_of(bucket, key).end();
+    let replaced = table::values::<Option<Replaced>>(source, &prefix, None, CHANGES_MAX)?;
+    let replaced = replaced.into_iter().flatten().map(|it| (it.version, it.root));
+    let kept = query::versions(source, &bucket.name, key, None, VERSIONS_MAX)?;
+    let kept = kept.into_iter().filter_map(|it| Some((it.version, it.content?.root)));
+    Ok(replaced.chain(kept).filter(|(_, other)| *other == root).map(|(version, _)| version).max())
 }
 
 /// Returns the first move or renumbering of a version after a log index: its own index, and the
