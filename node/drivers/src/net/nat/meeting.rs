@@ -15,6 +15,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use futures::future::select_ok;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use protocol_base::address::is_public_ip;
@@ -45,6 +46,10 @@ const TARGETS_MAX: usize = 4;
 
 /// The resolver repeats a lost query after 5 s.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// When a second lookup starts. The router must be open before the other peer dials, 3 s into the
+/// round, so a round cannot wait for the resolver to repeat a lost query.
+const SECOND_LOOKUP_DELAY: Duration = Duration::from_secs(1);
 
 /// What a peer does in one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,14 +98,33 @@ pub(in crate::net) fn public_hosts(addresses: &[Multiaddr]) -> Vec<String> {
 pub(in crate::net) async fn resolve(hosts: &[String], port: u16) -> Vec<SocketAddr> {
     let mut found = BTreeSet::new();
     for host in hosts {
-        let lookup = tokio::net::lookup_host((host.as_str(), port));
-        if let Ok(Ok(addresses)) = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
-            found.extend(addresses);
-        }
+        let lookup = || {
+            let target = (host.clone(), port);
+            async move { tokio::net::lookup_host(target).await.map(Vec::from_iter) }
+        };
+        found.extend(first_answer([lookup(), lookup()]).await);
     }
     found
         .retain(|at| is_public_ip(at.ip()) && !at.ip().is_unspecified() && !at.ip().is_multicast());
     found.into_iter().take(TARGETS_MAX).collect()
+}
+
+/// Runs the first lookup, and the second too if that one is slow or fails.
+async fn first_answer<F>([first, second]: [F; 2]) -> Vec<SocketAddr>
+where
+    F: Future<Output = io::Result<Vec<SocketAddr>>>,
+{
+    let after = |delay: Duration, lookup: F| {
+        Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            lookup.await
+        })
+    };
+    let either = select_ok([after(Duration::ZERO, first), after(SECOND_LOOKUP_DELAY, second)]);
+    match tokio::time::timeout(LOOKUP_TIMEOUT, either).await {
+        Ok(Ok((addresses, _))) => addresses,
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
 }
 
 /// Sends the packet that opens this home's IPv4 router for `to`, from the punch port.
@@ -118,7 +142,18 @@ pub(in crate::net) fn open_router(punch_port: u16, to: SocketAddr) -> io::Result
 mod tests {
     use std::time::Duration;
 
-    use super::{SLOT, Step, public_hosts, step};
+    use super::{SLOT, Step, first_answer, public_hosts, step};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_dns_query_does_not_hold_up_a_round() {
+        let lookup = async |seconds: u16| {
+            tokio::time::sleep(Duration::from_secs(seconds.into())).await;
+            Ok(vec![([203, 0, 113, 1], seconds).into()])
+        };
+        assert_eq!(first_answer([lookup(5), lookup(0)]).await[0].port(), 0);
+        assert_eq!(first_answer([lookup(5), lookup(60)]).await[0].port(), 5);
+        assert!(first_answer([lookup(60), lookup(60)]).await.is_empty());
+    }
 
     #[test]
     fn rounds_leave_routers_time_to_forget_and_only_a_waiting_peer_fills_the_gaps() {

@@ -165,6 +165,8 @@ impl SwarmTask {
                     debug!(%to, %err, "cannot open the router");
                 }
             }
+            // After a slow lookup, the attempts must not all start at once.
+            let dial_at = dial_at.max(tokio::time::Instant::now());
             for attempt in (0..attempts).filter(|_| !addresses.is_empty()) {
                 tokio::time::sleep_until(dial_at + REDIAL_DELAY * attempt).await;
                 let _is_queued = dials.try_send((peer, addresses.clone())).is_ok();
