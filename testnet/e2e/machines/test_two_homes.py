@@ -179,21 +179,23 @@ def full_test_released_friends(suite):
 
 
 def full_test_offline_friend(suite):
-    """A rented server sends nothing to the private addresses of a friend that has gone."""
+    """A rented server sends nothing to the private addresses of a friend that has gone, unless they were announced."""
     internet = Internet(suite)
-    server, ben = Home(internet, "server"), Home(Router(internet), "ben")
+    server, ben = Home(internet, "server"), Home(Router(internet), "ben", "--announce=10.1.2.3")
     ticket, messages = invite(server)
     assert "This invitation has" not in messages, messages
     ben.shoal("friend", "add", ticket, "--as", "server")
     server.wait_for_route(ben, "direct")
     with server.peers[0].host.entered():
-        chain = "chain out { type filter hook output priority 0; ip daddr 192.168.0.0/16 counter; }"
+        counters = "ip daddr 192.168.0.0/16 counter; ip daddr 10.1.2.3 counter"
+        chain = f"chain out {{ type filter hook output priority 0; {counters}; }}"
         run("nft", f"table ip scan {{ {chain}; }}")
         ben.peers[0].kill()
         server.wait_for_route(ben, "unreachable")
         time.sleep(20)
-        rule = json.loads(run("nft", "--json", "list table ip scan").stdout)["nftables"][-1]["rule"]
-    assert rule["expr"][-1]["counter"]["packets"] == 0, rule
+        rules = json.loads(run("nft", "--json", "list table ip scan").stdout)["nftables"][-2:]
+    private, announced = (it["rule"]["expr"][-1]["counter"]["packets"] for it in rules)
+    assert private == 0 and announced > 0, rules
 
 
 def full_test_punched_throughput(suite):

@@ -14,12 +14,15 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use libp2p::PeerId;
+use libp2p::core::ConnectedPoint;
 use libp2p::gossipsub::{
     self, ConfigBuilder, IdentTopic, IdentityTransform, MaxCountSubscriptionFilter,
     MessageAcceptance, MessageAuthenticity, MessageId, PeerScoreParams, PeerScoreThresholds,
     PublishError, TopicScoreParams, ValidationMode, WhitelistSubscriptionFilter,
 };
+use libp2p::swarm::behaviour::ConnectionEstablished;
+use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _};
+use libp2p::{Multiaddr, PeerId};
 use node_runtime::env::{GOSSIP_PARAMS, Gossip, GossipParams, GossipVerdict};
 use protocol_base::limits::CATALOG_HEAD_BYTES_MAX;
 use protocol_base::{Cid, Codec};
@@ -230,6 +233,30 @@ pub(super) fn is_graylisted(behaviour: &Behaviour, peer: &PeerId) -> bool {
 pub(super) fn graylisted(behaviour: &Behaviour) -> Vec<PeerId> {
     let connected = behaviour.all_peers().map(|(peer, _)| *peer);
     connected.filter(|peer| is_graylisted(behaviour, peer)).collect()
+}
+
+/// Sends this peer's subscription again, after one of several connections to a peer opened or closed.
+///
+/// The library sends it only for the first connection. A peer that reconnects before its dead
+/// connection has closed here would never get it, and so would send no gossip. All connections
+/// share one queue, so the dead one can also swallow a repetition.
+pub(super) fn repeat_subscription(
+    behaviour: &mut Behaviour,
+    peer_id: PeerId,
+    connection_id: ConnectionId,
+) {
+    // Without an IP address, the event leaves the peer's score as it is.
+    let endpoint = &ConnectedPoint::Listener {
+        local_addr: Multiaddr::empty(),
+        send_back_addr: Multiaddr::empty(),
+    };
+    behaviour.on_swarm_event(FromSwarm::ConnectionEstablished(ConnectionEstablished {
+        peer_id,
+        connection_id,
+        endpoint,
+        failed_addresses: &[],
+        other_established: 0,
+    }));
 }
 
 pub(super) fn publish(behaviour: &mut Behaviour, bytes: &Bytes) {

@@ -115,6 +115,30 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
 }
 
 #[tokio::test]
+async fn a_peer_that_returns_before_its_old_connection_closes_can_gossip() {
+    let host = TestPeer::start(PeerOptions::default()).await;
+    let mut at_host = host.net.take_gossip().unwrap();
+    let key = PeerOptions::default().key;
+    let guest = || PeerOptions {
+        key: key.clone(),
+        cluster: 2,
+        bootstrap: vec![host.named_address()],
+        ..PeerOptions::default()
+    };
+    let old = TestPeer::start(guest()).await;
+    drop(publish_until_received(&old, "old", &mut at_host).await);
+    let new = TestPeer::start(guest()).await;
+    let connected = async {
+        while new.net.strangers().is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    within_deadline("the second connection", connected).await;
+    drop(old);
+    while !publish_until_received(&new, "new", &mut at_host).await.bytes.starts_with(b"new") {}
+}
+
+#[tokio::test]
 async fn delivers_a_burst_of_heads() {
     let (host, honest, _) = three_clusters().await;
     let mut at_host = host.net.take_gossip().unwrap();

@@ -29,7 +29,16 @@ impl SwarmTask {
     pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.on_behaviour(event),
-            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+            SwarmEvent::ConnectionEstablished {
+                peer_id,
+                connection_id,
+                endpoint,
+                num_established,
+                ..
+            } => {
+                if num_established.get() > 1 {
+                    self.repeat_subscription(peer_id, connection_id);
+                }
                 // Only AutoNAT asks for a new port. Guest requests would keep each dial-back open.
                 if matches!(endpoint, ConnectedPoint::Dialer { port_use: PortUse::New, .. })
                     && !self.parts.members.contains(&peer_id)
@@ -74,6 +83,8 @@ impl SwarmTask {
                     if was_dead && self.parts.members.contains(&peer_id) {
                         self.dial(peer_id, false);
                     }
+                } else {
+                    self.repeat_subscription(peer_id, connection_id);
                 }
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
@@ -119,6 +130,10 @@ impl SwarmTask {
             | SwarmEvent::NewExternalAddrOfPeer { .. }
             | _ => {}
         }
+    }
+
+    fn repeat_subscription(&mut self, peer: PeerId, connection: ConnectionId) {
+        gossip::repeat_subscription(&mut self.swarm.behaviour_mut().gossip, peer, connection);
     }
 
     /// Disconnects a graylisted peer, because even reading its messages has a cost. Members stay
@@ -265,6 +280,7 @@ impl SwarmTask {
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
         let is_in_overlay =
             info.protocols.contains(&KAD_PROTOCOL) && !self.is_only_for_relaying(&peer);
+        self.private_addresses.set_announced(peer, &info.listen_addrs, Instant::now());
         let addresses = usable_with_relays(info.listen_addrs);
         let behaviour = self.swarm.behaviour_mut();
         behaviour.sessions.add_addresses(peer, addresses.clone());

@@ -18,8 +18,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use libp2p::core::Transport as _;
+use libp2p::swarm::behaviour::ExternalAddrConfirmed;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
-use libp2p::swarm::{ConnectionId, DialError};
+use libp2p::swarm::{ConnectionId, DialError, FromSwarm, NetworkBehaviour as _};
 use libp2p::{Multiaddr, PeerId, Swarm, relay};
 use node_runtime::env::LogLimiter;
 use node_runtime::env::{
@@ -258,6 +259,10 @@ impl SwarmTask {
         };
         for address in announced.iter().filter(|address| upnp::port_of(address) != 0) {
             task.test_announced(address);
+        }
+        for mark in announced.iter().filter_map(PrivateAddresses::mark) {
+            let event = FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr: &mark });
+            task.swarm.behaviour_mut().identify.on_swarm_event(event);
         }
         task.reachability.named_relays = NamedRelays::new(parse(&options.relays)?);
         if options.upnp {

@@ -3,6 +3,9 @@
 //!
 //! A private address is *off link* if packets to it would leave from a public one. The addresses of
 //! a VPN are not, because its interface is private too.
+//!
+//! An address that the friend's owner has announced is exempt. A peer marks those in its identify
+//! message by also listing the bare IP address, which older peers ignore.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -35,6 +38,7 @@ const PEERS_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("4096 is not zero
 #[derive(Debug)]
 struct History {
     worked: BTreeSet<IpAddr>,
+    announced: BTreeSet<IpAddr>,
     /// The peer may be probed until the first time, and again from the second.
     probe_ends: Instant,
     next_probe: Instant,
@@ -51,7 +55,12 @@ impl PrivateAddresses {
 
     fn with<T>(&self, peer: PeerId, now: Instant, change: impl FnOnce(&mut History) -> T) -> T {
         let mut peers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let unknown = || History { worked: BTreeSet::new(), probe_ends: now, next_probe: now };
+        let unknown = || History {
+            worked: BTreeSet::new(),
+            announced: BTreeSet::new(),
+            probe_ends: now,
+            next_probe: now,
+        };
         change(peers.get_or_insert_mut(peer, unknown))
     }
 
@@ -66,13 +75,32 @@ impl PrivateAddresses {
         });
     }
 
+    /// Returns the mark for an address that this peer announces, if it needs one.
+    pub(in crate::net) fn mark(announced: &Multiaddr) -> Option<Multiaddr> {
+        private_ip(announced).map(Multiaddr::from)
+    }
+
+    /// Records the marks among the addresses of a peer's identify message.
+    pub(in crate::net) fn set_announced(
+        &self,
+        peer: PeerId,
+        addresses: &[Multiaddr],
+        now: Instant,
+    ) {
+        let marks = addresses.iter().filter(|address| address.iter().count() == 1);
+        let announced = marks.filter_map(private_ip).take(PEER_ADDRESSES_MAX).collect();
+        self.with(peer, now, |history| history.announced = announced);
+    }
+
     fn may_dial(&self, peer: PeerId, ip: IpAddr, now: Instant) -> bool {
         self.with(peer, now, |history| {
             if now >= history.next_probe {
                 history.probe_ends = now + PROBE_DURATION;
                 history.next_probe = now + PROBE_INTERVAL;
             }
-            history.worked.contains(&ip) || now < history.probe_ends
+            history.worked.contains(&ip)
+                || history.announced.contains(&ip)
+                || now < history.probe_ends
         })
     }
 }
