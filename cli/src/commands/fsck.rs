@@ -12,7 +12,7 @@ use protocol_api::{FsckPage, FsckProblem, FsckState, Status};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 
-use super::lost;
+use super::{lost, vacated};
 
 /// Timeout for one page, which covers at least one object of any size.
 pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -111,7 +111,9 @@ async fn check(
             && page.problems.iter().any(|problem| problem.state == FsckState::Lost)
             && lost::check_disks(&status::fetch(endpoints).await?.status).is_ok()
         {
-            totals.removed.extend(lost::remove(endpoints, &page.problems).await?);
+            let buckets: Vec<_> = page.problems.iter().filter_map(|it| it.bucket.clone()).collect();
+            let removal = Box::pin(lost::remove(endpoints, &page.problems));
+            totals.removed.extend(vacated::report(endpoints, &buckets, true, removal).await?);
         }
         after = page.next;
         if after.is_none() {

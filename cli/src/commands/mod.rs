@@ -70,7 +70,7 @@ use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::profile;
 
-use crate::args::{Action, Cli, Command, LocalCommand};
+use crate::args::{Action, BucketCommand, Cli, Command, LocalCommand};
 
 pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
     let options = &cli.common;
@@ -133,6 +133,10 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Write(args) => patch::write(endpoints, args, json).await,
         Command::Append(args) => patch::append(endpoints, args, json).await,
         Command::Versions(args) => list::versions(endpoints, args, json).await,
+        Command::Restore(args) if args.at.is_some() && !args.dry_run => {
+            let restore = Box::pin(object::restore(endpoints, args, json));
+            vacated::report(endpoints, &[args.target.to_string()], args.recursive, restore).await
+        }
         Command::Restore(args) => object::restore(endpoints, args, json).await,
         Command::Tag(args) => object::tag(endpoints, args, json).await,
         Command::Share(subcommand) => share::run(endpoints, subcommand, json).await,
@@ -143,6 +147,10 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Car(subcommand) => car::run(endpoints, subcommand, json).await,
         Command::Catalog(subcommand) => catalog::run(endpoints, subcommand, json).await,
         Command::Lock(args) => lock::run(endpoints, args, json).await,
+        Command::Bucket(subcommand @ BucketCommand::Rm { name }) => {
+            let removal = Box::pin(bucket::run(endpoints, subcommand, json));
+            vacated::report(endpoints, slice::from_ref(name), true, removal).await
+        }
         Command::Bucket(subcommand) => bucket::run(endpoints, subcommand, json).await,
         Command::User(subcommand) => access::users(endpoints, subcommand, json).await,
         Command::Group(subcommand) => group::run(endpoints, subcommand, json).await,

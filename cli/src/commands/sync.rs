@@ -22,11 +22,25 @@ use crate::args::Common;
 use crate::args::sync::SyncArgs;
 use crate::commands::folder::registry::Registry;
 use crate::commands::sync_sides::{Remote, Sides};
+use crate::commands::vacated;
 
 pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure> {
     let sides = Sides::open(&options.connection(), args)?;
+    let written = match &sides {
+        Sides::Push { to, .. } | Sides::Mirror { to, .. } => Some(to),
+        Sides::Pull { from, .. } => args.two_way.then_some(from),
+        Sides::AllBuckets { .. } => None,
+    };
+    let sync = Box::pin(sync(options, args, &sides));
+    match written.filter(|_| !args.dry_run) {
+        Some(it) => vacated::report(&it.endpoints, &[it.location.to_string()], true, sync).await,
+        None => sync.await,
+    }
+}
+
+async fn sync(options: &Common, args: &SyncArgs, sides: &Sides<'_>) -> Result<(), Failure> {
     let report = &if args.dry_run { Report::dry_run() } else { Report::new(true) };
-    let (remotes, patterns) = match &sides {
+    let (remotes, patterns) = match sides {
         Sides::Push { directory, to: remote } | Sides::Pull { from: remote, directory } => {
             (vec![&remote.endpoints], Pattern::for_tree(&args.exclude, directory))
         }
@@ -40,7 +54,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
         endpoints.limit_bandwidth(args.limit_upload, args.limit_download);
     }
     if args.two_way {
-        return Box::pin(two_way(&sides, args, filter.clone(), report, options.json)).await;
+        return Box::pin(two_way(sides, args, filter.clone(), report, options.json)).await;
     }
     let shared = SyncOptions {
         filter,
@@ -56,7 +70,7 @@ pub(crate) async fn run(options: &Common, args: &SyncArgs) -> Result<(), Failure
         report.warn("--follow-symlinks applies only to uploads and is ignored");
     }
     let runs = async {
-        while Box::pin(one_way(&sides, args, shared, options.json)).await?.is_continue() {}
+        while Box::pin(one_way(sides, args, shared, options.json)).await?.is_continue() {}
         Ok::<(), Failure>(())
     };
     if !args.continuous.watch {

@@ -1,41 +1,92 @@
-//! Says when a removal or a move has ended the publication of a folder.
+//! Says when a command has ended the publication of a folder or bucket as a side effect.
+#![expect(clippy::disallowed_methods, reason = "the client waits in real time")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use cli_base::failure::Failure;
 use cli_base::output;
+use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
-use cli_client::metadata::read_bucket;
+use cli_client::request::ApiRequest;
+use protocol_api::Bucket;
 use protocol_api::doctor::text::shell_word;
+use protocol_base::Kind;
+use tokio::time::{sleep, timeout};
 
-/// Runs a command that takes away `paths`, and names the folders that are then no longer published.
-/// A bucket that cannot be read does not stop the command.
-pub(super) async fn report(
+/// How often a running command checks. It does so rarely while nothing is published.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const UNPUBLISHED_CHECK_INTERVAL: Duration = Duration::from_mins(5);
+/// A watch must be able to start and stop during an outage.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs a command that may remove files at or below `paths`, and names the publications that end
+/// meanwhile. A bucket that cannot be read does not stop the command.
+pub(super) async fn report<T>(
     endpoints: &Endpoints,
     paths: &[String],
     is_recursive: bool,
-    command: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
+    command: impl Future<Output = T>,
+) -> T {
     let buckets = paths.iter().filter_map(|path| {
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
-        (is_recursive || key.contains('/')).then_some(bucket)
+        (is_recursive || key.contains('/')).then_some((bucket, BTreeSet::new()))
     });
-    let mut published = Vec::new();
-    for bucket in buckets.collect::<BTreeSet<_>>() {
-        let folders = read_bucket(endpoints, bucket).await.map(|it| it.public_folders);
-        published.extend(folders.ok().filter(|it| !it.is_empty()).map(|it| (bucket, it)));
-    }
-    let result = command.await;
-    for (bucket, before) in published {
-        let Ok(after) = read_bucket(endpoints, bucket).await else { continue };
-        for prefix in before.iter().filter(|it| !after.public_folders.contains(it)) {
-            let folder = format!("{bucket}/{prefix}");
-            output::warning(&format!(
-                "{folder} is gone, so it is no longer published and friends' copies of it stop \
-                 updating; to publish later files there, run `shoal publish --folder {}`",
-                shell_word(&folder)
-            ));
+    let mut publications = Publications { endpoints, paths, prefixes: buckets.collect() };
+    Box::pin(publications.check()).await;
+    let result = tokio::select! {
+        result = command => result,
+        never = Box::pin(publications.keep_checking()) => match never {},
+    };
+    publications.prefixes.retain(|_, prefixes| !prefixes.is_empty());
+    Box::pin(publications.check()).await;
+    result
+}
+
+struct Publications<'a> {
+    endpoints: &'a Endpoints,
+    paths: &'a [String],
+    /// The published prefixes that overlap `paths`, by bucket. The empty one is the whole bucket.
+    prefixes: BTreeMap<&'a str, BTreeSet<String>>,
+}
+
+impl Publications<'_> {
+    async fn keep_checking(&mut self) -> std::convert::Infallible {
+        loop {
+            let is_empty = self.prefixes.values().all(BTreeSet::is_empty);
+            sleep(if is_empty { UNPUBLISHED_CHECK_INTERVAL } else { CHECK_INTERVAL }).await;
+            self.check().await;
         }
     }
-    result
+
+    async fn check(&mut self) {
+        for (bucket, before) in &mut self.prefixes {
+            let Some(mut now) = published_prefixes(self.endpoints, bucket).await else { continue };
+            now.retain(|prefix| {
+                let folder = format!("{bucket}/{prefix}");
+                self.paths.iter().any(|path| path.starts_with(&folder) || folder.starts_with(path))
+            });
+            for prefix in before.iter().filter(|it| !now.iter().any(|kept| it.starts_with(kept))) {
+                let (flag, name) = match prefix.as_str() {
+                    "" => ("--bucket", (*bucket).to_owned()),
+                    _ => ("--folder", format!("{bucket}/{prefix}")),
+                };
+                output::warning(&format!(
+                    "{name} is no longer published, so friends' copies of it stop updating; to \
+                     publish later files there, run `shoal publish {flag} {}`",
+                    shell_word(&name)
+                ));
+            }
+            *before = now;
+        }
+    }
+}
+
+/// Returns `None` if the bucket cannot be read.
+async fn published_prefixes(endpoints: &Endpoints, bucket: &str) -> Option<BTreeSet<String>> {
+    let path = format!("buckets/{}", segment(bucket));
+    let request = ApiRequest::get(path, format!("read bucket {bucket}")).no_unavailable_retries();
+    match timeout(READ_TIMEOUT, request.send::<Bucket>(endpoints)).await.ok()? {
+        Ok(it) => Some(it.public_folders.into_iter().chain(it.public.then(String::new)).collect()),
+        Err(fault) => (fault.kind == Kind::NotFound).then(BTreeSet::new),
+    }
 }

@@ -19,6 +19,7 @@ use super::files;
 use super::notice::notify_forever;
 use super::registry::{REGISTRY_LOCK, RegisteredFolder, Registry};
 use super::runner_status::{RUNNER_LOCK, RunnerStatus};
+use crate::commands::vacated;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 const RESTART_DELAY: Duration = Duration::from_secs(30);
@@ -154,8 +155,11 @@ impl FolderTask {
 /// Syncs a folder, and restarts the sync whenever it fails. `error` holds the reason in between.
 async fn sync_forever(folder: &RegisteredFolder, error: &RefCell<Option<Fault>>, json: bool) {
     loop {
-        let ended = folder.with_sync(async |sync| Box::pin(sync.watch(SETTLE, json)).await).await;
-        let (Ok(fault) | Err(fault)) = ended;
+        let watch = folder.with_sync(async |sync| {
+            let paths = [sync.folder.location().to_string()];
+            vacated::report(sync.endpoints, &paths, true, Box::pin(sync.watch(SETTLE, json))).await
+        });
+        let (Ok(fault) | Err(fault)) = watch.await;
         output::warning(&format!("cannot sync {}: {fault}", folder.directory.display()));
         *error.borrow_mut() = Some(fault);
         sleep(RESTART_DELAY).await;
