@@ -85,6 +85,7 @@ impl Follower {
             used_versions: 0,
             now: self.cluster.now,
             postponed: BTreeSet::new(),
+            unequal: BTreeSet::new(),
         });
         let mut after = None;
         loop {
@@ -103,6 +104,7 @@ impl Follower {
     fn apply(&mut self, step: Step) -> Applied {
         let op = match step {
             Step::Import(import) => import.op(self.cluster.upload(), Default::default()),
+            Step::Verify(candidate) => candidate.claim.into(),
             Step::Mark { name, version, record } => FollowOp::Mark { name, version, record }.into(),
             Step::Claim { name, version, record } => {
                 FollowOp::Claim { name, version, record }.into()

@@ -195,7 +195,79 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
 
     assert!(!ann.run("rm docs/trip/photo.gif").contains("no longer published"));
     let said = ann.run("mv -r docs/trip docs/journey");
-    assert!(said.contains("docs/trip/ is gone, so it is no longer published"), "{said}");
+    assert!(said.contains("docs/trip/ is no longer published"), "{said}");
     ben.wait_for("doctor --json", "The origin publishes nothing in this folder");
     ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
+}
+
+#[test]
+fn a_file_that_stays_public_does_not_hide_the_end_of_a_publication() {
+    let (ann, ben) = linked();
+    ann.put("docs/trip/flyer.txt", "flyer");
+    ann.run("publish docs/trip/flyer.txt");
+    let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB";
+    ben.run(add);
+    ben.wait_for("follow ls", "Up to date: 2 files");
+    ann.run("unpublish --folder docs/trip");
+    ben.wait_for("doctor --json", "The origin no longer publishes this folder");
+    ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
+
+    ben.run("follow rm copies/ann");
+    ben.run(add);
+    ben.wait_for("follow ls", "Up to date: 1 file");
+}
+
+#[test]
+fn a_follow_adopts_equal_bytes_in_other_chunks_without_fetching_them() {
+    let (ann, ben) = linked();
+    let mut prng = protocol_base::Prng::new(1);
+    let mut bytes: Vec<u8> = (0..300_000).flat_map(|_| prng.next_u64().to_le_bytes()).collect();
+    let upload = |home: &Home, name: &str, bytes: &[u8], flags: &str| {
+        fs::write(home.laptop.home.path().join(name), bytes).unwrap();
+        home.run(&format!("upload {name} {flags}"));
+    };
+    ben.put("copies/ann/10:30/plan.txt", "plan");
+    for name in ["equal", "edited"] {
+        upload(&ann, name, &bytes, "--to docs/trip/ --chunker fastcdc");
+    }
+    upload(&ben, "equal", &bytes, "--to copies/ann/");
+    *bytes.last_mut().unwrap() ^= 1;
+    upload(&ben, "edited", &bytes, "--to copies/ann/");
+    let listing = ben.run("ls -r copies --json");
+    ben.run("follow add ann:docs/trip --to copies/ann --max-size 20MB --adopt");
+    ben.wait_for("follow ls", "Up to date: 2 files. Different here, and so not updated: 1 file");
+    assert_eq!(ben.run("ls -r copies --json"), listing);
+    let metrics = ben.daemon.retry("GET /metrics", "");
+    let line =
+        metrics.lines().find(|it| !it.starts_with('#') && it.contains("catalog_fetched_bytes"));
+    let fetched: u64 = line.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
+    assert!((1..10_000).contains(&fetched), "{fetched}");
+
+    ann.put("docs/trip/equal", "changed");
+    ben.wait_for("cat copies/ann/equal", "changed");
+}
+
+#[test]
+fn every_command_that_ends_a_publication_says_so() {
+    let ann = Home::start();
+    let ends = |line: &str, name: &str| {
+        let said = ann.run(line);
+        assert!(said.contains(&format!("{name} is no longer published")), "{line}: {said}");
+    };
+    for (bucket, flag) in [("backup", "--delete"), ("both", "--two-way")] {
+        let directory = ann.laptop.home.path().join(bucket);
+        fs::create_dir_all(directory.join("trip")).unwrap();
+        for name in ["kept", "also-kept", "trip/plan"] {
+            fs::write(directory.join(name), name).unwrap();
+        }
+        ann.run(&format!("bucket create {bucket}"));
+        ann.run(&format!("publish --folder {bucket}/trip"));
+        let sync = format!("sync {bucket} shoal://{bucket} {flag}");
+        assert!(!ann.run(&sync).contains("no longer published"));
+        fs::remove_dir_all(directory.join("trip")).unwrap();
+        ends(&sync, &format!("{bucket}/trip/"));
+    }
+    ann.run("bucket create empty");
+    ann.run("publish --bucket empty");
+    ends("bucket rm empty", "empty");
 }

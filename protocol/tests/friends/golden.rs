@@ -70,12 +70,30 @@ fn encodings_of_adoption_are_unchanged_and_need_level_6() {
 
     let detail = FeatureLevel::RESILIENCE.require(FeatureLevel::EVIDENCE).unwrap_err().detail;
     let mut lines = Vec::new();
-    for op in [adopt(2, true), FollowOp::Approve { id }.into(), claim(&cluster, id), write] {
+    let Op::Setting(SettingOp::Follow(FollowOp::Claim { name: file, version, record })) =
+        claim(&cluster, id)
+    else {
+        unreachable!()
+    };
+    let folder = Folder { bucket: name("docs"), prefix: String::new() };
+    let later: [Op; 2] = [
+        FollowOp::ClaimEqual { name: file, version, record, origin_root: root("c") }.into(),
+        FollowOp::ExpectPublication { id, from: folder.clone() }.into(),
+    ];
+    let commands = [adopt(2, true), FollowOp::Approve { id }.into(), claim(&cluster, id), write];
+    for op in commands.into_iter().chain(later.clone()) {
         assert_eq!(op.required_level(), FeatureLevel::EVIDENCE);
         assert_refused(&mut older, op.clone(), Refusal::Invalid { detail: detail.clone() });
         lines.push(command_line(op));
     }
     for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'>', 3 | 4, ..]))
+    {
+        lines.push(format!("row {}={}", hex(key), hex(value)));
+    }
+    for op in later {
+        cluster.apply(Actor::System, op).unwrap();
+    }
+    for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'>', 5 | 6, ..]))
     {
         lines.push(format!("row {}={}", hex(key), hex(value)));
     }
@@ -86,6 +104,7 @@ fn encodings_of_adoption_are_unchanged_and_need_level_6() {
     for request in [
         FollowerRequest::Date { name: object("docs/f/x"), root: root("c") },
         FollowerRequest::Notice { cluster: key(2).cluster(), follow: id, stall },
+        FollowerRequest::IsPublished { folder },
     ] {
         lines.push(format!("request {}", hex(&request.to_overlay().unwrap().encode().unwrap())));
     }

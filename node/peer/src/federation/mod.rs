@@ -57,7 +57,7 @@ pub(crate) use context::FederationContext;
 pub(crate) use fetch::{fetch, fetch_block};
 pub use friends::reply_hash;
 pub use friends::{FriendLink, FriendStatus, UNPUNCHED_ADVICE};
-pub(crate) use friends::{NOTICE_INTERVAL, date_of, send_notice};
+pub(crate) use friends::{NOTICE_INTERVAL, date_of, is_published_by, send_notice};
 pub(crate) use friends::{new_ticket, own_contacts, redeem, run_friends};
 pub(crate) use import::{ImportOptions, ImportTarget, import};
 pub(crate) use local_catalog::announce_catalog;

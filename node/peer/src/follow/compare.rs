@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_runtime::env::Env;
 use node_services::index::{CatalogSnapshot, Document};
 use node_services::meta::Freshness;
-use protocol_base::{Fault, Kind, WallTime};
+use protocol_base::{Cid, Fault, Kind, WallTime};
 use protocol_federation::follow::{Page, Plan, Planner, RemoteFile, Terms, local_files};
 use protocol_metadata::metadata::follows::{Adoption, Folder, Follow, query};
 use protocol_metadata::metadata::{ContentType, ListQuery, ObjectKey, Source};
@@ -19,6 +19,7 @@ pub(super) struct Inputs {
     pub(super) follow: Follow,
     pub(super) publishes: bool,
     pub(super) adoption: Adoption,
+    pub(super) expects_publication: bool,
     /// The epoch and sequence of the last complete catalog.
     pub(super) catalog: Option<(u64, u64)>,
 }
@@ -27,9 +28,10 @@ impl<E: Env> Follows<E> {
     /// Returns the plan, and the size of the copy with its history.
     pub(super) async fn compare(
         &self,
-        Inputs { follow, publishes, adoption, catalog }: Inputs,
+        Inputs { follow, publishes, adoption, catalog, .. }: Inputs,
         snapshot: Option<CatalogSnapshot>,
         postponed: BTreeSet<ObjectKey>,
+        unequal: BTreeSet<(Cid, Cid)>,
     ) -> Result<(Plan, u64), Fault> {
         let FederationContext { env, meta, .. } = &self.context;
         meta.reach(Freshness::Latest).await?;
@@ -44,6 +46,7 @@ impl<E: Env> Follows<E> {
             used_versions,
             now: env.wall(),
             postponed,
+            unequal,
         });
         let mut after = None::<String>;
         loop {

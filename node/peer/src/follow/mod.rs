@@ -7,8 +7,10 @@
 
 mod compare;
 mod jobs;
+mod publication;
 mod report;
 mod task;
+mod verify;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

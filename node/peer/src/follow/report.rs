@@ -11,6 +11,7 @@ use super::compare::Inputs;
 
 const CHECKING: &str = "Comparing the copy with the origin.";
 const UNPUBLISHED: &str = "The origin publishes nothing in this folder. It may have been renamed, emptied or unpublished.";
+const PUBLICATION_ENDED: &str = "The origin no longer publishes this folder. Only files that it publishes individually still arrive.";
 
 /// What a follow's task has found.
 #[derive(Debug, Default)]
@@ -23,6 +24,9 @@ pub(super) struct Progress {
     pub(super) is_outdated: bool,
     /// Whether the compared catalog lists anything in the folder.
     pub(super) is_listed: bool,
+    /// The origin's last response about the folder's publication, and whether a newer one is awaited.
+    pub(super) has_publication_ended: bool,
+    pub(super) awaits_publication_check: bool,
     /// Whether the stored catalog has all that the origin has announced since this peer started.
     pub(super) has_latest_catalog: bool,
     /// What the origin's last announcement shows to be wrong.
@@ -139,7 +143,7 @@ impl Progress {
             Some(StallCause::NeedsConsent)
         } else if self.obstacle.is_some() {
             self.obstacle
-        } else if has_compared && !self.is_listed {
+        } else if self.has_publication_ended || (has_compared && !self.is_listed) {
             Some(StallCause::Unpublished)
         } else {
             (self.counts.over_limit > 0).then_some(StallCause::OverLimit)
@@ -181,6 +185,10 @@ impl Progress {
             (FollowState::Checking, CHECKING.to_owned())
         } else if !self.is_listed {
             (FollowState::Failed, UNPUBLISHED.to_owned())
+        } else if self.awaits_publication_check {
+            (FollowState::Checking, CHECKING.to_owned())
+        } else if self.has_publication_ended {
+            (FollowState::Failed, PUBLICATION_ENDED.to_owned())
         } else if over_limit > 0 {
             let message = format!(
                 "The size limit leaves no room for {}. Raise it, or remove old versions.",

@@ -10,7 +10,7 @@ use node_runtime::env::Env;
 use node_services::index::CatalogSnapshot;
 use node_services::meta::{EffectEvent, Freshness};
 use node_services::work::Work;
-use protocol_base::{Fault, Instant, Kind};
+use protocol_base::{Cid, Fault, Instant, Kind};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::{Import, Stall, Step};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, AccountState};
@@ -19,6 +19,7 @@ use protocol_metadata::metadata::{Actor, Effect, ObjectKey, Source};
 use tracing::debug;
 
 use super::compare::Inputs;
+use super::publication::PublicationCheck;
 use super::report::Progress;
 use super::{Follows, POLL_INTERVAL};
 use crate::federation::{NOTICE_INTERVAL, send_notice};
@@ -38,8 +39,13 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 /// The delay between comparisons that no event calls for. Removing old versions causes no event.
 const IDLE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The key of a step that has ended, and the size that it imported, if any.
-type Ended = (ObjectKey, Result<Option<u64>, Fault>);
+type Ended = (ObjectKey, Result<StepOutcome, Fault>);
+
+enum StepOutcome {
+    Imported { bytes: u64 },
+    Recorded,
+    Unequal { roots: (Cid, Cid) },
+}
 
 struct FollowTask<E: Env> {
     follows: Follows<E>,
@@ -60,6 +66,9 @@ struct FollowTask<E: Env> {
     running_large: BTreeSet<ObjectKey>,
     /// Keys that wait for `retry_at`. A new catalog clears them, so its size bounds theirs.
     failed: BTreeSet<ObjectKey>,
+    /// Local and remote roots whose bytes differ. A plan keeps at most one pair for each file.
+    unequal: BTreeSet<(Cid, Cid)>,
+    publication: PublicationCheck,
     retry_delay: Duration,
     retry_at: Instant,
     rest_until: Instant,
@@ -75,7 +84,13 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
     let mut task = FollowTask {
         follows: follows.clone(),
         work,
-        inputs: Inputs { follow, publishes: false, adoption: Adoption::default(), catalog: None },
+        inputs: Inputs {
+            follow,
+            publishes: false,
+            adoption: Adoption::default(),
+            expects_publication: false,
+            catalog: None,
+        },
         snapshot: None,
         has_new_inputs: true,
         is_paused: false,
@@ -86,6 +101,8 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
         running_keys: BTreeSet::new(),
         running_large: BTreeSet::new(),
         failed: BTreeSet::new(),
+        unequal: BTreeSet::new(),
+        publication: PublicationCheck::default(),
         retry_delay: RETRY_MIN,
         retry_at: Instant::ZERO,
         rest_until: Instant::ZERO,
@@ -124,14 +141,21 @@ impl<E: Env> FollowTask<E> {
     /// Compares the folders if that is due. Returns false if the task must end.
     async fn poll(&mut self) -> Result<bool, Fault> {
         let id = self.inputs.follow.id;
+        let catalog = self.inputs.catalog;
         let read = move |state: &dyn Source| {
             let Some(follow) = query::follow(state, id)? else { return Ok(None) };
             let is_paused = accounts::query::state(state, &follow.user)? != AccountState::Active;
-            let adoption = query::adoption(state, id)?;
-            Ok(Some((query::publishes(state, &follow)?, adoption, is_paused, follow)))
+            let inputs = Inputs {
+                publishes: query::publishes(state, &follow)?,
+                adoption: query::adoption(state, id)?,
+                expects_publication: query::expects_publication(state, id)?,
+                follow,
+                catalog,
+            };
+            Ok(Some((inputs, is_paused)))
         };
         let row = self.follows.context.meta.read(Freshness::Local, read).await?;
-        let Some((publishes, adoption, is_paused, follow)) = row else {
+        let Some((inputs, is_paused)) = row else {
             self.notify_origin(None);
             return Ok(false);
         };
@@ -141,7 +165,8 @@ impl<E: Env> FollowTask<E> {
         }
         self.has_new_inputs |= is_paused != self.is_paused;
         self.is_paused = is_paused;
-        self.update_inputs(follow, publishes, adoption);
+        self.update_inputs(inputs);
+        self.check_publication();
         let now = self.follows.context.env.now();
         let is_retry_due = now >= self.retry_at && !self.progress.is_outdated;
         let needs_steps =
@@ -157,6 +182,17 @@ impl<E: Env> FollowTask<E> {
         Ok(true)
     }
 
+    fn check_publication(&mut self) {
+        let Self { publication, progress, .. } = self;
+        if progress.reach == Some(Reachability::Reached) {
+            publication.advance(&self.follows, &self.inputs);
+        }
+        progress.awaits_publication_check = publication.has_ended.is_none();
+        if let Some(has_ended) = publication.has_ended {
+            progress.has_publication_ended = has_ended;
+        }
+    }
+
     fn notify_origin(&mut self, cause: Option<StallCause>) {
         let Follows { context, catalogs, .. } = &self.follows;
         let now = context.env.now();
@@ -170,24 +206,24 @@ impl<E: Env> FollowTask<E> {
         }
     }
 
-    fn update_inputs(&mut self, follow: Follow, publishes: bool, adoption: Adoption) {
+    fn update_inputs(&mut self, mut inputs: Inputs) {
+        let follow = &inputs.follow;
         let announced = self.follows.catalogs.announcement(follow.origin);
         self.progress.obstacle = announced.and_then(|it| it.obstacle());
         let reach = self.follows.catalogs.reach(follow.origin);
-        let mut catalog = self.inputs.catalog;
         self.progress.has_latest_catalog = false;
         // During a pull, the previous snapshot remains the last complete one.
         if let Some((stored, snapshot)) = self.follows.catalogs.complete(follow.origin) {
-            catalog = Some((stored.version.epoch, stored.version.sequence));
+            inputs.catalog = Some((stored.version.epoch, stored.version.sequence));
             self.snapshot = Some(snapshot);
             self.progress.has_latest_catalog =
                 stored.is_latest && announced.is_some_and(|it| it.is_met_by(stored.version));
         }
         // Every import raises this counter, which alone needs no new plan.
         self.inputs.follow.written_bytes = follow.written_bytes;
-        let inputs = Inputs { follow, publishes, adoption, catalog };
         if inputs != self.inputs || reach != self.progress.reach {
             self.inputs = inputs;
+            self.publication = PublicationCheck::default();
             self.progress.reach = reach;
             self.has_new_inputs = true;
             self.progress.is_outdated = true;
@@ -197,8 +233,10 @@ impl<E: Env> FollowTask<E> {
     async fn plan(&mut self) -> Result<(), Fault> {
         let started = self.follows.context.env.now();
         let postponed = &self.running_keys | &self.failed;
-        let compared =
-            self.follows.compare(self.inputs.clone(), self.snapshot.clone(), postponed).await;
+        let compared = self
+            .follows
+            .compare(self.inputs.clone(), self.snapshot.clone(), postponed, self.unequal.clone())
+            .await;
         let now = self.follows.context.env.now();
         self.rest_until = now.after(RETRY_MAX.min(now.since(started) * REST_FACTOR));
         let (plan, used_bytes) = compared?;
@@ -220,6 +258,7 @@ impl<E: Env> FollowTask<E> {
             let user = self.inputs.follow.user.clone();
             self.progress.error = Some(AccountRefusal::Disabled(user).to_string());
         }
+        self.unequal = plan.unequal;
         self.progress.counts = plan.counts;
         self.progress.is_listed = plan.is_listed;
         self.progress.used_bytes = used_bytes;
@@ -238,6 +277,7 @@ impl<E: Env> FollowTask<E> {
             let Some(step) = large.or_else(|| self.small_steps.pop_front()) else { return };
             let key = match &step {
                 Step::Import(import) => import.copy.name.key.clone(),
+                Step::Verify(candidate) => candidate.name.key.clone(),
                 Step::Mark { name, .. } | Step::Claim { name, .. } => name.key.clone(),
             };
             self.running_keys.insert(key.clone());
@@ -256,10 +296,15 @@ impl<E: Env> FollowTask<E> {
         self.running_large.remove(&key);
         self.progress.is_outdated = true;
         match result {
-            Ok(imported_bytes) => {
+            Ok(StepOutcome::Unequal { roots }) => {
+                self.unequal.insert(roots);
+            }
+            Ok(outcome) => {
                 self.retry_delay = RETRY_MIN;
                 // Estimate the progress only while no comparison would correct it soon.
-                if let Some(bytes) = imported_bytes.filter(|_| !self.small_steps.is_empty()) {
+                if let StepOutcome::Imported { bytes } = outcome
+                    && !self.small_steps.is_empty()
+                {
                     self.progress.counts.pending = self.progress.counts.pending.saturating_sub(1);
                     self.progress.counts.current += 1;
                     self.progress.used_bytes = self.progress.used_bytes.saturating_add(bytes);
@@ -288,22 +333,31 @@ impl<E: Env> FollowTask<E> {
 }
 
 fn is_large(step: &Step) -> bool {
-    matches!(step, Step::Import(import) if import.copy.content.size >= LARGE_BYTES)
+    matches!(step, Step::Verify(_))
+        || matches!(step, Step::Import(import) if import.copy.content.size >= LARGE_BYTES)
 }
 
 async fn run_step<E: Env>(
     follows: Follows<E>,
     work: Work,
     step: Step,
-) -> Result<Option<u64>, Fault> {
+) -> Result<StepOutcome, Fault> {
     let op = match step {
         Step::Import(import) => {
-            let size = import.copy.content.size;
-            return follows.submit(&work, *import).await.map(|()| Some(size));
+            let bytes = import.copy.content.size;
+            return follows.submit(&work, *import).await.map(|()| StepOutcome::Imported { bytes });
+        }
+        Step::Verify(candidate) => {
+            if !Box::pin(follows.has_equal_bytes(candidate.roots)).await? {
+                return Ok(StepOutcome::Unequal { roots: candidate.roots });
+            }
+            candidate.claim
         }
         Step::Mark { name, version, record } => FollowOp::Mark { name, version, record },
         Step::Claim { name, version, record } => FollowOp::Claim { name, version, record },
     };
     let request = new_request(&follows.context.env);
-    propose(&follows.context.meta, request, op.into(), Actor::System).await.map(|_| None)
+    propose(&follows.context.meta, request, op.into(), Actor::System)
+        .await
+        .map(|_| StepOutcome::Recorded)
 }

@@ -106,7 +106,7 @@ pub(super) fn followers(check: &mut Check, _: &Status, facts: &Facts) {
                     "If that is intended, ask {friend} to stop following it. Only if your whole \
                      audience may read it, run `shoal publish {flag} {name}`."
                 );
-                ("nothing in it is published", remedy)
+                ("the folder is not published", remedy)
             }
             StallCause::Clock => (
                 "the clocks of the two clusters differ",

@@ -106,6 +106,7 @@ pub(super) fn folders(world: &mut World) {
     let ops = [
         FollowOp::Claim { name: name.clone(), version, record },
         FollowOp::Write { copy: Box::new(rewrite), metadata: Default::default(), is_adopted: true },
+        FollowOp::ClaimEqual { name: name.clone(), version, record, origin_root: record.root },
         FollowOp::Approve { id },
     ];
     world.measure(Actor::System, ops.map(Op::from));

@@ -21,6 +21,9 @@ pub enum FollowerRequest {
     Date { name: ObjectName, root: Cid },
     /// Tells a friend why a follow of `cluster` is not up to date, or that this has ended.
     Notice { cluster: ClusterId, follow: u64, stall: Option<Stall> },
+    /// Asks whether a published folder or bucket overlaps `folder`, which the catalog does not show.
+    /// The response is a `Block` with the byte 1 or 0.
+    IsPublished { folder: Folder },
 }
 
 /// A folder of the origin whose copy is not up to date.
@@ -42,10 +45,15 @@ impl FollowerRequest {
             return Ok(None);
         };
         match decode(NAME, message, OVERLAY_REQUEST_BYTES_MAX)? {
-            Self::Notice { stall: Some(stall), .. } if !stall.folder.is_valid() => {
+            Self::Notice { stall: Some(Stall { folder, .. }), .. }
+            | Self::IsPublished { folder }
+                if !folder.is_valid() =>
+            {
                 Err(FormatError::Malformed { what: NAME, detail: "invalid folder".to_owned() })
             }
-            request @ (Self::Date { .. } | Self::Notice { .. }) => Ok(Some(request)),
+            request @ (Self::Date { .. } | Self::Notice { .. } | Self::IsPublished { .. }) => {
+                Ok(Some(request))
+            }
         }
     }
 }

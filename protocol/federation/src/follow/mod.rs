@@ -10,7 +10,7 @@
 //! 4. All versions below the destination together stay within the limit.
 //! 5. Only copies lend their blocks to an import, so an origin cannot obtain a private file by
 //!    listing its CID.
-//! 6. An *adopted* copy is a local file that was taken for the origin's because their CIDs are equal.
+//! 6. An *adopted* copy is a local file that was taken for the origin's because their hashes match.
 //!    That does not prove that the origin has the content, so the copy stays private until the user
 //!    approves, and so does every copy to which it lends blocks.
 
@@ -22,5 +22,6 @@ mod trail;
 pub use announcement::Announcement;
 pub use message::{FollowerRequest, Stall};
 pub use plan::{
-    Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms, local_files,
+    Candidate, Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms,
+    local_files,
 };

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::{Cid, ClusterId, OwnerId, WallTime};
+use protocol_base::{Cid, ClusterId, Codec, OwnerId, WallTime};
 use protocol_metadata::metadata::follows::{
     self, CopyRecord, Folder, Follow, FollowCopy, FollowOp,
 };
@@ -50,6 +50,8 @@ pub struct Terms {
     pub now: WallTime,
     /// Keys that get no step, because one is running or has just failed.
     pub postponed: BTreeSet<ObjectKey>,
+    /// The [`Candidate::roots`] whose bytes are known to differ.
+    pub unequal: BTreeSet<(Cid, Cid)>,
 }
 
 /// An entry of the origin's catalog.
@@ -69,8 +71,11 @@ pub struct RemoteFile {
 pub struct LocalFile {
     version: u64,
     root: Cid,
+    size: u64,
     is_public: bool,
     record: Option<CopyRecord>,
+    /// The origin's CID for the record's content, if that is another.
+    origin_root: Option<Cid>,
     is_unapproved: bool,
 }
 
@@ -101,10 +106,23 @@ pub struct Original {
     pub is_adopted: bool,
 }
 
+/// A local file that has the size of the origin's but another CID, perhaps only because the two
+/// were chunked differently.
+#[derive(Debug)]
+pub struct Candidate {
+    pub name: ObjectName,
+    /// The local CID and the origin's.
+    pub roots: (Cid, Cid),
+    /// The command that adopts the file.
+    pub claim: FollowOp,
+}
+
 /// A change to one local object.
 #[derive(Debug)]
 pub enum Step {
     Import(Box<Import>),
+    /// Adopts a local file if it has the origin's bytes.
+    Verify(Box<Candidate>),
     /// Updates a copy's record, which publishes or unpublishes it.
     Mark {
         name: ObjectName,
@@ -151,6 +169,8 @@ pub struct Plan {
     pub is_listed: bool,
     /// The content that each postponed key still needs.
     pub postponed: BTreeMap<ObjectKey, Cid>,
+    /// The part of [`Terms::unequal`] that still applies to a file.
+    pub unequal: BTreeSet<(Cid, Cid)>,
 }
 
 /// A comparison in progress.
@@ -182,14 +202,15 @@ pub fn local_files(
     let listing = query::list(state, bucket, &range)?;
     let mut files = BTreeMap::new();
     for NamedObject { name, object } in listing.objects {
-        let Some(Content { root, .. }) = object.content else { continue };
+        let Some(Content { root, size, .. }) = object.content else { continue };
         let record = follows::query::record(state, &name)?;
         let is_unapproved = match record {
             Some(record) => follows::query::is_unapproved(state, &name, record.follow)?,
             None => false,
         };
         let (version, is_public) = (object.version, object.public);
-        let file = LocalFile { version, root, is_public, record, is_unapproved };
+        let origin_root = follows::query::origin_root(state, &name)?;
+        let file = LocalFile { version, root, size, is_public, record, origin_root, is_unapproved };
         files.insert(path_of(name.key.as_str()), file);
     }
     Ok((files, listing.next.as_deref().map(path_of)))
@@ -254,11 +275,12 @@ impl Planner {
     }
 
     fn compare(&mut self, path: &str, mut remote: Option<RemoteFile>, local: Option<LocalFile>) {
+        let pair = local.as_ref().zip(remote.as_ref());
+        let may_be_equal = pair.is_some_and(|(local, remote)| self.may_be_equal(local, remote));
         let Terms { follow, own_cluster, adopts, .. } = &self.terms;
         let counts = &mut self.plan.counts;
         // Adopting writes no file, so it cannot loop. The origin may have got its files back from here.
-        let is_adoptable =
-            *adopts && local.as_ref().map(|it| it.root) == remote.as_ref().map(|it| it.root);
+        let is_adoptable = *adopts && may_be_equal;
         // Nor can an update of an existing copy, or a copy that is not published again.
         let is_copy = |it: &LocalFile| it.record.is_some_and(|record| record.follow == follow.id);
         let may_loop =
@@ -279,19 +301,39 @@ impl Planner {
             return self.update_copy(name, remote, local, record);
         }
         let Some(remote) = remote else { return };
-        if local.as_ref().is_some_and(|local| local.root != remote.root) {
+        if let Some(local) = local.as_ref().filter(|_| is_adoptable) {
+            counts.pending += 1;
+            if self.has_room_for_step(&name) {
+                self.plan.steps.push(self.adoption(name, local, &remote));
+            }
+        } else if local.as_ref().is_some_and(|local| local.root != remote.root) {
             counts.local_edits += 1;
             counts.first_local_edit.get_or_insert(name.key);
-        } else if let Some(LocalFile { version, .. }) = local.as_ref().filter(|_| is_adoptable) {
-            counts.pending += 1;
-            let record = CopyRecord { is_published: false, ..self.record_of(&remote) };
-            if self.has_room_for_step(&name) {
-                self.plan.steps.push(Step::Claim { name, version: *version, record });
-            }
         } else {
             // An equal local file is fetched too, which proves that the origin has its content.
             self.queue(self.import(name, remote, local.map(|it| it.version)));
         }
+    }
+
+    fn may_be_equal(&mut self, local: &LocalFile, remote: &RemoteFile) -> bool {
+        let roots = (local.root, remote.root);
+        if self.terms.unequal.contains(&roots) {
+            self.plan.unequal.insert(roots);
+            return false;
+        }
+        let is_chunked = [local.root, remote.root].iter().any(|it| it.codec() != Codec::Raw);
+        local.root == remote.root || (is_chunked && local.size == remote.size)
+    }
+
+    fn adoption(&self, name: ObjectName, local: &LocalFile, remote: &RemoteFile) -> Step {
+        let LocalFile { version, root, .. } = *local;
+        let record = CopyRecord { root, is_published: false, ..self.record_of(remote) };
+        if root == remote.root {
+            return Step::Claim { name, version, record };
+        }
+        let origin_root = remote.root;
+        let claim = FollowOp::ClaimEqual { name: name.clone(), version, record, origin_root };
+        Step::Verify(Box::new(Candidate { name, roots: (root, origin_root), claim }))
     }
 
     fn has_room_for_step(&self, name: &ObjectName) -> bool {
@@ -310,7 +352,9 @@ impl Planner {
         }
         let catalog = self.catalog_of(remote.as_ref());
         let is_stale = self.terms.catalog.is_none() || catalog < record.catalog;
-        let is_current = remote.as_ref().is_some_and(|it| it.root == record.root);
+        let is_current = remote
+            .as_ref()
+            .is_some_and(|it| it.root == record.root || Some(it.root) == local.origin_root);
         let mut wanted = record;
         if !is_stale && (is_current || remote.is_none() && catalog.0 == record.catalog.0) {
             wanted = CopyRecord { catalog, is_published: is_current, ..record };

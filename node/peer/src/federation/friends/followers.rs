@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
@@ -12,7 +13,7 @@ use protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT;
 use protocol_base::{Cid, ClusterId, Fault, Instant, Kind, PeerId};
 use protocol_federation::catalog::{Head, OverlayRequest, OverlayResponse, Reachability};
 use protocol_federation::follow::{Announcement, FollowerRequest, Original, Stall};
-use protocol_metadata::metadata::follows::FOLLOWS_MAX;
+use protocol_metadata::metadata::follows::{self, FOLLOWS_MAX, Folder};
 use protocol_metadata::metadata::friends::Friend;
 use protocol_metadata::metadata::s3::{self, UserMetadata};
 use protocol_metadata::metadata::{Source, query};
@@ -92,6 +93,35 @@ pub(crate) fn send_notice<E: Env>(
     });
 }
 
+/// Returns the body of the origin's response. An older origin sends none.
+async fn ask_origin(
+    env: &impl Env,
+    catalogs: &Catalogs,
+    origin: ClusterId,
+    request: &FollowerRequest,
+) -> Result<Option<Bytes>, Fault> {
+    let known = catalogs.known();
+    let contacts = known.iter().find(|it| it.cluster == origin).map(|it| it.contacts.as_slice());
+    match ask_any(env, contacts.unwrap_or_default(), &encoded(request)?).await {
+        Some((_, OverlayResponse::Block(body))) => Ok(Some(body)),
+        Some((_, OverlayResponse::Busy { .. })) | None => {
+            Err(Fault::new(Kind::Unavailable, "the origin is busy or offline"))
+        }
+        Some(_) => Ok(None),
+    }
+}
+
+/// Sends [`FollowerRequest::IsPublished`]. Returns `None` if the origin does not know that request.
+pub(crate) async fn is_published_by(
+    env: &impl Env,
+    catalogs: &Catalogs,
+    origin: ClusterId,
+    folder: Folder,
+) -> Result<Option<bool>, Fault> {
+    let body = ask_origin(env, catalogs, origin, &FollowerRequest::IsPublished { folder }).await?;
+    Ok(body.map(|body| body[..] == [1]))
+}
+
 /// Returns the metadata that gives a copy the date of its original.
 ///
 /// # Errors
@@ -106,20 +136,11 @@ pub(crate) async fn date_of(
 ) -> Result<UserMetadata, Fault> {
     let millis = original.modified.as_unix_millis();
     let listed = format!("{}.{:03}", millis / 1000, millis % 1000);
-    let known = catalogs.known();
-    let known = known.iter().find(|it| it.cluster == origin && it.reach == Reachability::Reached);
     let mut recorded = None;
-    if let Some(known) = known {
-        let request = encoded(&FollowerRequest::Date { name: original.name.clone(), root })?;
-        match ask_any(env, &known.contacts, &request).await {
-            Some((_, OverlayResponse::Block(text))) => {
-                recorded = String::from_utf8(text.into()).ok()
-            }
-            Some((_, OverlayResponse::Busy { .. })) | None => {
-                return Err(Fault::new(Kind::Unavailable, "the origin is busy or offline"));
-            }
-            Some(_) => {}
-        }
+    if catalogs.reach(origin) == Some(Reachability::Reached) {
+        let request = FollowerRequest::Date { name: original.name.clone(), root };
+        let text = ask_origin(env, catalogs, origin, &request).await?;
+        recorded = text.and_then(|text| String::from_utf8(text.into()).ok());
     }
     let parse = |text| FileAttributes::parse(&[(MTIME.to_owned(), text)].into()).ok();
     let date = recorded.into_iter().chain([listed]).find_map(parse);
@@ -142,6 +163,13 @@ pub(in crate::federation) async fn respond_to_follower<E: Env>(
                 Ok(version.attributes.metadata.as_map().get(MTIME).filter(|_| is_visible).cloned())
             };
             context.meta.read(Freshness::Local, read).await?
+        }
+        FollowerRequest::IsPublished { folder } => {
+            let read =
+                move |state: &dyn Source| follows::query::overlaps_publication(state, &folder);
+            // The follower may have pulled its catalog from a peer that is ahead of this one.
+            let is_published = context.meta.read(Freshness::Latest, read).await?;
+            return Ok(OverlayResponse::Block(vec![u8::from(is_published)].into()));
         }
         FollowerRequest::Notice { cluster, follow, stall } => {
             let now = context.env.now();

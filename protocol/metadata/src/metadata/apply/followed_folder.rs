@@ -40,6 +40,18 @@ impl Step<'_> {
             FollowOp::Claim { name, version, record } => {
                 return self.claim_local_file(&name, version, &record);
             }
+            FollowOp::ClaimEqual { name, version, record, origin_root } => {
+                self.claim_local_file(&name, version, &record)?;
+                self.set(CopyRow::OriginRoot.of(&name), &origin_root)?;
+                return Ok(Outcome::Done);
+            }
+            FollowOp::ExpectPublication { id, from } => {
+                // The follow may have resumed with another folder since the origin was asked.
+                if self.managed_follow(id)?.from == from {
+                    self.set_flag(keys::expects_publication(id));
+                }
+                return Ok(Outcome::Done);
+            }
             FollowOp::Mark { name, version, record } => {
                 return self.mark_followed_copy(name, version, &record);
             }
@@ -76,6 +88,7 @@ impl Step<'_> {
                     has_ended: false,
                 };
                 self.add_follow(&follow, adoption.is_on)?;
+                self.delete_follow_row(keys::expects_publication(id))?;
                 outcome = Outcome::created(follow.id);
             }
             FollowOp::SetLimit { id, max_bytes } => {
@@ -168,7 +181,7 @@ impl Step<'_> {
         if let Some(other) = others.iter().find(|other| other.to.overlaps(bucket, prefix)) {
             return Err(FollowRefusal::Overlaps(other.id).into());
         }
-        if self.overlaps_publication(to)? {
+        if query::overlaps_publication(&self.draft, to)? {
             return Err(FollowRefusal::PublishedDestination.into());
         }
         self.require_kept_versions(bucket)
@@ -275,9 +288,13 @@ impl Step<'_> {
 
     fn set_adopted(&mut self, name: &ObjectName, is_adopted: bool) -> Result<(), Stop> {
         let (row, index) = (CopyRow::Adopted.of(name), self.index);
-        if is_adopted {
-            self.set(row, &index)?;
-        } else if self.draft_has(&row)? {
+        self.delete_follow_row(CopyRow::OriginRoot.of(name))?;
+        if is_adopted { Ok(self.set(row, &index)?) } else { self.delete_follow_row(row) }
+    }
+
+    /// Deletes a row only if it exists, so that commands of feature level 5 write what they did.
+    fn delete_follow_row(&mut self, row: Vec<u8>) -> Result<(), Stop> {
+        if self.draft_has(&row)? {
             self.delete(row);
         }
         Ok(())
@@ -362,12 +379,6 @@ impl Step<'_> {
             && query::reaches_only_friends(&self.draft, &follow.to.bucket)?)
     }
 
-    fn overlaps_publication(&self, to: &Folder) -> Result<bool, Stop> {
-        let folders = native::public_folders(&self.draft, &to.bucket)?;
-        Ok(native::is_bucket_public(&self.draft, &to.bucket)?
-            || folders.iter().any(|it| to.overlaps(&to.bucket, it)))
-    }
-
     /// Refuses to show everyone what the selected follows publish, if any of that is for friends.
     pub(super) fn check_wider_audience(
         &self,
@@ -378,7 +389,7 @@ impl Step<'_> {
                 || query::has_restricted(&self.draft, &follow, CopyRow::Public)?
                 || (self.level()? >= FeatureLevel::EVIDENCE
                     && query::has_restricted(&self.draft, &follow, CopyRow::Record)?
-                    && self.overlaps_publication(&follow.to)?)
+                    && query::overlaps_publication(&self.draft, &follow.to)?)
             {
                 return Err(FollowRefusal::AudienceInUse(follow.to).into());
             }
@@ -435,9 +446,7 @@ impl Step<'_> {
 
     fn forget_follow(&mut self, id: u64) -> Result<(), Stop> {
         self.delete(keys::follow(id));
-        if self.draft_has(&keys::adoption(id))? {
-            self.delete(keys::adoption(id));
-        }
-        Ok(())
+        self.delete_follow_row(keys::adoption(id))?;
+        self.delete_follow_row(keys::expects_publication(id))
     }
 }

@@ -15,6 +15,10 @@ pub(in crate::metadata) fn adoption(id: u64) -> Vec<u8> {
     [&[FOLLOW, 4][..], &id.to_be_bytes()].concat()
 }
 
+pub(in crate::metadata) fn expects_publication(id: u64) -> Vec<u8> {
+    [&[FOLLOW, 5][..], &id.to_be_bytes()].concat()
+}
+
 /// The kinds of rows that are keyed by the name of a copy.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::metadata) enum CopyRow {
@@ -23,6 +27,8 @@ pub(in crate::metadata) enum CopyRow {
     Public = 2,
     /// The log index at which the copy took its content from local files.
     Adopted = 3,
+    /// The origin's CID for the record's content, if the origin chunked it differently.
+    OriginRoot = 6,
 }
 
 impl CopyRow {

@@ -99,7 +99,7 @@ pub struct Adoption {
 /// Why a follow is not up to date, in terms that its origin can act on. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StallCause {
-    /// The origin lists nothing in the folder.
+    /// The origin lists nothing in the folder, or has ended its publication.
     Unpublished,
     /// The clocks differ so much that the origin's catalog heads are ignored.
     Clock,
@@ -173,6 +173,11 @@ pub enum FollowOp {
     /// Like [`Self::Copy`], with the file's date. A copy that may have taken blocks from an
     /// unapproved one `is_adopted` too.
     Write { copy: Box<FollowCopy>, metadata: UserMetadata, is_adopted: bool },
+    /// Like [`Self::Claim`], for a version whose bytes the origin lists under another CID.
+    ClaimEqual { name: ObjectName, version: u64, record: CopyRecord, origin_root: Cid },
+    /// Records that the origin has a published folder or bucket that overlaps `from`. The follow
+    /// stalls if that ends, even if single files stay public. For peers.
+    ExpectPublication { id: u64, from: Folder },
 }
 
 impl FollowOp {
@@ -184,9 +189,12 @@ impl FollowOp {
             | Self::Remove { .. }
             | Self::Copy(_)
             | Self::Mark { .. } => FeatureLevel::RESILIENCE,
-            Self::Adopt { .. } | Self::Approve { .. } | Self::Claim { .. } | Self::Write { .. } => {
-                FeatureLevel::EVIDENCE
-            }
+            Self::Adopt { .. }
+            | Self::Approve { .. }
+            | Self::Claim { .. }
+            | Self::ClaimEqual { .. }
+            | Self::ExpectPublication { .. }
+            | Self::Write { .. } => FeatureLevel::EVIDENCE,
         }
     }
 
@@ -210,9 +218,12 @@ impl FollowOp {
                 ("follow.confirm", format!("confirm the changes of follow {id}"))
             }
             Self::Remove { id } => ("follow.remove", format!("remove follow {id}")),
-            Self::Copy(_) | Self::Mark { .. } | Self::Claim { .. } | Self::Write { .. } => {
-                ("other", "unknown action".to_owned())
-            }
+            Self::Copy(_)
+            | Self::Mark { .. }
+            | Self::Claim { .. }
+            | Self::ClaimEqual { .. }
+            | Self::ExpectPublication { .. }
+            | Self::Write { .. } => ("other", "unknown action".to_owned()),
         }
     }
 }

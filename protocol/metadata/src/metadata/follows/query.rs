@@ -1,5 +1,6 @@
 //! Queries for follows and their copies.
 
+use protocol_base::Cid;
 use protocol_base::limits::LIST_ROWS_MAX;
 
 use super::keys::CopyRow;
@@ -9,6 +10,7 @@ use crate::metadata::friends::{self, Audience};
 use crate::metadata::keys::table::VERSION;
 use crate::metadata::keys::{Key, next};
 use crate::metadata::name::BucketName;
+use crate::metadata::query::{is_bucket_public, public_folders};
 use crate::metadata::s3::keys::Section;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
@@ -54,6 +56,23 @@ pub fn record(source: &dyn Source, name: &ObjectName) -> Result<Option<CopyRecor
 /// Cost: one read.
 pub fn adoption(source: &dyn Source, id: u64) -> Result<Adoption, SourceError> {
     Ok(table::get(source, &keys::adoption(id))?.unwrap_or_default())
+}
+
+/// Returns the origin's CID for an adopted copy, if it differs from the record's. Cost: one read.
+pub fn origin_root(source: &dyn Source, name: &ObjectName) -> Result<Option<Cid>, SourceError> {
+    Ok(table::get(source, &CopyRow::OriginRoot.of(name))?)
+}
+
+/// Returns whether [`super::FollowOp::ExpectPublication`] applied since a follow started or resumed.
+pub fn expects_publication(source: &dyn Source, id: u64) -> Result<bool, SourceError> {
+    Ok(source.get(&keys::expects_publication(id))?.is_some())
+}
+
+/// Returns whether a local folder overlaps a published folder or bucket.
+pub fn overlaps_publication(source: &dyn Source, folder: &Folder) -> Result<bool, SourceError> {
+    let bucket = &folder.bucket;
+    Ok(is_bucket_public(source, bucket)?
+        || public_folders(source, bucket)?.iter().any(|it| folder.overlaps(bucket, it)))
 }
 
 /// Returns whether a copy was adopted after the last approval of its follow.

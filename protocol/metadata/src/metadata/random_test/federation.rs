@@ -75,6 +75,9 @@ impl Generator {
             && self.one_in(3)
         {
             let record = CopyRecord { root: local.root, ..record };
+            if self.one_in(2) {
+                return Some(FollowOp::ClaimEqual { name, version, record, origin_root: root });
+            }
             return Some(FollowOp::Claim { name, version, record });
         }
         let tags = Tags::default();
@@ -101,6 +104,8 @@ pub(super) fn check(world: &World) {
         assert!(current.is_some() || record.is_none(), "{name:?}");
         let adopted = Source::get(state, &follows::keys::CopyRow::Adopted.of(&name)).unwrap();
         assert!(record.is_some() || adopted.is_none(), "{name:?}");
+        let origin_root = follows::query::origin_root(state, &name).unwrap();
+        assert!(adopted.is_some() || origin_root.is_none(), "{name:?}");
         let published = current.filter(|it| it.public).and_then(|it| it.content);
         let is_public = published.zip(record).is_some_and(|(it, record)| it.root == record.root);
         let flag = Source::get(state, &follows::keys::CopyRow::Public.of(&name)).unwrap();

@@ -1,0 +1,61 @@
+//! Asks the origin whether it still publishes a followed folder. Its catalog cannot tell, because
+//! files that are public individually stay listed.
+
+use std::time::Duration;
+
+use futures::future::{FutureExt as _, RemoteHandle};
+use node_runtime::env::Env;
+use node_services::meta::Freshness;
+use protocol_base::{Fault, Instant};
+use protocol_metadata::metadata::follows::{Follow, FollowOp};
+use protocol_metadata::metadata::{Actor, FeatureLevel, query};
+
+use super::Follows;
+use super::compare::Inputs;
+use crate::federation::{FederationContext, is_published_by};
+use crate::objects::{new_request, propose};
+
+/// The catalog stays the same if every file is public individually, so the request is repeated.
+const REPEAT_INTERVAL: Duration = Duration::from_mins(3);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The requests for one version of the follow and its catalog. They never delay an import.
+#[derive(Default)]
+pub(super) struct PublicationCheck {
+    request: Option<RemoteHandle<Result<bool, Fault>>>,
+    due: Instant,
+    /// `None` until the origin has responded.
+    pub(super) has_ended: Option<bool>,
+}
+
+impl PublicationCheck {
+    /// Takes a response that has arrived, and sends a request that is due.
+    pub(super) fn advance<E: Env>(&mut self, follows: &Follows<E>, inputs: &Inputs) {
+        let env = &follows.context.env;
+        if let Some(result) = self.request.as_mut().and_then(|it| it.now_or_never()) {
+            self.request = None;
+            self.due = env.now().after(if result.is_ok() { REPEAT_INTERVAL } else { RETRY_DELAY });
+            self.has_ended = result.ok().or(self.has_ended);
+        } else if self.request.is_none() && env.now() >= self.due {
+            let (request, handle) =
+                Box::pin(has_ended(follows.clone(), inputs.clone())).remote_handle();
+            env.spawn("follow.publication", request);
+            self.request = Some(handle);
+        }
+    }
+}
+
+/// An origin that has always published file by file, as a follower does, has ended nothing.
+async fn has_ended<E: Env>(follows: Follows<E>, inputs: Inputs) -> Result<bool, Fault> {
+    let FederationContext { env, meta, .. } = &follows.context;
+    let Follow { id, origin, from, .. } = inputs.follow;
+    if meta.read(Freshness::Local, query::level).await? < FeatureLevel::EVIDENCE {
+        return Ok(false);
+    }
+    let is_published = is_published_by(env, &follows.catalogs, origin, from.clone()).await?;
+    if is_published == Some(true) && !inputs.expects_publication {
+        let op = FollowOp::ExpectPublication { id, from };
+        propose(meta, new_request(env), op.into(), Actor::System).await?;
+    }
+    Ok(inputs.expects_publication && is_published == Some(false))
+}
