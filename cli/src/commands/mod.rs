@@ -133,10 +133,6 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Write(args) => patch::write(endpoints, args, json).await,
         Command::Append(args) => patch::append(endpoints, args, json).await,
         Command::Versions(args) => list::versions(endpoints, args, json).await,
-        Command::Restore(args) if args.at.is_some() && !args.dry_run => {
-            let restore = Box::pin(object::restore(endpoints, args, json));
-            vacated::report(endpoints, &[args.target.to_string()], args.recursive, restore).await
-        }
         Command::Restore(args) => object::restore(endpoints, args, json).await,
         Command::Tag(args) => object::tag(endpoints, args, json).await,
         Command::Share(subcommand) => share::run(endpoints, subcommand, json).await,
