@@ -11,6 +11,7 @@ pub(crate) mod conditions;
 pub(crate) mod cookie;
 pub(crate) mod entity;
 pub(crate) mod file_details;
+pub(crate) mod file_locks;
 pub(crate) mod folder_links;
 pub(crate) mod guests;
 pub(crate) mod headers;

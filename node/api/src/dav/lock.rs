@@ -11,14 +11,14 @@ use node_peer::objects::{new_request, propose};
 use node_runtime::env::Env;
 use protocol_api::dav::{DavPath, Holder, LockRequest, Properties, lock_name, lock_seconds};
 use protocol_base::Kind;
-use protocol_metadata::metadata::accounts::{self, AccountState};
-use protocol_metadata::metadata::{Actor, LockName, Op, Outcome, Precondition, files, query};
+use protocol_metadata::metadata::{Actor, LockName, Op, Outcome, Precondition, query};
 use tracing::debug;
 
 use super::call::{Call, DavView, Depth};
 use super::error::{DavError, Result};
 use super::{multistatus, put};
 use crate::common::auth::GUARDED;
+use crate::common::file_locks;
 use crate::common::headers::insert;
 
 const TOKEN_HEADER: &str = "lock-token";
@@ -61,14 +61,10 @@ impl FileLock {
 }
 
 impl DavView<'_> {
-    /// Returns a file's lock, unless its user is disabled, or they or its bucket were removed since.
+    /// Returns a file's lock, unless its user may no longer write the file.
     pub(super) fn lock(&self, path: &DavPath) -> Result<Option<FileLock>> {
-        let Some((lock, bucket)) = self.stored_lock(path)?.zip(path.bucket()) else {
-            return Ok(None);
-        };
-        let user = lock.holder.user();
-        let binds = files::have_existed_since(self.state, user, bucket, lock.fence)?
-            && accounts::query::state(self.state, user)? == AccountState::Active;
+        let Some(lock) = self.stored_lock(path)? else { return Ok(None) };
+        let binds = file_locks::binds(self.state, &path.object()?, lock.holder.user(), lock.fence)?;
         Ok(binds.then_some(lock))
     }
 
@@ -130,8 +126,8 @@ pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
     if !wanted.is_exclusive {
         return Err(DavError::new(Kind::Denied, "shared locks are not supported"));
     }
-    let Lockable { exists, orphaned } = call.read(GUARDED, check_lockable).await?;
-    discard(&call, orphaned).await;
+    let exists = call.read(GUARDED, check_lockable).await?;
+    file_locks::release_orphaned(&call.api, &path.object()?).await?;
     let mut random = [0; 16];
     call.api.node.env().fill_secret(&mut random);
     let holder = Holder::new(random, request.caller.user().name.clone(), &wanted);
@@ -157,14 +153,8 @@ pub(super) async fn lock(call: Call, body: Bytes) -> Result<Response> {
     Ok(response)
 }
 
-/// A name that can be locked.
-struct Lockable {
-    exists: bool,
-    /// A lock whose lease has outlasted its user or bucket.
-    orphaned: Option<FileLock>,
-}
-
-fn check_lockable(view: &DavView<'_>) -> Result<Lockable> {
+/// Checks that the name can be locked, and returns whether its file exists.
+fn check_lockable(view: &DavView<'_>) -> Result<bool> {
     let path = &view.request.path;
     let found = view.tree_for_write(path)?.occupant(path)?;
     if path.is_folder() || found.as_ref().is_some_and(|found| found.path.is_folder()) {
@@ -173,7 +163,7 @@ fn check_lockable(view: &DavView<'_>) -> Result<Lockable> {
     view.check_conditions(found.as_ref())?;
     match view.lock(path)? {
         Some(_) => Err(DavError::Locked(path.clone())),
-        None => Ok(Lockable { exists: found.is_some(), orphaned: view.stored_lock(path)? }),
+        None => Ok(found.is_some()),
     }
 }
 
@@ -229,10 +219,12 @@ fn find_own(view: &DavView<'_>) -> Result<FileLock> {
     let token =
         token.ok_or_else(|| DavError::new(Kind::Invalid, "UNLOCK needs a Lock-Token header"))?;
     let tree = view.tree(path)?;
-    match view.lock(path)?.filter(|lock| lock.holder.token() == token) {
+    match view.stored_lock(path)?.filter(|lock| lock.holder.token() == token) {
         Some(lock) if *lock.holder.user() == caller.user().name || caller.is_admin() => Ok(lock),
-        Some(_) => Err(DavError::new(Kind::Denied, format!("another user has locked {path}"))),
-        None => {
+        Some(_) if view.lock(path)?.is_some() => {
+            Err(DavError::new(Kind::Denied, format!("another user has locked {path}")))
+        }
+        Some(_) | None => {
             tree.check_write(path)?;
             view.check_write_conditions(&tree, path)?;
             Err(DavError::new(Kind::Conflict, format!("{path} has no lock with this token")))

@@ -10,16 +10,16 @@ use node_peer::objects::{Acquire, acquire_lock, lock_name, propose};
 use node_services::meta::Freshness;
 use protocol_api::dav::{self, is_lock_name};
 use protocol_api::{self as api, LockAnswer, LockOp, LockState};
-use protocol_base::{Cid, Codec, Fault};
+use protocol_base::Fault;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::{Access, Actor, Lock, LockName, Op, Outcome, Source, query};
 
 use super::objects::name_of;
 use super::{access, documents, limit_of, request_id};
-use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
+use crate::common::{Api, file_locks};
 
 /// The default lease time of a lock.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
@@ -29,7 +29,7 @@ const TTL_MIN: Duration = Duration::from_millis(500);
 /// The longest lease time, so that a crashed holder cannot block a lock forever.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The same for a file's lock, which nothing else ends when its user loses the right to the file.
+/// The same for a file's lock, which below feature level 6 outlasts its user's right to the file.
 const FILE_TTL_MAX: Duration = Duration::from_secs(300);
 
 /// How long one request may wait, because proxies time out longer ones. Repeating the request keeps
@@ -73,9 +73,12 @@ pub(super) async fn change_for_file(
     };
     access::in_bucket(&api, &caller, &file.bucket, Freshness::Latest, may_write).await?;
     // The state machine knows no right to a single lock, so the peer proposes. The owner therefore includes the user.
-    let owner = format!("{} {}", caller.user().name, lock_name(&request.owner)?);
-    let owner = lock_name(&Cid::of(Codec::Raw, owner.as_bytes()).to_string())?;
     let name = dav::lock_name(&file)?;
+    let client = lock_name(&request.owner)?;
+    let owner = file_locks::advisory_owner(&api, &name, &caller.user().name, &client).await?;
+    if matches!(request.op, LockOp::Acquire) {
+        file_locks::release_orphaned(&api, &file).await?;
+    }
     let claim = Claim { actor: Actor::System, name, owner, ttl_max: FILE_TTL_MAX };
     apply(&api, &caller, &headers, claim, &request).await
 }

@@ -6,6 +6,8 @@ use tokio::io::AsyncWriteExt as _;
 use super::files::{begin_put, read_head};
 use super::{Drive, LOCK_BODY, race};
 use crate::api::daemon::{Daemon, Expect, Reply, eventually};
+use crate::api::file_grants::{owner, share};
+use crate::api::policy_documents::{deny, document};
 
 /// Returns the `If` header that submits a granted lock.
 fn submitted(granted: &Reply) -> String {
@@ -108,4 +110,46 @@ async fn only_its_user_or_an_administrator_can_use_a_token() {
 
     admin.request("UNLOCK box/a").header("lock-token", token).expect(204).await;
     other.put("box/a", "").expect(204).await;
+}
+
+#[tokio::test]
+async fn a_lock_of_either_kind_ends_with_its_holders_right_to_write() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let giver = Drive { daemon: &daemon, user: "ann", secret: &ann.token };
+    let editor = Drive { daemon: &daemon, user: "bob", secret: &bob.token };
+    let acquire = |owner: &str| json!({ "op": "acquire", "owner": owner, "ttl_ms": 300_000 });
+    let set_policy = async |statement| {
+        let request = ann.request("PUT buckets/box/policy").body(document(&[statement]));
+        request.send().await.unwrap().error_for_status().unwrap();
+    };
+    for loss in ["revoked", "read-only", "denied"] {
+        for (held, claimed) in [("dav", "dav"), ("dav", "api"), ("api", "dav"), ("api", "api")] {
+            let file = format!("box/{loss}-{held}-{claimed}");
+            let route = format!("POST file-locks/{file}");
+            giver.put(&file, "first").expect(201).await;
+            let id = share(&ann, &file, "bob", "write").await;
+            match held {
+                "dav" => editor.lock(&file).expect(200).await,
+                _ => bob.request(&route).json(&acquire("laptop")).expect(200).await,
+            };
+            bob.request(&route).json(&acquire("waiter")).expect(202).await;
+            // Another user's request cannot tell where the holder is.
+            let mut elsewhere = deny("bob", "PutObject", &file);
+            elsewhere["Condition"] = json!({ "NotIpAddress": { "aws:SourceIp": "127.0.0.0/8" } });
+            set_policy(elsewhere).await;
+            giver.lock(&file).expect(423).await;
+            match loss {
+                "revoked" => _ = ann.request(&format!("DELETE file-grants/{id}")).expect(204).await,
+                "read-only" => _ = share(&ann, &file, "bob", "read").await,
+                _ => set_policy(deny("bob", "PutObject", &file)).await,
+            }
+            giver.put(&file, "saved").expect(204).await;
+            match claimed {
+                "dav" => giver.lock(&file).expect(200).await,
+                _ => ann.request(&route).json(&acquire("laptop")).expect(200).await,
+            };
+        }
+    }
 }

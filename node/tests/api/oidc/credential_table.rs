@@ -34,7 +34,7 @@ const TABLE: &str = "
     link            ann     shares                   no      yes    no      no     no
     drop-box        ann     shares                   no      yes    no      no     no
     lock            ann     -                        no      yes    no      no     no
-    webdav-lock     ann     -                        no      yes    yes     no     no
+    webdav-lock     ann     -                        no      yes    no      no     no
     follow          ann     follows                  no      yes    no      no     no
     invitation-for  bob     users/{name}/invitation  no      yes    yes     yes    no
     invitation-by   boss    users/{name}/invitation  no      yes    yes     yes    no

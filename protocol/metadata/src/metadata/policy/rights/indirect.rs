@@ -1,9 +1,12 @@
 //! Checks of requests that write, remove or reveal something without naming the action for it.
 
 use super::Rights;
+use crate::metadata::access::Access;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Tags, UserName};
+use crate::metadata::policy::condition::Request;
 use crate::metadata::policy::operation::Fact;
+use crate::metadata::policy::statement::Applies;
 use crate::metadata::policy::{Action, Operation};
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::Multipart;
@@ -50,6 +53,26 @@ impl Rights {
             return Ok(());
         }
         self.check(&Operation::on_object(Action::GetObject, key).with_existing_tags(tags))
+    }
+
+    /// Returns whether some request by this user could write `key`, from any address and with any
+    /// headers or tags.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn could_write(&self, key: &str) -> bool {
+        let put = Operation::on_object(Action::PutObject, key).preliminary();
+        let request = Request { context: None, ..self.request(&put) };
+        let is_allowed = self.granted >= Some(Access::Write)
+            || self.could_write_by_share(key, &put)
+            || self.allowing().any(|it| it.applies(&request) != Applies::No);
+        is_allowed && !self.always_denies(&put)
+    }
+
+    /// Returns whether a Deny applies whatever the request's address and headers are.
+    pub(super) fn always_denies(&self, operation: &Operation<'_>) -> bool {
+        let request = Request { context: None, ..self.request(operation) };
+        let mut denials = self.statements().filter(|it| it.is_deny && self.is_meant_by(it));
+        denials.any(|it| it.applies(&request) == Applies::Yes)
     }
 
     /// Returns whether a Deny might forbid the requester to remove some version of `key`, or they

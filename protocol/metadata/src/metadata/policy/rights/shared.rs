@@ -207,6 +207,14 @@ impl Rights {
                     .is_some_and(|needed| self.is_shared(subject(operation), needed)))
     }
 
+    /// The part of [`Self::could_write`] that shares decide.
+    pub(super) fn could_write_by_share(&self, key: &str, put: &Operation<'_>) -> bool {
+        let covering = self.shares.iter().filter(|shared| shared.covers(key, Access::Write));
+        covering
+            .take(CHECKED_GIVERS_MAX)
+            .any(|shared| shared.giver.as_ref().is_none_or(|giver| !giver.always_denies(put)))
+    }
+
     /// Returns whether the requester depends on givers to whom the policy denies `operation`.
     pub(super) fn denies_givers(&self, operation: &Operation<'_>) -> bool {
         let action = operation.action;
