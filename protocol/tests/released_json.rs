@@ -73,6 +73,11 @@ fn responses_are_compatible_in_both_directions() {
     exchange!(group, Group: Group, GroupDetails);
     let grant = json!({ "bucket": "docs", "user": "ann", "access": "read", "unrestricted": true });
     exchange!(grant, Grant: Grant, GrantDetails);
+    let link = json!({
+        "id": "7", "kind": "file", "bucket": "docs", "key": "a", "creator": "ann", "label": "",
+        "created": "", "password": false, "state": "active",
+    });
+    exchange!(json!({ "shares": [link] }), ShareList: ShareList);
 }
 
 #[test]
@@ -84,4 +89,12 @@ fn requests_without_new_fields_are_compatible_in_both_directions() {
     exchange!(json!({ "name": "ann", "admin": true }), NewUser: CreateUser);
     exchange!(json!({ "user": "ann", "label": "laptop" }), NewToken: CreateToken);
     exchange!(json!({ "token": "secret" }), SignIn: CreateSession);
+    exchange!(json!({ "bucket": "docs", "key": "a" }), CreateShare: CreateShare);
+}
+
+#[test]
+fn an_older_peer_refuses_a_request_for_a_fixed_link() {
+    let request = protocol_api::CreateShare { fixed: true, ..Default::default() };
+    let error = serde_json::from_value::<released::CreateShare>(json!(request)).unwrap_err();
+    assert!(error.to_string().contains("unknown field `fixed`"), "{error}");
 }

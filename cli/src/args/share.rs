@@ -6,7 +6,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use cli_base::target::BucketPrefix;
 use cli_base::value::{bytes, identifier};
 
-const LINK_OPTIONS: [&str; 6] = ["expires", "password", "upload", "max_size", "max_files", "label"];
+const LINK_OPTIONS: [&str; 7] =
+    ["fixed", "expires", "password", "upload", "max_size", "max_files", "label"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
@@ -14,10 +15,11 @@ pub(crate) enum ShareCommand {
     #[command(after_help = "Examples:\n  shoal share create photos/oslo.jpg\n  \
                       shoal share create photos/2024/ --user kim --write\n  \
                       shoal share create photos/2024/ --expires 7d --password\n  \
+                      shoal share create docs/scan.pdf --fixed\n  \
                       shoal share create inbox/wedding/ --upload --max-size 20GB\n\n\
                       A user finds the share as Shared/NAME. Sharing it again changes their access.\n\n\
                       Anyone who has the URL can use the link, at the address of any peer. It serves the \
-                      current content, and it stops working if you lose access.")]
+                      current content unless it is --fixed, and it stops working if you lose access.")]
     Create(NewShare),
     /// List links, with the URLs of your own, or shares with people
     #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls photos/oslo.jpg\n  \
@@ -74,6 +76,9 @@ pub(crate) struct NewShare {
     /// Require a password, which is read from a hidden prompt or from standard input
     #[arg(long)]
     pub(crate) password: bool,
+    /// Serve only the content that the file has now, until that version is removed
+    #[arg(long, conflicts_with_all = ["upload", "max_size", "max_files"])]
+    pub(crate) fixed: bool,
     /// Make a drop box: visitors can add files to the folder, and see nothing in it
     #[arg(long)]
     pub(crate) upload: bool,

@@ -84,6 +84,7 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
         expires_in_ms: args.expires.map(millis),
         password: if args.password { Some(new_password("Link password").await?) } else { None },
         upload: args.upload.then_some(limits),
+        fixed: args.fixed,
     };
     let request = ApiRequest::write(Method::POST, "shares", format!("share {}", args.target));
     let info: ShareInfo = request.json(&body).send(endpoints).await?;
@@ -134,7 +135,7 @@ fn row(Link { url, info }: Link) -> [String; 10] {
         .map(|it| format!("{}/{}", output::bytes_text(it.bytes), output::bytes_text(it.max_bytes)));
     [
         info.id,
-        info.kind,
+        if info.fixed { "fixed_file".to_owned() } else { info.kind },
         info.state,
         info.expires.unwrap_or_else(|| "never".to_owned()),
         if info.password { "yes" } else { "no" }.to_owned(),

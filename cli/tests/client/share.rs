@@ -75,3 +75,18 @@ fn ls_mentions_people_on_standard_error() {
     assert_eq!(text(&output).lines().count(), 2);
     assert!(f.run("share ls --json").stderr.is_empty());
 }
+
+#[test]
+fn a_fixed_link_is_requested_and_listed_as_such() {
+    let f = Fixture::new();
+    for other in ["--upload", "--user kim", "--write", "--max-files 3"] {
+        assert_eq!(f.run(&format!("share create b/a --fixed {other}")).status.code(), Some(2));
+    }
+    let mut fixed = link("7", Some("/s/abc"));
+    fixed["fixed"] = json!(true);
+    f.peer.script(CREATE, &[(201, &fixed.to_string())]);
+    assert_eq!(json_of(&f.run("share create b/a --fixed --json"))["fixed"], true);
+    assert!(f.peer.recorded(CREATE)[0].body.contains(r#""fixed":true"#));
+    f.peer.script("GET /api/v1/shares", &[(200, &json!({ "shares": [fixed] }).to_string())]);
+    assert!(text(&f.run("share ls")).contains("fixed_file"));
+}

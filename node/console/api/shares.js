@@ -14,6 +14,7 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string} created
  * @property {string | null} expires
  * @property {boolean} password
+ * @property {boolean} fixed Whether it serves only the content that its file had at first.
  * @property {"active" | "expired" | "denied" | "blocked" | "missing" | "ended" | "full"} state
  * @property {{ bytes: number, files: number, max_bytes: number, max_files: number } | null} upload
  */
@@ -46,7 +47,7 @@ export async function listAllShares(filter, signal) {
 
 /**
  * @param {{ bucket: string, key: string, label: string, expires_in_ms?: number, password?: string,
- *   upload?: { max_bytes: number, max_files: number } }} body
+ *   fixed?: boolean, upload?: { max_bytes: number, max_files: number } }} body
  * @returns {Promise<Share>}
  */
 export function createShare(body) {

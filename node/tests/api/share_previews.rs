@@ -107,3 +107,32 @@ async fn pages_preview_pdf_and_heic_but_never_html() {
     let html = get(&daemon, &link, "/a.html?preview").expect(200).await.body;
     assert!(html.contains("No preview") && !html.contains("uploaded"), "{html}");
 }
+
+#[tokio::test]
+async fn every_view_of_a_fixed_link_keeps_the_first_content() {
+    let daemon = Daemon::start(&[]).await;
+    let object = "/api/v1/objects/box/scan.jpg";
+    let first = daemon.admin(&format!("PUT {object}")).body(JPEG).expect(201).await;
+    let link = share(&daemon, json!({ "bucket": "box", "key": "scan.jpg", "fixed": true })).await;
+    let views = async |status| {
+        let mut bodies = Vec::new();
+        for view in ["", "?download", "?preview", "?thumbnail", "?thumbnail=large"] {
+            bodies.push(get(&daemon, &link, view).expect(status).await.body);
+        }
+        bodies
+    };
+    let before = views(200).await;
+    succeed(daemon.admin(&format!("PUT {object}")).body("private")).await;
+    assert!(views(200).await == before);
+
+    let version = format!("?version={}", first.text("version"));
+    for (query, state) in [("", "missing"), (version.as_str(), "ended")] {
+        succeed(daemon.admin(&format!("DELETE {object}{query}"))).await;
+        views(404).await;
+        let listed = daemon.admin("GET /api/v1/shares").expect(200).await.json();
+        assert_eq!(listed["shares"][0]["state"], state);
+        assert_eq!(listed["shares"][0]["fixed"], true);
+    }
+    let folder = json!({ "bucket": "box", "key": "", "fixed": true });
+    daemon.admin("POST /api/v1/shares").json(&folder).expect(400).await;
+}

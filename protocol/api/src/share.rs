@@ -25,6 +25,9 @@ pub struct CreateShare {
     /// Makes the link a drop box: visitors can add files to the folder, and read nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload: Option<DropLimits>,
+    /// Makes a file's link serve only the content that the file has now. Needs feature level 6.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub fixed: bool,
 }
 
 impl fmt::Debug for CreateShare {
@@ -137,11 +140,14 @@ pub struct ShareInfo {
     /// Whether it has a password.
     pub password: bool,
     /// `active`, `expired`, `denied` (its creator lacks access), `blocked` (by a public access
-    /// block), `missing` (nothing has its name now), `ended` (something else took its name) or
-    /// `full`.
+    /// block), `missing` (its item is deleted or in a desktop's trash), `ended` (something else took
+    /// its name, or its fixed version was removed) or `full`.
     pub state: String,
     /// Null unless it is a drop box.
     pub upload: Option<DropUsage>,
+    /// Whether it serves only the content that its file had when it was created.
+    #[serde(default)]
+    pub fixed: bool,
 }
 
 /// Response to `GET shares`.

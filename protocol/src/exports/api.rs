@@ -8,21 +8,21 @@ pub mod api {
         AcceptInvitation, AuditLog, AuditRecord, BlockLookup, Capacity, CapacityState,
         CheckInvitation, ClassFacts, ClassList, ClassPreview, ClassStatus, Cluster,
         ClusterEncryption, ClusterSettings, Clusters, CodedCapacity, CodedClass, ContentInfo,
-        Conversion, CreateInvite, CreateShare, DeadLetter, DefaultRetentionInfo, Deleted,
-        DigestAlgorithm, DigestError, DiskState, DiskStatus, DropLimits, DropUsage, FeedReset,
-        FileAttributes, FsckPage, FsckProblem, FsckState, GROUP_PREFIX, GrantAccess, Health,
-        HealthState, HeldBlocks, Imported, InvalidAttribute, Invitation, InvitationLink, Invite,
-        Invited, Invites, JoinParts, KnownCluster, LifecycleRuleInfo, Link, Listener, Listeners,
-        Lock, LockAnswer, LockOp, LockRequest, LockState, Locks, Login, Mark, Marked,
-        MemberEncryption, MemberVersion, Moved, NewGroup, NewInvitation, NewToken, NewUser,
-        NewWebhook, OBJECT_HEADER, ObjectOp, ObjectRequest, ObjectStatus, OwnCatalog, Part, Peer,
-        PeerStats, PeerStatus, Problem, Queue, QuotaReport, RangeHeader, RepairReport,
-        RepairStatus, RestorePlan, RestoreStep, RetentionInfo, S3_REGION, S3KeySecret,
-        STALE_HEADER, SavedWebhook, ScrubProgress, SearchState, Searched, SecretText,
-        SetClusterSettings, SetContent, SetEncryption, SetGc, SetGrant, SetPassword, SetPeer,
-        SetQuota, SetUser, SetWebhook, ShareInfo, ShareList, SignIn, Source, Stored, TrashEntry,
-        TrashList, TrashRequest, UploadBegun, UploadedPart, VERSION_HEADER, WebhookInfo,
-        WebhookList, WebhookStatus, ZipSummary, clock_error, parse_digests, quorum_error,
+        Conversion, CreateInvite, DeadLetter, DefaultRetentionInfo, Deleted, DigestAlgorithm,
+        DigestError, DiskState, DiskStatus, DropLimits, DropUsage, FeedReset, FileAttributes,
+        FsckPage, FsckProblem, FsckState, GROUP_PREFIX, GrantAccess, Health, HealthState,
+        HeldBlocks, Imported, InvalidAttribute, Invitation, InvitationLink, Invite, Invited,
+        Invites, JoinParts, KnownCluster, LifecycleRuleInfo, Link, Listener, Listeners, Lock,
+        LockAnswer, LockOp, LockRequest, LockState, Locks, Login, Mark, Marked, MemberEncryption,
+        MemberVersion, Moved, NewGroup, NewInvitation, NewToken, NewUser, NewWebhook,
+        OBJECT_HEADER, ObjectOp, ObjectRequest, ObjectStatus, OwnCatalog, Part, Peer, PeerStats,
+        PeerStatus, Problem, Queue, QuotaReport, RangeHeader, RepairReport, RepairStatus,
+        RestorePlan, RestoreStep, RetentionInfo, S3_REGION, S3KeySecret, STALE_HEADER,
+        SavedWebhook, ScrubProgress, SearchState, Searched, SecretText, SetClusterSettings,
+        SetContent, SetEncryption, SetGc, SetGrant, SetPassword, SetPeer, SetQuota, SetUser,
+        SetWebhook, SignIn, Source, Stored, TrashEntry, TrashList, TrashRequest, UploadBegun,
+        UploadedPart, VERSION_HEADER, WebhookInfo, WebhookList, WebhookStatus, ZipSummary,
+        clock_error, parse_digests, quorum_error,
     };
 
     pub use crate::released::accounts::{
@@ -39,6 +39,7 @@ pub mod api {
         ChangeList, Found, Hit, Listing, Object, ObjectChange, ObjectDetails, ObjectInfo,
         ObjectInfoList, ObjectList, VersionInfoList, Versions,
     };
+    pub use crate::released::shares::{CreateShare, ShareInfo, ShareList};
     pub use crate::released::status::{Status, StatusReport};
 
     /// Parsers for WebDAV (RFC 4918), and the forms in which its properties and locks are stored.

@@ -6,4 +6,5 @@ pub(crate) mod buckets;
 pub(crate) mod objects;
 pub(crate) mod overlay;
 pub(crate) mod scrub;
+pub(crate) mod shares;
 pub(crate) mod status;

@@ -1,5 +1,6 @@
 //! Tests of editors' saves and of links and shares that follow their files, in the state machine.
 
+mod fixed_links;
 mod golden;
 mod grants;
 mod links;
@@ -149,14 +150,19 @@ impl Drive {
     }
 
     fn share(&mut self, scope: Scope) -> u64 {
-        self.run(Op::Share(ShareOp::Create(Box::new(NewShare {
+        self.run(self.link_op(scope, false))
+    }
+
+    fn link_op(&self, scope: Scope, is_fixed: bool) -> Op {
+        let new = NewShare {
             secret: ShareSecret(u128::from(self.cluster.index).to_be_bytes()),
             bucket: name("box"),
             scope,
             label: Label::default(),
             ttl_ms: None,
             password: None,
-        }))))
+        };
+        Op::Share(ShareOp::create(new, is_fixed))
     }
 
     fn share_file(&mut self, key: &str) -> u64 {

@@ -49,6 +49,27 @@ test("a file is shared, opened through another peer and revoked", async ({
   await ui.inspect("visitor-gone");
 });
 
+test("a fixed link keeps the file as it was", async ({ ui, page, cluster }) => {
+  await cluster.put("offers", "offer.txt", "first offer");
+  await ui.signIn("object", { bucket: "offers", key: "offer.txt" });
+  await ui.click("Share", ui.region("Sharing"));
+  await ui.click("Link options");
+  await ui.dialog.getByLabel("Visitors see").selectOption("Only the file as it is now");
+  await ui.inspect("share-fixed-options");
+  await ui.submit("Create link", { Label: "For the buyer" });
+  await expect(ui.dialog).toContainText("It shows the file as it was on");
+  const url = await ui.dialog.getByRole("textbox", { name: "Link", exact: true }).inputValue();
+  await ui.inspect("share-fixed");
+  await ui.complete("Done");
+  await ui.link("1 link").click();
+  await expect(ui.row("For the buyer")).toContainText("Can view one version");
+
+  await cluster.put("offers", "offer.txt", "private notes");
+  await page.goto(cluster.url + new URL(url).pathname);
+  const { bytes } = await ui.download(() => ui.link("Download").click());
+  expect(bytes.toString()).toBe("first offer");
+});
+
 test("a folder with a password is browsed and downloaded", async ({
   ui,
   page,

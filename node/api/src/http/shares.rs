@@ -69,9 +69,9 @@ async fn create(
     }
     // A retry has another secret and salt. Leaving them out of its id gives it the first link.
     let actor = caller.actor();
-    let stable = Op::Share(ShareOp::Create(Box::new(new.redacted())));
+    let stable = Op::Share(ShareOp::create(new.redacted(), body.fixed));
     let request = named(request_id(&api, &headers)?.to(&actor, &RequestParams::Change(&stable)))?;
-    let op = Op::Share(ShareOp::Create(Box::new(new)));
+    let op = Op::Share(ShareOp::create(new, body.fixed));
     let command = Command { request, at: WallTime::default(), actor, op };
     let outcome = caller.meta(&api).submit(command, COMMIT_TIMEOUT).await?;
     let id = outcome.created_id().ok_or_else(documents::unexpected_outcome)?;
@@ -214,6 +214,7 @@ fn describe(
         password: share.password.is_some(),
         state: status.to_owned(),
         upload,
+        fixed: share.is_fixed(state)?,
     })
 }
 

@@ -35,6 +35,12 @@ const PURPOSES = [
   ["upload", "Add files, without seeing any"],
 ];
 
+/** @type {[value: string, label: string][]} */
+const VERSIONS = [
+  ["latest", "The latest version"],
+  ["fixed", "Only the file as it is now"],
+];
+
 /**
  * Lists the links that reach a file or folder, newest first.
  * @param {ShareTarget} target
@@ -82,6 +88,7 @@ export function linksSection(target, signal) {
         label: value("label"),
         expires_in_ms: Number(value("days") || DEFAULT_DAYS) * DAY_MS || undefined,
         password: value("password") || undefined,
+        fixed: value("version") === "fixed" || undefined,
         upload: isDropBox ? { max_bytes, max_files: Number(value("files")) } : undefined,
       });
       await refreshAddresses();
@@ -124,7 +131,7 @@ export function linksSection(target, signal) {
   const options = () => [
     isFolder(target)
       ? html`<div @change=${choosePurpose}>${select("Visitors can", "purpose", PURPOSES)}</div>`
-      : nothing,
+      : select("Visitors see", "version", VERSIONS),
     isDropBox
       ? html`<div class="field-row even">
           ${field("Size limit in GiB", "gib", { type: "number", step: "any", value: 1 })}
@@ -169,11 +176,15 @@ function passwordField() {
 
 /** @param {Share} link */
 function describe(link) {
-  const { password, expires, upload, state } = link;
+  const { password, expires, upload, state, fixed, created } = link;
   if (expires && state === "expired") return `It expired on ${date(expires)}.`;
+  if (state === "ended") return "It no longer works, because what it led to is gone.";
   const effect = upload ? `add up to ${bytes(upload.max_bytes)} to` : "view";
+  const version = fixed
+    ? `It shows the file as it was on ${date(created)}, and ends if that version is removed.`
+    : "";
   return html`Anyone with this link ${password ? "and its password" : ""} can ${effect}
-    <b>${userText(targetName(link))}</b>${expires ? ` until ${date(expires)}` : ""}.`;
+    <b>${userText(targetName(link))}</b>${expires ? ` until ${date(expires)}` : ""}. ${version}`;
 }
 
 /** @param {Share} link One of the user's own links. */

@@ -256,8 +256,9 @@ function givenEntry(share) {
 }
 
 /** @param {Share} link */
-function linkAccess({ upload, password }) {
-  const access = `${upload ? "Can send files" : "Can view"}${password ? ", with password" : ""}`;
+function linkAccess({ upload, password, fixed }) {
+  const view = fixed ? "Can view one version" : "Can view";
+  const access = `${upload ? "Can send files" : view}${password ? ", with password" : ""}`;
   if (!upload) return access;
   const used = `${count(upload.files, "file")}, ${bytes(upload.bytes)} of ${bytes(upload.max_bytes)}`;
   return html`${access}<small>${used}</small>`;

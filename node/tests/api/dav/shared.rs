@@ -120,3 +120,34 @@ async fn a_folder_does_not_take_over_the_shares_of_one_that_it_replaces() {
     giver.transfer("MOVE box/diary", "box/all/trip").expect(201).await;
     drive.request("GET Shared/trip/monday").expect(404).await;
 }
+
+#[tokio::test]
+async fn a_folder_in_a_desktops_trash_is_not_shared_until_it_returns() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = owner(&daemon).await;
+    let bob = daemon.restricted("bob").await;
+    let giver = Drive { daemon: &daemon, user: "ann", secret: &ann.token };
+    share(&ann, "box/all/trip/", "bob", "write").await;
+    let mut links = Vec::new();
+    for body in [
+        json!({ "bucket": "box", "key": "all/trip/" }),
+        json!({ "bucket": "box", "key": "all/trip/a.txt" }),
+        json!({ "bucket": "box", "key": "all/trip/", "upload": {} }),
+    ] {
+        links.push(ann.request("POST shares").json(&body).expect(201).await.text("path"));
+    }
+    giver.request("MKCOL box/.Trash-1000").expect(201).await;
+    for (from, to, status, state) in [
+        ("box/all", "box/.Trash-1000/all", 404, "missing"),
+        ("box/.Trash-1000/all", "box/all", 200, "active"),
+    ] {
+        giver.transfer(&format!("MOVE {from}"), to).expect(201).await;
+        bob.request(&format!("GET objects/{to}/trip/a.txt")).expect(status).await;
+        let listed = ann.request("GET shares").expect(200).await.json();
+        for (rank, link) in links.iter().enumerate() {
+            daemon.guest(&format!("GET {link}")).expect(status).await;
+            assert_eq!(listed["shares"][rank]["state"], state);
+        }
+    }
+    bob.request("PUT objects/box/all/trip/new.txt").body("x").expect(201).await;
+}

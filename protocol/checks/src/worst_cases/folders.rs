@@ -22,7 +22,7 @@ pub(super) fn deepest(world: &mut World) {
     let version = world.write(&file, &large, SAVE_VERSIONS_MAX);
     let without_links = world.rows.clone();
     for _ in 0..SHARE_FOLLOW_MAX {
-        world.run_as(owner(), world.share_op(Scope::File(file.key.clone())));
+        world.run_as(owner(), world.fixed_link_op(&file));
     }
     for level in 1..=depth {
         world.run_as(owner(), world.share_op(Scope::Folder("0/".repeat(level))));
@@ -33,7 +33,7 @@ pub(super) fn deepest(world: &mut World) {
     let renamed = folder.replacen('0', "1", 1);
     let rename = move_op(file.clone(), named(&format!("{renamed}f")));
     let back_up = move_op(file.clone(), named(&format!("{folder}f~")));
-    world.measure(owner(), [back_up, delete_op(file.clone())]);
+    world.measure(owner(), [back_up, delete_op(file.clone()), world.fixed_link_op(&file)]);
 
     let to = world.now();
     world.elapsed_ms += 1;

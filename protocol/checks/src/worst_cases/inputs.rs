@@ -231,14 +231,22 @@ impl World {
     }
 
     pub(crate) fn share_op(&self, scope: Scope) -> Op {
-        Op::Share(ShareOp::Create(Box::new(NewShare {
+        Op::Share(ShareOp::Create(self.new_share(scope)))
+    }
+
+    pub(crate) fn fixed_link_op(&self, file: &ObjectName) -> Op {
+        Op::Share(ShareOp::CreateFixed(self.new_share(Scope::File(file.key.clone()))))
+    }
+
+    fn new_share(&self, scope: Scope) -> Box<NewShare> {
+        Box::new(NewShare {
             secret: ShareSecret(u128::from(self.index).to_be_bytes()),
             bucket: bucket(0),
             scope,
             label: label(),
             ttl_ms: Some(DAY_MS),
             password: None,
-        })))
+        })
     }
 
     pub(crate) fn token_op(&self, user: UserName) -> Op {

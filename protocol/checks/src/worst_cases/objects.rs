@@ -67,6 +67,7 @@ pub(super) fn many_versions(world: &mut World) {
 pub(super) fn move_and_discard_many(world: &mut World) {
     let [from, to] = [0, 1].map(|number| ObjectName { bucket: bucket(0), key: padded(number, 1) });
     world.write(&from, &small_object(), 2_100);
+    world.run_as(owner(), world.fixed_link_op(&from));
     add_side_effects(world);
     for _ in 0..2_100 / CLASS_SCAN_STEP {
         world.run(Op::Class(ClassOp::Scan { bucket: Some(bucket(0)) }));

@@ -66,6 +66,7 @@ impl Op {
             Self::Share(ShareOp::Grant(PathGrantOp::Hide { .. })) => FeatureLevel::RESILIENCE,
             Self::Share(ShareOp::Follow { .. } | ShareOp::Grant(_)) => FeatureLevel::FILES,
             Self::Share(ShareOp::End { .. } | ShareOp::Return { .. }) => FeatureLevel::RESILIENCE,
+            Self::Share(ShareOp::CreateFixed(_)) => FeatureLevel::EVIDENCE,
             Self::Share(_) | Self::Notification(_) => FeatureLevel::DATA_SAFETY,
             _ => FeatureLevel::RELEASED,
         }

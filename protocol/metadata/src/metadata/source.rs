@@ -118,6 +118,13 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
         rows(&self.changes, prefix, None).map_while(move |(key, _)| key.strip_prefix(prefix))
     }
 
+    /// Like [`Self::changed_under`], for the rows that were deleted.
+    pub(super) fn deleted_under(&self, prefix: &[u8]) -> impl Iterator<Item = &[u8]> {
+        rows(&self.changes, prefix, None)
+            .map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
+            .filter_map(|(key, value)| value.is_none().then_some(key))
+    }
+
     /// Returns whether a command has added to the audit log.
     #[doc(hidden)]
     #[must_use]

@@ -1,5 +1,6 @@
 //! Tests of shares with users and groups, and of homes. `bob` shares with the restricted user `ann`.
 
+mod desktop_trash;
 mod following;
 mod golden;
 mod handover;

@@ -46,9 +46,10 @@ async fn file(visit: &Visit, key: &str) -> Result<Response, Failure> {
     let wanted = name.clone();
     let share = visit.share.clone();
     // Another file may have taken the name while the link's password was being checked.
-    let read = move |state: &dyn Source| match share.has_ended(state)? {
-        true => Ok(None),
-        false => s3::query::current(state, &wanted),
+    let read = move |state: &dyn Source| {
+        let ObjectName { bucket, key } = &wanted;
+        let served = share.served_version(state, key)?;
+        served.map(|object| s3::query::with_attributes(state, bucket, key, object)).transpose()
     };
     let found = visit.api.node.meta().read(CAUGHT_UP, read).await?;
     let found = found.filter(|found| zip::obstacle(&visit.rights, &name.key, found).is_none());

@@ -233,6 +233,9 @@ impl Step<'_> {
     }
 
     pub(super) fn redirect_link(&mut self, mut share: Share, scope: Scope) -> Result<(), Stop> {
+        if !self.move_anchor(&share, &scope)? {
+            return Ok(());
+        }
         let row = share.room().is_none().then(|| rows::target(&share.bucket, scope.key()));
         self.record_arrival(&share.bucket, share.id, share.scope.key(), row.as_deref())?;
         let first_key = self.unbind_link(&share)?.first_key;

@@ -116,6 +116,7 @@ impl Step<'_> {
                 self.thin(&bucket, &key)?;
             }
         }
+        self.settle_anchors()?;
         self.release_restored()
     }
 

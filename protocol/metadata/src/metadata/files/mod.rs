@@ -4,6 +4,7 @@
 //! `apply/save.rs` and `apply/follow.rs` maintain the rows. The queries here fail only if the state
 //! cannot be read, and check no permissions.
 
+pub(super) mod desktop_trash;
 pub(super) mod rows;
 pub(super) mod scratch;
 pub mod sharing;

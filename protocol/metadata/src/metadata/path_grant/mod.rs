@@ -111,7 +111,8 @@ impl PathGrant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GrantState {
     Active,
-    /// The file or folder is deleted, or was moved without the grant. A restore resumes the grant.
+    /// The file or folder is deleted, is in a desktop's trash, or was moved without the grant. A
+    /// restore resumes the grant.
     Missing,
     /// The giver has lost their access to the bucket.
     Denied,

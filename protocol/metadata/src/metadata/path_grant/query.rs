@@ -6,10 +6,12 @@ use protocol_base::limits::{
     BUCKET_PATH_GRANTS_MAX, GIVEN_PATH_GRANTS_MAX, RECEIVED_PATH_GRANTS_MAX,
 };
 
-use super::rows::{self, SharedPath};
+use super::key_set::KeySet;
+use super::rows::{self, GrantPair, SharedPath};
 use super::{GrantState, PathGrant, Received, Recipient, names};
 use crate::metadata::access::Access;
 use crate::metadata::accounts::query::groups_of;
+use crate::metadata::files::desktop_trash;
 use crate::metadata::name::{BucketName, ObjectKey, UserName};
 use crate::metadata::policy::{Action, Operation, Rights};
 use crate::metadata::principal::Principal;
@@ -20,7 +22,7 @@ use crate::metadata::{query, table};
 impl PathGrant {
     /// Returns whether the grant gives access now, apart from the bucket's policy.
     pub fn state(&self, source: &dyn Source) -> Result<GrantState, SourceError> {
-        if path_of(source, self)?.absence.is_some() {
+        if path_of(source, self)?.absence.is_some() || self.is_trashed(source)? {
             return Ok(GrantState::Missing);
         }
         let access = match query::bucket(source, &self.bucket)? {
@@ -28,6 +30,17 @@ impl PathGrant {
             None => None,
         };
         Ok(if access.is_some() { GrantState::Active } else { GrantState::Denied })
+    }
+
+    /// Returns whether a desktop's trash has suspended the grant. One that moved there below feature
+    /// level 6 is still in its key set, and so still gives access.
+    fn is_trashed(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        let key = self.key.as_str();
+        if !desktop_trash::suspends(source, key)? {
+            return Ok(false);
+        }
+        let enabled = KeySet::load(source, &rows::key_set(&self.bucket, &GrantPair::of(self)))?;
+        Ok(enabled.iter().flat_map(KeySet::entries).all(|(other, _)| other != key))
     }
 }
 
@@ -229,6 +242,7 @@ fn active(
     with_rights(source, user, grants, |grant, rights| {
         let SharedPath { absence, departure, .. } = path_of(source, grant)?;
         if absence.is_none()
+            && !grant.is_trashed(source)?
             && may_open(rights, grant)
             && let Some(limit) = giver_access(source, rights.bucket(), &grant.giver)?
         {

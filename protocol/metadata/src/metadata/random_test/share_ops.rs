@@ -1,12 +1,14 @@
 //! Generates random commands for share links, and checks the invariants of their table.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Generator;
 use crate::metadata::share::query::{Index, by_secret, shares};
 use crate::metadata::share::{NewShare, Scope, Share, ShareOp, ShareSecret, Volume, keys};
 use crate::metadata::testing::{World, content, key};
-use crate::metadata::{Label, ObjectName, Op, files, keys as native_keys, query, table};
+use crate::metadata::{
+    FeatureLevel, Label, ObjectName, Op, files, keys as native_keys, query, table,
+};
 
 fn all(world: &World, index: Index<'_>) -> Vec<Share> {
     shares(&world.map, index, None, usize::MAX).unwrap()
@@ -46,7 +48,7 @@ impl Generator {
 
 /// Recomputes every row of the table from the links.
 pub(super) fn check(world: &World) {
-    let mut expected = BTreeSet::new();
+    let mut expected = check_fixed(world);
     for share in all(world, Index::All) {
         let Share { id, creator, bucket, .. } = &share;
         assert!(query::user(&world.map, creator).unwrap().is_some(), "{share:?}");
@@ -75,4 +77,73 @@ pub(super) fn check(world: &World) {
     for row in world.map.keys().filter_map(|row| row.strip_prefix(&tenures[..])) {
         assert!(world.map.contains_key(row), "a tenure outlived {row:?}");
     }
+}
+
+/// Checks the counts and versions of the fixed links, and returns the keys of their rows.
+fn check_fixed(world: &World) -> BTreeSet<Vec<u8>> {
+    let mut rows = BTreeSet::new();
+    let mut counts: BTreeMap<Vec<u8>, Vec<u64>> = BTreeMap::new();
+    for link in all(world, Index::All) {
+        let Some(fixed) = link.fixed(&world.map).unwrap() else { continue };
+        rows.insert(keys::fixed(link.id));
+        let row = keys::fixed_count(&link.bucket);
+        let count = table::get(&world.map, &row).unwrap().unwrap();
+        counts.entry(row).or_default().push(count);
+        if let Some(anchor) = link.anchor(&world.map, fixed).unwrap() {
+            let version = link.fixed_version(&world.map).unwrap().expect("the version exists");
+            assert_eq!(version.content.unwrap().root, fixed.root, "{link:?}");
+            let row = keys::anchor(&link.bucket, link.scope.key(), fixed.root);
+            counts.entry(row).or_default().push(anchor.links);
+        }
+    }
+    for (row, stored) in counts {
+        assert_eq!(stored[0], stored.len() as u64, "{row:?}");
+        rows.insert(row);
+    }
+    rows
+}
+
+#[test]
+fn a_fixed_link_serves_its_first_content_or_nothing_and_never_revives() {
+    let mut states = BTreeSet::new();
+    for seed in 0..16 {
+        let (mut world, mut generator) = Generator::start_at(seed, FeatureLevel::LATEST);
+        let mut first = BTreeMap::new();
+        let mut ended = BTreeSet::new();
+        for round in 0..200_u128 {
+            let ObjectName { bucket, key: file } = generator.object();
+            let current = query::object(&world.map, &bucket, &file).unwrap();
+            let new = NewShare {
+                secret: ShareSecret(round.to_be_bytes()),
+                bucket,
+                scope: Scope::File(file),
+                label: Label::default(),
+                ttl_ms: None,
+                password: None,
+            };
+            if round.is_multiple_of(4)
+                && let Ok(outcome) = world.user("admin", Op::Share(ShareOp::create(new, true)))
+            {
+                first.insert(outcome.created_id().unwrap(), current.unwrap());
+            }
+            let op = generator.name_op(&world);
+            drop(world.system(op));
+            drop(generator.step(&mut world));
+            check(&world);
+            for link in all(&world, Index::All) {
+                let Some(first) = first.get(&link.id) else { continue };
+                let has_ended = link.has_ended(&world.map).unwrap();
+                assert!(has_ended || !ended.contains(&link.id), "seed {seed}: {link:?}");
+                ended.extend(has_ended.then_some(link.id));
+                let served = link.served_version(&world.map, &key(link.scope.key())).unwrap();
+                let Some(served) = served else {
+                    states.insert(if has_ended { "ended" } else { "missing" });
+                    continue;
+                };
+                states.insert(if served.version == first.version { "same" } else { "renumbered" });
+                assert_eq!(served.content.unwrap().root, first.content.as_ref().unwrap().root);
+            }
+        }
+    }
+    assert_eq!(states, BTreeSet::from(["ended", "missing", "renumbered", "same"]));
 }

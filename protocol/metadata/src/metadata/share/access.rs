@@ -7,13 +7,16 @@ use protocol_base::WallTime;
 use protocol_base::invite::secret_hash;
 use protocol_base::limits::DROP_NAME_BYTES_MAX;
 
-use super::{Scope, Share, ShareRefusal, Volume};
+use super::{Scope, Share, ShareRefusal, Volume, keys};
+use crate::metadata::files::desktop_trash;
 use crate::metadata::files::rows::{self, LinkBinding, LinkTarget};
+use crate::metadata::name::ObjectKey;
 use crate::metadata::policy::{Action, Operation, PublicAccessBlock, RequestContext, Rights};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::hex;
 use crate::metadata::source::{Source, SourceError};
+use crate::metadata::value::ObjectVersion;
 use crate::metadata::{query, table};
 
 /// Why a link that exists does not work.
@@ -25,8 +28,11 @@ pub enum Inactive {
     Blocked,
     /// Its creator is disabled, or lacks the access that it needs.
     Denied,
-    /// Another file or folder has taken its name, or it could not follow its folder.
+    /// Another file or folder has taken its name, it could not follow its folder, or its fixed
+    /// version was removed.
     Ended,
+    /// Its file or folder is in a desktop's trash.
+    Trashed,
 }
 
 impl Inactive {
@@ -38,6 +44,7 @@ impl Inactive {
             Self::Blocked => "blocked",
             Self::Denied => "denied",
             Self::Ended => "ended",
+            Self::Trashed => "missing",
         }
     }
 }
@@ -73,7 +80,7 @@ impl Scope {
 
 impl Share {
     /// Returns the rights that apply to a visitor's request, unless the link is inactive. The caller
-    /// must keep within the link's scope and check its password. Cost: at most ten reads.
+    /// must keep within the link's scope and check its password. Cost: about twenty reads.
     pub fn rights(
         &self,
         source: &dyn Source,
@@ -95,12 +102,60 @@ impl Share {
         if self.has_ended(source)? {
             return Ok(Err(Inactive::Ended));
         }
+        if desktop_trash::suspends(source, self.scope.key())? {
+            return Ok(Err(Inactive::Trashed));
+        }
+        if !self.may_read_fixed_version(source, &rights)? {
+            return Ok(Err(Inactive::Denied));
+        }
         Ok(if is_blocked(&rights) { Err(Inactive::Blocked) } else { Ok(rights) })
     }
 
-    /// Returns whether the link has lost its file or folder for good. Cost: two reads.
+    /// Once a file has other content, its fixed link needs the right to read earlier versions.
+    fn may_read_fixed_version(
+        &self,
+        source: &dyn Source,
+        rights: &Rights,
+    ) -> Result<bool, SourceError> {
+        let (Scope::File(key), Some(fixed)) = (&self.scope, self.fixed_version(source)?) else {
+            return Ok(true);
+        };
+        let root = |version: &ObjectVersion| version.content.as_ref().map(|it| it.root);
+        let current = query::object(source, &self.bucket, key)?;
+        let is_replaced = current.is_some_and(|current| root(&current) != root(&fixed));
+        let allows = |action| {
+            let read = Operation::on_object(action, key.as_str());
+            rights.allows(&read.with_existing_tags(Some(&fixed.tags)))
+        };
+        Ok(allows(Action::GetObject) && (!is_replaced || allows(Action::GetObjectVersion)))
+    }
+
+    /// Returns the version that a visitor gets for a key within the link's scope.
+    #[doc(hidden)]
+    pub fn served_version(
+        &self,
+        source: &dyn Source,
+        key: &ObjectKey,
+    ) -> Result<Option<ObjectVersion>, SourceError> {
+        // The caller may have read the link earlier. Without its rows, a revoked fixed link would
+        // look like an ordinary one.
+        if source.get(&keys::share(self.id))?.is_none() || self.has_ended(source)? {
+            return Ok(None);
+        }
+        match query::object(source, &self.bucket, key)? {
+            Some(_) if self.is_fixed(source)? => self.fixed_version(source),
+            current => Ok(current),
+        }
+    }
+
+    /// Returns whether the link has lost its file, folder or version for good. Cost: four reads.
     #[doc(hidden)]
     pub fn has_ended(&self, source: &dyn Source) -> Result<bool, SourceError> {
+        if let Some(fixed) = self.fixed(source)?
+            && self.anchor(source, fixed)?.is_none()
+        {
+            return Ok(true);
+        }
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
         let Some(group) = binding.and_then(|binding| binding.group) else { return Ok(false) };
         let row = rows::target(&self.bucket, self.scope.key());

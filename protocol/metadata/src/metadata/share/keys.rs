@@ -1,7 +1,7 @@
 //! The keys of the link table. The byte after the table's letter selects a section.
 
-use protocol_base::WallTime;
 use protocol_base::invite::secret_hash;
+use protocol_base::{Cid, WallTime};
 
 use crate::metadata::keys::{Key, table};
 use crate::metadata::name::{BucketName, UserName};
@@ -56,4 +56,19 @@ pub(in crate::metadata) fn user_count(user: &UserName) -> Vec<u8> {
 /// The number of links into a bucket. Absent if there are none.
 pub(in crate::metadata) fn bucket_count(bucket: &BucketName) -> Vec<u8> {
     section(6).text(bucket.as_str()).end()
+}
+
+/// The [`FixedLink`](super::fixed::FixedLink) of a link.
+pub(in crate::metadata) fn fixed(id: u64) -> Vec<u8> {
+    section(7).number(id).end()
+}
+
+/// The [`Anchor`](super::fixed::Anchor) of one content of a file.
+pub(in crate::metadata) fn anchor(bucket: &BucketName, key: &str, root: Cid) -> Vec<u8> {
+    section(8).terminated(bucket.as_str()).terminated(key).text(&root.to_string()).end()
+}
+
+/// The number of fixed links into a bucket. Absent if there are none.
+pub(in crate::metadata) fn fixed_count(bucket: &BucketName) -> Vec<u8> {
+    section(9).text(bucket.as_str()).end()
 }

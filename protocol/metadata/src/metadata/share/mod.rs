@@ -7,6 +7,7 @@
 //! A *visitor* is anyone who opens a link. A *drop box* is a link through which visitors can only add files.
 
 mod access;
+pub(super) mod fixed;
 pub(super) mod keys;
 pub mod query;
 
@@ -60,7 +61,7 @@ pub struct Volume {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Scope {
-    /// Reads the current version of one key.
+    /// Reads one key: its current version, unless the link is fixed.
     File(ObjectKey),
     /// Lists and reads the current versions below a prefix.
     Folder(String),
@@ -165,13 +166,22 @@ pub enum ShareOp {
     /// Moves a link or path grant whose file or folder is gone back to the name that it had at a time.
     /// The gateway has checked that this name has its content of that time. From feature level 5.
     Return { id: u64, to: WallTime },
+    /// Like `Create`, for a link that serves only a file's present content. From feature level 6.
+    CreateFixed(Box<NewShare>),
 }
 
 impl ShareOp {
+    /// Returns the command that creates an ordinary or a fixed link.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn create(new: NewShare, is_fixed: bool) -> Self {
+        if is_fixed { Self::CreateFixed(Box::new(new)) } else { Self::Create(Box::new(new)) }
+    }
+
     /// Returns the action and description for the audit log entry at index `index`.
     pub(super) fn describe(&self, index: u64) -> (&'static str, String) {
         match self {
-            Self::Create(new) => {
+            Self::Create(new) | Self::CreateFixed(new) => {
                 let NewShare { bucket, scope, ttl_ms, password, .. } = &**new;
                 let kind = scope.kind().replace('_', " ");
                 let key = scope.key();
@@ -183,6 +193,9 @@ impl ShareOp {
                 if let Some(ms) = ttl_ms {
                     let lifetime = duration::format(Duration::from_millis(*ms));
                     text += &format!(", valid for {lifetime}");
+                }
+                if matches!(self, Self::CreateFixed(_)) {
+                    text += ", fixed to its current version";
                 }
                 if password.is_some() {
                     text += ", with a password";

@@ -19,8 +19,8 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::{self, Share};
 use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{
-    Access, Bucket, BucketName, ObjectName, Pin, Principal, Role, Source, SourceError, UploadForm,
-    UserName, UserQuota, home, query, trash,
+    Access, Bucket, BucketName, ObjectName, ObjectVersion, Pin, Principal, Role, Source,
+    SourceError, UploadForm, UserName, UserQuota, home, query, trash,
 };
 
 use super::checks::recipients::{Seen, editable};
@@ -78,6 +78,9 @@ pub(super) struct MultipartView {
     pub(super) parts: Vec<Part>,
 }
 
+/// The folder to which a file manager moves what its user deletes on a drive.
+pub(super) const DESKTOP_TRASH: &str = ".Trash-1000/";
+
 /// The metadata after one command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct View {
@@ -92,6 +95,8 @@ pub(super) struct View {
     pub(super) shares: BTreeMap<u64, Share>,
     /// The ids of the links that have lost their file or folder.
     pub(super) ended_shares: BTreeSet<u64>,
+    /// The version of each fixed link, unless it was removed.
+    pub(super) fixed_links: BTreeMap<u64, Option<ObjectVersion>>,
     pub(super) path_grants: BTreeMap<u64, PathGrant>,
     /// The ids of the path grants whose file or folder is gone.
     pub(super) missing_grants: BTreeSet<u64>,
@@ -134,6 +139,9 @@ impl View {
         };
         for share in share::query::shares(state, share::query::Index::All, None, LIST_ROWS_MAX)? {
             view.ended_shares.extend(share.has_ended(state)?.then_some(share.id));
+            if share.is_fixed(state)? {
+                view.fixed_links.insert(share.id, share.fixed_version(state)?);
+            }
             view.shares.insert(share.id, share);
         }
         for outbox in notification::query::outboxes(state)? {

@@ -8,6 +8,7 @@ use protocol_base::limits::{
 
 use crate::metadata::access::Access;
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::files::desktop_trash;
 use crate::metadata::name::UserName;
 use crate::metadata::path_grant::key_set::KeySet;
 use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
@@ -143,7 +144,7 @@ impl Step<'_> {
         self.disable_path_grants(grants)
     }
 
-    /// Makes the permission check apply these grants.
+    /// Makes the permission check apply these grants, except those in a desktop's trash.
     pub(super) fn enable_path_grants(&mut self, grants: &[PathGrant]) -> Result<(), Stop> {
         self.update_key_sets(grants, |grant| Some(grant.access))
     }
@@ -168,7 +169,8 @@ impl Step<'_> {
             let mut keys: BTreeMap<&str, Access> =
                 stored.iter().flat_map(KeySet::entries).collect();
             for grant in changed {
-                match access_of(grant) {
+                let is_trashed = desktop_trash::suspends(&self.draft, grant.key.as_str())?;
+                match access_of(grant).filter(|_| !is_trashed) {
                     Some(access) => keys.insert(grant.key.as_str(), access),
                     None => keys.remove(grant.key.as_str()),
                 };

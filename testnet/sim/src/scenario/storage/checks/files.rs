@@ -1,8 +1,9 @@
 //! A save removes only redundant versions, and a link stays with its file or ends.
 
+use protocol_base::Cid;
 use protocol_metadata::metadata::s3::Version;
 use protocol_metadata::metadata::share::{Scope, Share, ShareOp};
-use protocol_metadata::metadata::{BucketName, ObjectName, Op};
+use protocol_metadata::metadata::{BucketName, ObjectName, ObjectVersion, Op};
 
 use super::Change;
 use crate::scenario::storage::policy::{Sender, Verb};
@@ -42,6 +43,8 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
         let defect = match [before, after].map(|view| view.ended_shares.contains(id)) {
             [true, false] => "works again after it ended",
             [false, true] if changes_hands(change, &share.bucket, share.scope.key()) => continue,
+            // `fixed_links` checks the cause.
+            [false, true] if after.fixed_links.get(id) == Some(&None) => continue,
             [false, true] if has_files(before, share) => "ended although its files existed",
             [false, false] if is_taken_over(change, share) => "leads to another file",
             [false, false] if after.shares[id] == *share && must_follow(change, share) => {
@@ -79,6 +82,38 @@ pub(super) fn late_edits(change: &Change<'_>) -> Result<(), String> {
     }
 }
 
+/// A fixed link keeps its first content, and loses it only when its version is removed.
+pub(super) fn fixed_links(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, command, .. } = change;
+    for (id, share) in &after.shares {
+        let Scope::File(key) = &share.scope else { continue };
+        let name = ObjectName { bucket: share.bucket.clone(), key: key.clone() };
+        let is_valid = match (before.fixed_links.get(id), after.fixed_links.get(id)) {
+            (None, new) if !before.shares.contains_key(id) => {
+                let is_fixed = matches!(command.op, Op::Share(ShareOp::CreateFixed(_)));
+                new.map(|it| it.as_ref().and_then(root_of)) == is_fixed.then(|| before.root(&name))
+            }
+            (Some(Some(old)), Some(Some(new))) => root_of(old) == root_of(new),
+            (Some(Some(old)), Some(None)) => {
+                after.ended_shares.contains(id)
+                    && after.version(&name, old.version).is_none()
+                    && after.root(&name) != root_of(old)
+                    && (before.ended_shares.contains(id) || !must_follow(change, share))
+            }
+            (old, new) => old == new,
+        };
+        if !is_valid {
+            let [old, new] = [before, after].map(|view| view.fixed_links.get(id));
+            return Err(format!("the version of {share:?} changed from {old:?} to {new:?}"));
+        }
+    }
+    Ok(())
+}
+
+fn root_of(version: &ObjectVersion) -> Option<Cid> {
+    version.content.as_ref().map(|content| content.root)
+}
+
 /// Returns whether a command reports that a name is replaced, or restores something under it.
 pub(super) fn changes_hands(change: &Change<'_>, bucket: &BucketName, key: &str) -> bool {
     let Change { before, after, command, .. } = change;
@@ -103,7 +138,12 @@ fn has_files(view: &View, share: &Share) -> bool {
 
 fn must_follow(change: &Change<'_>, share: &Share) -> bool {
     let Op::Move { from, to, .. } = &change.command.op else { return false };
+    let has_arrived = |fixed: &ObjectVersion| {
+        let older = change.after.version(to, fixed.version).and_then(|it| root_of(&it.object));
+        [older, change.after.root(to)].contains(&root_of(fixed))
+    };
     [&from.bucket, &to.bucket] == [&share.bucket; 2]
+        && change.before.fixed_links.get(&share.id).and_then(Option::as_ref).is_none_or(has_arrived)
         && share.scope == Scope::File(from.key.clone())
         && !change.context.is_from_drive()
         && change.before.buckets[&share.bucket].access.policy.is_empty()

@@ -52,6 +52,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, shares::drop_boxes),
     (Property::Permitted, files::links),
     (Property::Permitted, files::late_edits),
+    (Property::Permitted, files::fixed_links),
     (Property::Permitted, path_grants::check),
     (Property::Permitted, path_grants::homes),
     (Property::Permitted, recipients::check),

@@ -11,7 +11,7 @@ use super::Change;
 use super::files::changes_hands;
 use super::recipients::is_handed_over;
 use crate::scenario::storage::policy::covers;
-use crate::scenario::storage::view::View;
+use crate::scenario::storage::view::{DESKTOP_TRASH, View};
 
 pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, .. } = change;
@@ -49,12 +49,14 @@ fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
     let Change { before, after, command, .. } = change;
     let is_missing = after.missing_grants.contains(&new.id);
     let exists = has_files(after, new);
+    let is_trashed = new.key.as_str().starts_with(DESKTOP_TRASH);
     let name = ObjectName { bucket: new.bucket.clone(), key: new.key.clone() };
     let mut defects = vec![
         (!has_parties(after, new), "outlived its bucket, giver or recipient"),
         (command.op == Op::from(PathGrantOp::Revoke { id: new.id }), "survived its revocation"),
         (command.op == Op::Share(ShareOp::End { name, drop_box: None }), "survived its end"),
-        (is_missing && exists, "is suspended although its files exist"),
+        (is_trashed && !is_missing, "is active in a desktop's trash"),
+        (is_missing && exists && !is_trashed, "is suspended although its files exist"),
         (!is_missing && !exists && !new.is_folder(), "is active without its file"),
     ];
     match before.path_grants.get(&new.id) {
@@ -92,6 +94,7 @@ fn may_end(change: &Change<'_>, old: &PathGrant) -> bool {
     let is_revoked = command.op == Op::from(PathGrantOp::Revoke { id: old.id })
         && (is_recipient || is_manager(change, old));
     let is_replaced = before.missing_grants.contains(&old.id)
+        && !has_files(before, old)
         && has_files(after, old)
         && !matches!(command.op, Op::Restore { .. } | Op::Trash(_));
     let is_merged = after.path_grants.values().any(|other| {

@@ -12,6 +12,7 @@ use protocol_metadata::metadata::{
 use protocol_samples::ops;
 
 use crate::scenario::storage::client::Client;
+use crate::scenario::storage::view::DESKTOP_TRASH;
 
 #[derive(Clone, Copy)]
 enum SaveStep {
@@ -77,12 +78,13 @@ pub(super) async fn edit_late(mut client: Client) -> Result<(), Fault> {
     write(&client, &actor, &name, bytes).await
 }
 
-/// Renames the file or folder of a link.
+/// Renames the file or folder of a link, or moves it into or out of a desktop's trash.
 pub(super) async fn rename_shared(mut client: Client) -> Result<(), Fault> {
     let view = Arc::clone(&client.view);
     let share = client.pick(view.shares.values().filter(|it| !it.scope.key().is_empty()))?;
     let from = share.scope.key();
-    let to = from.strip_prefix("moved-").map_or_else(|| format!("moved-{from}"), str::to_owned);
+    let prefix = if share.id.is_multiple_of(3) { DESKTOP_TRASH } else { "moved-" };
+    let to = from.strip_prefix(prefix).map_or_else(|| format!("{prefix}{from}"), str::to_owned);
     let actor = client.actor(&share.bucket, Access::Write)?;
     for name in view.objects.keys().filter(|it| it.bucket == share.bucket) {
         if let Some(rest) = name.key.as_str().strip_prefix(from)

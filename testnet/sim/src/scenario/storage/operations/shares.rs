@@ -14,7 +14,7 @@ use protocol_metadata::metadata::{
 
 use crate::properties::Property;
 use crate::scenario::storage::client::Client;
-use crate::scenario::storage::view::View;
+use crate::scenario::storage::view::{DESKTOP_TRASH, View};
 
 pub(super) async fn create_share(mut client: Client) -> Result<(), Fault> {
     let (ObjectName { bucket, key }, _) = client.version()?;
@@ -29,8 +29,9 @@ pub(super) async fn create_share(mut client: Client) -> Result<(), Fault> {
     client.node.env().fill_secret(&mut secret.0);
     let ttl_ms = client.pick([None, None, Some(2_000), Some(60_000)])?;
     let (actor, label) = (client.actor(&bucket, needed)?, Label::default());
+    let is_fixed = matches!(scope, Scope::File(_)) && secret.0[0].is_multiple_of(2);
     let new = NewShare { secret, bucket, scope, label, ttl_ms, password: None };
-    let created = client.commit(actor, Op::Share(ShareOp::Create(Box::new(new))), None).await?;
+    let created = client.commit(actor, Op::Share(ShareOp::create(new, is_fixed)), None).await?;
     client.expect(Property::Named, &format!("{created:?} is a link"), |view| {
         created.created_id().is_some_and(|id| view.shares.contains_key(&id))
     });
@@ -87,6 +88,7 @@ pub(super) async fn open_share(mut client: Client) -> Result<(), Fault> {
     let may_work = |view: &View| {
         view.shares.contains_key(&share.id)
             && !view.ended_shares.contains(&share.id)
+            && !name.key.as_str().starts_with(DESKTOP_TRASH)
             && share.expires.is_none_or(|expires| now < expires)
             && view.buckets[&name.bucket].access.block == PublicAccessBlock::default()
             && view.may_read_unshared(client.sender(&creator), &name)

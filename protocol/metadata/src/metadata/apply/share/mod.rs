@@ -1,5 +1,7 @@
 //! Applies [`ShareOp`], and removes the links that expired or whose creator or bucket is removed.
 
+mod fixed;
+
 use protocol_base::limits::{
     BUCKET_SHARES_MAX, DROP_FILES_MAX, DROP_PREFIX_BYTES_MAX, KEY_BYTES_MAX, LIST_ROWS_MAX,
     SHARE_MEMORY_MS, SHARE_PURGE_STEP, SHARE_TTL_MS_MAX, USER_SHARES_MAX,
@@ -8,6 +10,7 @@ use protocol_base::limits::{
 use super::object::NewVersion;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::files::desktop_trash;
 use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::Outcome;
@@ -34,7 +37,8 @@ impl Step<'_> {
     pub(super) fn share(&mut self, op: &ShareOp) -> Result<Outcome, Stop> {
         self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
         match op {
-            ShareOp::Create(new) => self.create_share(new),
+            ShareOp::Create(new) => self.create_share(new, false),
+            ShareOp::CreateFixed(new) => self.create_share(new, true),
             ShareOp::Revoke { id } => self.revoke_share(*id),
             ShareOp::Receive { id, name, content } => {
                 self.receive_file(*id, name, content, Attributes::default())
@@ -53,7 +57,7 @@ impl Step<'_> {
         }
     }
 
-    fn create_share(&mut self, new: &NewShare) -> Result<Outcome, Stop> {
+    fn create_share(&mut self, new: &NewShare, is_fixed: bool) -> Result<Outcome, Stop> {
         let creator = self.require_user()?;
         validate(new)?;
         let NewShare { secret, bucket, scope, label, ttl_ms, password } = new.clone();
@@ -92,7 +96,10 @@ impl Step<'_> {
             self.set_flag(key);
         }
         self.bind_link(&share, None)?;
-        self.audit(Op::Share(ShareOp::Create(Box::new(new.redacted()))))?;
+        if is_fixed {
+            self.fix_link(&share)?;
+        }
+        self.audit(Op::Share(ShareOp::create(new.redacted(), is_fixed)))?;
         Ok(Outcome::created(share.id))
     }
 
@@ -116,6 +123,9 @@ impl Step<'_> {
         scope: &Scope,
     ) -> Result<(), Stop> {
         let path = format!("{bucket}/{}", scope.key());
+        if desktop_trash::suspends(&self.draft, scope.key())? {
+            return Err(invalid(format!("{path} is in a desktop's trash; restore it first")));
+        }
         match scope {
             Scope::File(key) => {
                 let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
@@ -240,6 +250,7 @@ impl Step<'_> {
         self.delete(keys::share(share.id));
         self.delete(keys::by_secret(&share.secret.expose()));
         self.unbind_link(share)?;
+        self.delete_fixed_link(share)?;
         for key in index_keys(share) {
             self.delete(key);
         }
