@@ -1,5 +1,5 @@
 //! Finds the files that programs have open for writing, in `/proc`. That shows only the processes
-//! that this user may inspect, and macOS has none.
+//! that this user may inspect, and macOS has none. A lock also reveals any other process.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -8,8 +8,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Returns those of the paths below `root` that a program has open or mapped for writing. Each call
-/// inspects every process.
+use rustix::process::{FlockType, fcntl_getlk};
+
+use super::files::open_regular;
+
+/// Returns those of the paths below `root` that a program has locked, or has open or mapped for
+/// writing. Each call inspects every process.
 pub fn open_for_writing(root: &Path, paths: &[String]) -> BTreeSet<String> {
     let names: BTreeSet<_> = paths.iter().map(|path| Path::new(path).file_name()).collect();
     if names.is_empty() {
@@ -20,10 +24,21 @@ pub fn open_for_writing(root: &Path, paths: &[String]) -> BTreeSet<String> {
     let written: BTreeSet<_> =
         written.iter().map(|(path, inode)| (path.file_name(), *inode)).collect();
     let is_written = |path: &&String| {
-        let file = root.join(path).symlink_metadata();
-        file.is_ok_and(|file| written.contains(&(Path::new(path).file_name(), file.ino())))
+        let path = root.join(path);
+        path.symlink_metadata().is_ok_and(|file| {
+            written.contains(&(path.file_name(), file.ino()))
+                || (file.is_file() && is_locked(&path))
+        })
     };
-    paths.iter().filter(|path| !written.is_empty() && is_written(path)).cloned().collect()
+    paths.iter().filter(is_written).cloned().collect()
+}
+
+/// Tests for a record lock without taking one. A read lock counts, because SQLite holds only those
+/// between its commits to a write-ahead log.
+fn is_locked(path: &Path) -> bool {
+    open_regular(path).is_ok_and(|(file, _)| {
+        matches!(fcntl_getlk(file, &FlockType::WriteLock.into()), Ok(Some(_)))
+    })
 }
 
 /// Returns the relative paths of all files below a directory that are open or mapped for writing.
