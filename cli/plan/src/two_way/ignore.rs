@@ -47,6 +47,10 @@ const TEMPORARY_NAMES: [(&str, &str); 17] = [
     (".", ".part"),
 ];
 
+/// What browsers and transfer programs add to a file's name until it is complete.
+const DOWNLOAD_ENDINGS: [&str; 6] =
+    [".part", ".partial", ".filepart", ".crdownload", ".opdownload", ".!qB"];
+
 /// What a matching line says. The greatest verdict decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Verdict {
@@ -216,8 +220,9 @@ impl IgnoreRules {
             files.any(|file| ignores(file, path[folder.len()..].trim_start_matches('/')))
         };
         let main = self.main.as_ref().and_then(|file| file.ignores(path, is_folder));
-        main.unwrap_or_else(|| is_ignored_by_default(path, is_folder))
-            || is_state_directory(name_of(path))
+        main.unwrap_or_else(|| {
+            is_ignored_by_default(path, is_folder) || (!is_folder && is_unfinished_download(path))
+        }) || is_state_directory(name_of(path))
             || self.private.iter().any(|private| private == path)
             || excludes(path)
             || unicode_forms(path).any(|form| excludes(&form))
@@ -261,6 +266,19 @@ pub fn is_ignore_file(path: &str) -> bool {
 /// Whether this file is no reason to keep a deleted folder.
 pub fn is_disposable(path: &str) -> bool {
     DISPOSABLE_NAMES.contains(&name_of(path))
+}
+
+/// Returns the name without its ending, if that is the ending of an unfinished download.
+pub fn download_name(path: &str) -> Option<&str> {
+    DOWNLOAD_ENDINGS.iter().find_map(|ending| name_of(path).strip_suffix(ending))
+}
+
+/// The ending must follow an extension, because `hinge.part` and `backup.001.part` can be finished
+/// files. A Git branch can have any name.
+fn is_unfinished_download(path: &str) -> bool {
+    let extension = download_name(path).and_then(|name| name.rsplit_once('.'));
+    extension.is_some_and(|(_, extension)| extension.contains(char::is_alphabetic))
+        && !path.contains("/refs/")
 }
 
 fn is_ignored_by_default(path: &str, is_folder: bool) -> bool {
@@ -329,6 +347,10 @@ mod tests {
             (".shoalignore", "Pers\u{f6}nlich/", "Perso\u{308}nlich/a", "Personlich/a"),
             (".shoalignore", "o\u{308}*\n!\u{f6}l", "\u{f6}", "\u{f6}l"),
             (".shoalignore", "", ".Trash-1000/a", "#Taxes#/a"),
+            (".shoalignore", "", "film.x7Qz.mp4.part", "hinge.part"),
+            (".shoalignore", "", "a.7z.filepart", "backup.001.part"),
+            (".shoalignore", "", "a.b.part", ".git/refs/heads/a.b.part"),
+            (".shoalignore", "!*.part", "a.zip.partial", "a.zip.part"),
             ("docs/.shoalignore", "/a", "docs/a", "a"),
             ("docs/.shoalignore", "!*", "docs/a~", "docs/a"),
             ("/docs/", "docs/a\n/b", "a", "b"),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use cli_plan::two_way::ignore::download_name;
+
 use super::schedule::SETTLE_TIMES_MAX;
 
 /// The most open files to track. Others are uploaded once they have settled.
@@ -82,7 +84,10 @@ impl Writers {
             if writer.next_upload <= now {
                 writer.next_upload = now + self.interval;
                 let is_overdue = writer.opened + self.interval * OVERDUE_INTERVALS <= now;
-                state = if is_overdue { OpenFile::Overdue } else { OpenFile::Due };
+                // A part of a download is of no use, however long the rest takes.
+                if download_name(path).is_none() {
+                    state = if is_overdue { OpenFile::Overdue } else { OpenFile::Due };
+                }
             }
             states.insert(path.clone(), state);
         }
@@ -113,5 +118,14 @@ mod tests {
         }
         writers.rename("finished", "new/log");
         assert_eq!(writers.next_upload("new/log"), None);
+    }
+
+    #[test]
+    fn an_open_download_is_never_due() {
+        let start = Instant::now();
+        let mut writers = Writers::new(Duration::from_secs(1));
+        writers.open("film.part", start);
+        let states = writers.take(|_| true, start + Duration::from_secs(7200));
+        assert_eq!(states["film.part"], OpenFile::Waiting);
     }
 }
