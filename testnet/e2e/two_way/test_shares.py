@@ -212,16 +212,23 @@ def test_share_name_reused_one_way(fixture: Fixture) -> None:
 
 
 def test_share_recreated_one_way(fixture: Fixture) -> None:
-    """A build keeps its folder's shares, and an unrelated directory does not inherit them."""
+    """A new subdirectory inherits no shares. One that is only emptied keeps them, and so does a new source."""
     owner = fixture.computer("desktop")
-    owner.write({"client/offer": b"offer", "site/index": b"old", "site/assets/1": b"old"})
+    owner.write({"client/offer": b"offer", "outbox/readme": b"readme", "site/index": b"old"})
     owner.shoal("sync", owner.folder, owner.remote)
-    for name in ("client/", "site/assets/", "site/"):
+    for name in ("client/", "outbox/", "site/"):
         open_to_others(fixture, name)
+    for name in ("client", "outbox"):
         shutil.rmtree(owner.folder / name)
-    owner.write({"client/salary": b"private", "site/index": b"new", "site/assets/2": b"new"})
+    owner.delete("site/index")
+    owner.write({"outbox/readme": b"readme", "outbox/salary": b"private", "site/home": b"new"})
+    assert "outbox/" in owner.shoal("sync", owner.folder, owner.remote).stderr
+    owner.write({"client/offer": b"private"})
     assert "client/" in owner.shoal("sync", owner.folder, owner.remote).stderr
-    assert_open(fixture, "site/assets/", "site/")
+    shutil.rmtree(owner.folder)
+    owner.write({"site/other": b"new"})
+    owner.shoal("sync", owner.folder, owner.remote)
+    assert_open(fixture, "site/")
 
 
 def test_share_file_identity(fixture: Fixture) -> None:

@@ -103,6 +103,13 @@ impl SourceCheck {
         });
         let kept = old.directories.iter().filter(|(path, _)| is_missing(path));
         after.directories.extend(kept.map(|(path, id)| (path.clone(), *id)));
+        // So does a deleted one that still has objects, or its successor would inherit its shares.
+        let present: BTreeSet<_> = after.directories.values().copied().collect();
+        for path in all.iter().flat_map(|key| enclosing(key)) {
+            if let Some(id) = old.directories.get(path).filter(|id| !present.contains(id)) {
+                after.directories.entry(path.to_owned()).or_insert(*id);
+            }
+        }
         after.mounts.extend(old.mounts.iter().filter(|path| is_missing(path)).cloned());
         let mut bucket_created = self.baseline.bucket_created.clone();
         if scan.files().next().is_some() && sync.options.report.first_failure().is_none() {

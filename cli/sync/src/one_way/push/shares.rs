@@ -1,8 +1,5 @@
 //! Ends the shares of renamed and replaced directories. An upload copies by name, so a share cannot
 //! follow its directory, and would show the files of the next one with that name.
-//!
-//! A build deletes its output directory and creates it again. That counts as the same directory if
-//! it repeats the name of a stored file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,7 +7,6 @@ use std::fs;
 use cli_base::target::parents;
 use cli_client::moves::end_sharing;
 use cli_transfer::is_transient;
-use cli_transfer::remote::RemoteFiles;
 use cli_transfer::scan::Scan;
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
@@ -19,16 +15,12 @@ use crate::one_way::SyncContext;
 use crate::one_way::baseline::{Baseline, Layout, ROOT};
 
 /// Must run before the uploads, and before the baseline is saved.
-pub(super) async fn end_for_reused_names(
-    sync: SyncContext<'_>,
-    scan: &Scan,
-    remote: &RemoteFiles,
-) -> Result<(), Fault> {
+pub(super) async fn end_for_reused_names(sync: SyncContext<'_>, scan: &Scan) -> Result<(), Fault> {
     let old = Baseline::load(sync).layout.directories;
     let old_paths: BTreeMap<_, _> = old.iter().map(|(path, id)| (*id, path)).collect();
     let resolve = |path: &str| fs::canonicalize(sync.directory.join(path)).ok();
     let mut folders = Scope::default();
-    let mut recreated = Scope::default();
+    let mut recreated = BTreeMap::new();
     for (path, id) in Layout::of(sync.directory, scan.directories()).await?.directories {
         if let Some(from) = old_paths.get(&id).copied()
             && id.created.is_some()
@@ -38,18 +30,14 @@ pub(super) async fn end_for_reused_names(
             folders.paths.insert(from.clone());
             folders.paths.extend(old.contains_key(&path).then_some(path));
         } else if old.get(&path).is_some_and(|old| id.is_successor_of(*old)) {
-            recreated.paths.insert(path);
+            recreated.insert(path, id);
         }
     }
-    if !recreated.paths.is_empty() && !recreated.paths.contains(ROOT) {
-        let [with_stored, with_new] = [true, false].map(|is_stored| -> BTreeSet<&str> {
-            let files = scan.files().filter(|(path, _)| remote.contains_key(*path) == is_stored);
-            files.flat_map(|(path, _)| parents(path)).collect()
-        });
-        let replaced =
-            recreated.roots().filter(|it| with_new.contains(it) && !with_stored.contains(it));
-        folders.paths.extend(replaced.map(str::to_owned));
+    // The user named the source itself, so a new checkout or build of it takes the old one's place.
+    if recreated.contains_key(ROOT) {
+        recreated.clear();
     }
+    folders.paths.extend(recreated.keys().cloned());
     let report = sync.options.report;
     for folder in folders.roots().filter(|path| *path != ROOT) {
         match end_sharing(sync.endpoints, &sync.folder.listed_name(&format!("{folder}/"))).await {
@@ -57,6 +45,15 @@ pub(super) async fn end_for_reused_names(
             Err(fault) if is_transient(&fault) => return Err(fault),
             Err(fault) => report.warn(&fault.detail),
         }
+    }
+    if !recreated.is_empty() {
+        // Even if this sync fails, the next must not end the new directories' own shares. An empty
+        // directory keeps its old record, by which it looks missing.
+        let with_files: BTreeSet<&str> = scan.files().flat_map(|(path, _)| parents(path)).collect();
+        recreated.retain(|path, _| with_files.contains(path.as_str()));
+        let mut baseline = Baseline::load(sync);
+        baseline.layout.directories.extend(recreated);
+        baseline.save(sync);
     }
     Ok(())
 }
