@@ -105,6 +105,24 @@ def test_folder_commands(fixture: Fixture) -> None:
     assert service.wait() == 0, "the service must exit when its last folder is removed"
 
 
+def test_notice_for_each_conflict(fixture: Fixture) -> None:
+    laptop = add_folder(fixture)
+    notices = laptop.home / "notices"
+    notices.touch()
+    program = laptop.home / "notify-send"
+    program.write_text('#!/bin/sh\necho "$*" >>"$HOME/notices"\n')
+    program.chmod(0o755)
+    laptop.variables["PATH"] = f"{laptop.home}:{os.environ['PATH']}"
+    fixture.put("note", b"remote")
+    laptop.start("folder", "run")
+    wait_until("the first notice", lambda: "note (conflict " in notices.read_text())
+    with (laptop.folder / "plan").open("wb", buffering=0) as plan:
+        plan.write(b"local")
+        fixture.put("plan", b"remote")
+    wait_until("the second notice", lambda: "plan (conflict " in notices.read_text())
+    assert len(notices.read_text().splitlines()) == 2
+
+
 def test_revoked_device(fixture: Fixture) -> None:
     laptop = add_folder(fixture)
     service = laptop.start("folder", "run")

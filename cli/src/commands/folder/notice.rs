@@ -32,53 +32,83 @@ const POWERSHELL: &str = "Add-Type -AssemblyName System.Windows.Forms, System.Dr
     $icon.Visible = $true; $icon.ShowBalloonTip(10000, $env:TITLE, $env:BODY, 'Warning'); \
     Start-Sleep 10; $icon.Dispose()";
 
+/// The most conflict copies to tell apart.
+const COPIES_MAX: u64 = 10_000;
+
+/// A kind of problem and its subject, such as a path. An empty subject stands for the kind as a
+/// whole, which can last while its subjects change.
+type Cause = (String, String);
+
 /// Follows a folder's status until it is dropped. `error` is why its sync cannot start.
 pub(super) async fn notify_forever(directory: &Path, error: &RefCell<Option<Fault>>) {
-    let mut ages = BTreeMap::<String, u32>::new();
-    let mut shown = BTreeSet::<String>::new();
+    let mut ages = BTreeMap::<Cause, u32>::new();
+    let mut shown = BTreeSet::<Cause>::new();
     loop {
         sleep(CHECK_INTERVAL).await;
         let status = FolderStatus::read(directory);
         let causes = causes(&status, error.borrow().as_ref());
-        ages.retain(|cause, _| causes.contains_key(cause.as_str()));
+        ages.retain(|cause, _| causes.contains_key(cause));
         // An outage, a restart or a retry hides a cause without ending it.
         let is_settled = matches!(status.activity, Activity::UpToDate | Activity::Incomplete);
         if status.is_running && (is_settled || status.is_partly_stopped()) {
-            shown.retain(|cause| causes.contains_key(cause.as_str()));
+            shown.retain(|cause| causes.contains_key(cause));
         }
+        let mut due = Vec::new();
         for (cause, (checks, text)) in causes {
-            let age = ages.entry(cause.to_owned()).or_default();
+            let age = ages.entry(cause.clone()).or_default();
             *age = age.saturating_add(1);
-            if *age >= checks && !shown.contains(cause) {
-                if !show(&output::plain(&format!("{}: {text}", directory.display()))).await {
-                    sleep(RETRY_DELAY).await;
-                    break;
-                }
-                shown.insert(cause.to_owned());
+            if *age >= checks && !shown.contains(&cause) {
+                due.push((cause, text));
             }
+        }
+        // Causes of one kind that arise together share a notification.
+        for batch in due.chunk_by(|(one, _), (other, _)| one.0 == other.0) {
+            let mut body = format!("{}: {}", directory.display(), batch[0].1);
+            let subjects = batch.iter().filter(|((_, subject), _)| !subject.is_empty()).count();
+            if subjects > 1 {
+                body += &format!(" (and {} more; run `shoal folder ls`)", subjects - 1);
+            }
+            if !show(&output::plain(&body)).await {
+                sleep(RETRY_DELAY).await;
+                break;
+            }
+            shown.extend(batch.iter().map(|(cause, _)| cause.clone()));
         }
     }
 }
 
 /// Returns each cause, with the number of checks for which it must last and its text.
-fn causes<'a>(status: &'a FolderStatus, error: Option<&Fault>) -> BTreeMap<&'a str, (u32, String)> {
+fn causes(status: &FolderStatus, error: Option<&Fault>) -> BTreeMap<Cause, (u32, String)> {
     let is_stopped = status.activity == Activity::Stopped && !status.is_partly_stopped();
     let error = error.filter(|fault| !status.is_running && !is_transient(fault));
     let stop = error.map(|it| &it.detail).or(status.problem.as_ref().filter(|_| is_stopped));
     let lacks_room = status.waiting.iter().any(|it| it.reason.starts_with("no-room"));
-    let failure = status.errors.first().filter(|_| !lacks_room);
     let mut causes = BTreeMap::new();
-    causes.extend(stop.map(|text| ("stop", (CHECKS_URGENT, text.clone()))));
-    causes.extend(failure.map(|text| ("error", (CHECKS_PATIENT, text.clone()))));
-    if let Some(copy) = status.conflicts.first() {
-        causes.insert(
-            "conflict",
-            (CHECKS_URGENT, format!("edits conflicted, and both were kept; see {copy}")),
-        );
+    let mut add = |kind: &str, subject: &str, checks: u32, text: &str| {
+        causes.entry((kind.to_owned(), subject.to_owned())).or_insert((checks, text.to_owned()));
+    };
+    if let Some(text) = stop {
+        add("stop", "", CHECKS_URGENT, text);
+    }
+    for text in status.errors.iter().filter(|_| !lacks_room) {
+        add("error", "", CHECKS_PATIENT, text);
+        add("error", text, CHECKS_PATIENT, text);
+    }
+    let conflict = "edits conflicted, and both were kept";
+    for copy in &status.conflicts {
+        add("conflict", copy, CHECKS_URGENT, &format!("{conflict}; see {copy}"));
+    }
+    // The status names only the first copies, so a number stands for each further one.
+    for number in status.conflicts.len() as u64..status.conflict_count.min(COPIES_MAX) {
+        add("conflict", &format!("~{number}"), CHECKS_URGENT, conflict);
     }
     for group in &status.waiting {
         let checks = if group.needs_person { CHECKS_URGENT } else { CHECKS_PATIENT };
-        causes.insert(group.reason.as_str(), (checks, group.message.clone()));
+        add(&group.reason, "", checks, &group.message);
+        // A group's id changes with every path that joins it, but its first path rarely does.
+        if let Some(path) = group.paths.first() {
+            add(&group.reason, path, checks, &group.message);
+        }
     }
     causes
 }
