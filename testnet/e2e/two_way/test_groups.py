@@ -59,6 +59,23 @@ def test_open_database(fixture: Fixture) -> None:
     assert ["old", "new"] in [rows(path) for path in desktop.folder.glob("*.db")]
 
 
+def test_database_open_by_another_user(fixture: Fixture) -> None:
+    """If the tests run as root, the laptop's user cannot inspect the writer, as with a container."""
+    laptop, desktop = fixture.pair({"note": b"note"})
+    laptop.drop_privileges(61_000)
+    insert(laptop, "old", crash=True)
+    converge(laptop, desktop)
+    with closing(sqlite3.connect(laptop.folder / "a.db", isolation_level=None)) as database:
+        database.execute("select * from t").fetchall()
+        assert rows(desktop.folder / "a.db") == ["old"]
+        desktop.sync()
+        laptop.sync(status=4)
+        for _ in range(50):
+            database.execute("insert into t values('new')")
+    converge(laptop, desktop)
+    assert ["old"] + ["new"] * 50 in [rows(path) for path in desktop.folder.glob("*.db")]
+
+
 def test_database_conflict(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair({"note": b"note"})
     insert(laptop, "old")
@@ -150,6 +167,56 @@ def test_repository(fixture: Fixture) -> None:
         summary = computer.sync_json()
         assert summary["moved"] and not summary["transferred"], summary
     converge(laptop, desktop)
+
+
+def test_fetch_beside_commit(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"note": b"note"})
+    origin = fixture.computer("origin")
+    commit(origin, "first")
+    git(origin, "branch", "merged")
+    laptop.run("git", "clone", "--template=", origin.folder / "project", laptop.folder / "project")
+    git(origin, "branch", "--delete", "merged")
+    converge(laptop, desktop)
+    for label, order in (("a", (desktop, laptop)), ("b", (laptop, desktop)), ("c", (desktop, laptop))):
+        commit(origin, f"upstream-{label}")
+        git(origin, "tag", f"tag-{label}")
+        git(desktop, "fetch", "--prune")
+        git(desktop, "status")
+        if label == "c":
+            git(laptop, "switch", "--create", "topic")
+        commit(laptop, label)
+        git(laptop, "repack", "-ad")
+        converge(*order)
+        assert not laptop.conflicts() and not git(desktop, "--no-optional-locks", "status", "--porcelain")
+        git(desktop, "fsck", "--strict")
+        subjects = [git(desktop, "log", "-1", "--format=%s", ref) for ref in ("HEAD", "origin/main", f"tag-{label}")]
+        assert subjects == [f"{label}\n", f"upstream-{label}\n", f"upstream-{label}\n"]
+
+    desktop.write({"project/staged": b"staged"})
+    git(desktop, "add", "staged")
+    commit(laptop, "last")
+    converge(laptop, desktop)
+    assert laptop.conflicts(), "staging is not a fetch"
+
+
+def test_tags_deleted_by_another_client(fixture: Fixture) -> None:
+    """A mount or a network drive deletes a tag's file, and writes nothing."""
+    laptop = fixture.computer("laptop")
+    commit(laptop, "first")
+    for tag in "ab":
+        git(laptop, "tag", tag)
+    laptop.sync()
+    for tag, remaining in (("a", ["b"]), ("b", ["c"]), ("c", [])):
+        if tag == "b":
+            fixture.put("project/.git/refs/tags/c", fixture.get("project/.git/refs/tags/b"))
+        fixture.cluster.shoal("rm", f"{fixture.remote}/project/.git/refs/tags/{tag}")
+        for computer in (laptop, fixture.computer(f"new-{tag}")):
+            computer.sync()
+            assert git(computer, "tag").split() == remaining
+    needed = next(name for name in fixture.objects() if "/objects/" in name)
+    fixture.cluster.shoal("rm", f"{fixture.remote}/{needed}")
+    laptop.sync(status=4)
+    git(laptop, "fsck", "--strict")
 
 
 def test_bare_repository(fixture: Fixture) -> None:

@@ -123,6 +123,44 @@ pub(super) fn databases_and_repositories(run: &mut Run) -> Result<(), Violation>
     if is_whole { Ok(()) } else { Err(Violation::MixedGroup) }
 }
 
+/// One computer fetches while another commits. Then a client without seals deletes the fetched tag.
+fn fetch_beside_commit(run: &mut Run) -> Result<(), Violation> {
+    let write = |run: &Run, index: usize, names: &[&str]| -> Set {
+        let mut world = run.world.borrow_mut();
+        let set =
+            names.iter().map(|it| ((*it).to_owned(), world.save(index, &format!("pr/.git/{it}"))));
+        let set = set.collect();
+        world.computers[index].durable = world.computers[index].disk.clone();
+        world.wanted.clear();
+        set
+    };
+    let check = |run: &mut Run, expected: &Set| {
+        run.steps(300)?;
+        run.converge()?;
+        let world = run.world.borrow();
+        let is_whole = sets(&world.computers[2]).values().eq([expected])
+            && Group::new("pr/.git/", Vec::new(), &world.objects).is_complete;
+        if is_whole { Ok(()) } else { Err(Violation::MixedGroup) }
+    };
+    run.world.borrow_mut().has_disasters = false;
+    let mut expected = write(run, 0, &["HEAD", "index", "refs/heads/main", "objects/00/0"]);
+    run.converge()?;
+    expected.extend(write(run, 0, &["FETCH_HEAD", "index", "refs/tags/v1", "objects/11/1"]));
+    expected.extend(write(run, 1, &["index", "refs/heads/main", "objects/22/2"]));
+    if run.world.borrow_mut().random.chance(1, 2) {
+        expected.extend(write(run, 1, &["HEAD"]));
+    }
+    check(run, &expected)?;
+    run.world.borrow_mut().objects.remove("pr/.git/refs/tags/v1");
+    expected.remove("refs/tags/v1");
+    check(run, &expected)
+}
+
+#[test]
+fn a_fetch_and_a_deleted_tag_leave_one_whole_repository() {
+    super::check(super::QUICK_SEEDS, false, fetch_beside_commit);
+}
+
 /// Users and S3 clients treat the files of groups like any others.
 pub(super) fn careless_edits(run: &mut Run) -> Result<(), Violation> {
     run.world.borrow_mut().names = ["a", "a-wal", ".git", "HEAD"];

@@ -5,7 +5,10 @@
 //! database or `HEAD`, conditionally and with a *seal*: the digest of the set that it is about to
 //! store. Until the set matches the seal, other computers neither download nor change it. Other
 //! clients store no seals, so a set counts as complete if its newest object has none, unless
-//! such a client has added a file that could corrupt it.
+//! such a client has added a file that could corrupt it. Their deletions leave no such trace, so a
+//! computer that had the whole set recognises them, and seals what remains.
+
+mod git;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +16,7 @@ use cli_base::target::parents;
 use protocol_base::{Cid, Codec};
 
 use super::base::RemoteObject;
-use super::ledger::{Ledger, Record};
+use super::ledger::{Flag, Ledger, Record};
 use super::{FileAction, FileState, FileTask, FolderState, Reason, RoundPlan, Target, View};
 
 /// The endings of SQLite's side files.
@@ -139,6 +142,11 @@ impl Group {
     pub const fn claim(&self, accepts: bool) -> u64 {
         if accepts { !self.digest } else { self.seal }
     }
+
+    /// Returns the claim that a set with this digest was complete under the present seal.
+    const fn receipt(&self, digest: u64) -> u64 {
+        self.seal.rotate_left(1) ^ digest
+    }
 }
 
 impl View {
@@ -184,12 +192,28 @@ impl View {
                 continue;
             }
             let known = ledger.claims.get(root);
-            let claims = self.resolve(root, group, known.cloned());
+            let is_read_only = ledger.flags.contains(&Flag::ReadOnly);
+            let claims = self.resolve(root, group, known.cloned(), is_read_only);
             if claims.as_ref() != known {
                 self.records.push(Record::Claims(root.clone(), claims));
             }
         }
         self.groups = groups;
+    }
+
+    /// Whether the bucket has a set that was complete, less only files that it can do without.
+    fn is_trimmed(&self, root: &str, group: &Group, claims: &[u64]) -> bool {
+        let deleted = group.members.iter().filter_map(|path| {
+            let file = &self.files[path];
+            let base = file.base.filter(|_| file.remote.is_none())?;
+            let name = &path[root.len()..];
+            let is_empty_log = SIDE_ENDINGS.contains(&name) && base.local.size == 0;
+            (git::is_optional(name) || name == "-shm" || is_empty_log)
+                .then(|| digest_of(root, path, base.remote_cid))
+        });
+        let before = deleted.fold(group.digest, u64::wrapping_add);
+        before == group.seal
+            || [before, group.digest].iter().any(|it| claims.contains(&group.receipt(*it)))
     }
 
     /// Returns the group's new entry in [`Ledger::claims`].
@@ -198,6 +222,7 @@ impl View {
         root: &str,
         group: &mut Group,
         claims: Option<Vec<u64>>,
+        is_read_only: bool,
     ) -> Option<Vec<u64>> {
         let files = || group.members.iter().map(|path| (path, &*self.files[path]));
         let [local, remote] = [Target::Local, Target::Remote].map(|side| {
@@ -205,9 +230,12 @@ impl View {
         });
         let [is_local, is_remote] =
             [Target::Local, Target::Remote].map(|side| files().any(|(_, it)| it.exists(side)));
-        if group.seal != group.digest && files().any(|(path, it)| is_stray(root, path, it)) {
-            group.is_complete = false;
-        }
+        let has_stray =
+            group.seal != group.digest && files().any(|(path, it)| is_stray(root, path, it));
+        let is_trimmed = !group.is_complete
+            && !has_stray
+            && self.is_trimmed(root, group, claims.as_deref().unwrap_or_default());
+        group.is_complete = (group.is_complete && !has_stray) || is_trimmed;
         let has_claim = |accepts| claims.iter().flatten().any(|it| *it == group.claim(accepts));
         if !group.is_complete && !has_claim(true) {
             let has_rival =
@@ -228,22 +256,39 @@ impl View {
                 self.records.push(Record::Folder(path.clone(), false));
             }
         }
-        if local > remote || (both_changed && !is_remote) || (is_lost && remote == Change::None) {
+        let needs_repair = is_lost || (is_trimmed && !is_read_only);
+        let may_combine = both_changed && is_local && is_remote && group.is_complete;
+        let kept = may_combine.then(|| self.kept_beside_fetch(root, &group.members)).flatten();
+        let keeps_all = kept.as_ref().is_some_and(|kept| {
+            group.members.iter().all(|path| kept.contains(path) || !self.files[path].differs())
+        });
+        if local > remote
+            || keeps_all
+            || (both_changed && !is_remote)
+            || (needs_repair && remote == Change::None)
+        {
             return Some(self.send(root, group, claims.unwrap_or_default()));
         }
-        let accepted = claims.filter(|_| !group.is_complete);
+        let accepted = if group.is_complete {
+            let has_outdated_seal = ![MEMBER_SEAL, group.digest].contains(&group.seal);
+            has_outdated_seal.then(|| vec![group.receipt(group.digest)])
+        } else {
+            claims
+        };
         if remote == Change::None {
             return accepted;
         }
-        self.receive(root, group, both_changed && is_local);
+        let is_conflict = both_changed && is_local && kept.is_none();
+        self.receive(root, group, is_conflict, &kept.unwrap_or_default());
         Some(accepted.unwrap_or_default())
     }
 
-    /// Makes every member on `target` follow the other side.
-    fn overrule(&mut self, root: &str, group: &Group, target: Target) {
+    /// Makes every member on `target` follow the other side, and the `kept` ones the reverse.
+    fn overrule(&mut self, root: &str, group: &Group, target: Target, kept: &BTreeSet<String>) {
         self.revisited.extend(extent(root));
         let remains = group.members.iter().any(|path| self.files[path].exists(target.other()));
         for path in &group.members {
+            let target = if kept.contains(path) { target.other() } else { target };
             let Some(file) = self.files.get_mut(path) else { continue };
             let action = file.wanted(self.bugs);
             let follows = [FileAction::Copy(target), FileAction::Delete(target)].map(Some);
@@ -259,7 +304,7 @@ impl View {
 
     /// Returns the seals that the bucket may show until the local set is there.
     fn send(&mut self, root: &str, group: &mut Group, mut claims: Vec<u64>) -> Vec<u64> {
-        self.overrule(root, group, Target::Remote);
+        self.overrule(root, group, Target::Remote, &BTreeSet::new());
         // The user may have deleted only the anchor. The next member then takes its place.
         let anchor = group.members.iter().find(|path| self.files[*path].local.is_some());
         let mut seal = group.digest;
@@ -296,7 +341,14 @@ impl View {
         seals.into_iter().chain(claims).take(CLAIMS_MAX).collect()
     }
 
-    fn receive(&mut self, root: &str, group: &mut Group, is_conflict: bool) {
+    /// Installs the remote set. A later round sends the `kept` members.
+    fn receive(
+        &mut self,
+        root: &str,
+        group: &mut Group,
+        is_conflict: bool,
+        kept: &BTreeSet<String>,
+    ) {
         let stamp = |path: &String| Some((path.clone(), self.files[path].local?.stamp));
         let seen = group.members.iter().filter_map(stamp).collect();
         group.course = Course::Install(Install { root: root.to_owned(), seen, is_conflict });
@@ -312,9 +364,10 @@ impl View {
                 }
             }
         }
-        self.overrule(root, group, Target::Local);
+        self.overrule(root, group, Target::Local, kept);
         // The anchor is replaced even if it is equal. While it is away, no program opens the group.
         let anchor = group.members.iter().find(|path| self.files[*path].remote.is_some());
+        let anchor = anchor.filter(|path| !kept.contains(*path));
         if let Some(file) = anchor.and_then(|path| self.files.get_mut(path)) {
             file.forced = Some(Target::Local);
         }
