@@ -6,6 +6,7 @@ from unittest import SkipTest
 
 from harness.files import MIB, random_bytes
 from harness.processes import eventually, run
+from two_way.computer import Computer, converge
 
 from machines.homes import Home, befriend, make_folder
 from machines.internet import Internet, Router
@@ -88,6 +89,46 @@ def test_two_way_state(suite):
             run(program, "sync", "--two-way", f"./{turns}", f"shoal://{turns}")
             listing = run("shoal", "ls", turns).stdout
             assert f"file{number}" in listing and f"file{number - 1}" not in listing, listing
+
+
+def share_a_folder(suite, cluster):
+    """The last release and this build each move and delete files that the other edits, in both orders."""
+    last, *_ = released(suite, "SHOAL_RELEASED_CLIENTS")
+    old, new = (Computer(suite, name, "mixed/folder") for name in ("old", "new"))
+    old.client = [last]
+    for computer in (old, new):
+        computer.shoal("login", *cluster.urls(), stdin=cluster.token)
+    contents = []
+    for number, (mover, editor) in enumerate([(old, new), (new, old)] * 2):
+        edited = [f"{number}/{name}" for name in ("folder/edited", "moved", "deleted", "both")]
+        kept = f"{number}/folder/kept"
+        mover.write({name: name.encode() for name in (*edited, kept)})
+        converge(mover, editor)
+        edits = {name: f"edit of {name}".encode() for name in (*edited, f"{number}/folder/new")}
+        editor.write(edits)
+        mover.rename(f"{number}/folder", f"{number}/renamed")
+        mover.rename(f"{number}/moved", f"{number}/elsewhere")
+        mover.delete(f"{number}/deleted")
+        mover.write({f"{number}/both": b"rival %d" % number})
+        converge(*((mover, editor) if number < 2 else (editor, mover)))
+        contents += [*edits.values(), kept.encode(), b"rival %d" % number]
+        old.assert_keeps(*contents)
+    # Each client also continues from the other's state.
+    old.client, new.client = new.client, old.client
+    converge(old, new, old.files())
+    return new.files()
+
+
+def test_two_way_folder(suite):
+    files = share_a_folder(suite, Machines(suite, size=1))
+    # In these two turns, this build is the one that meets the other's changes.
+    for number in (0, 3):
+        assert files[f"{number}/renamed/edited"] == b"edit of %d/folder/edited" % number
+
+
+def test_two_way_folder_on_released_peer(suite):
+    [daemon] = released(suite, "SHOAL_RELEASED")
+    share_a_folder(suite, Machines(suite, program=daemon, size=1))
 
 
 def test_released_cluster(suite):

@@ -13,7 +13,7 @@ from two_way.disks import enter_mount_namespace
 from two_way.fixture import Fixture
 
 GROUPS = ["changes", "conflicts", "selection", "safety", "shares", "traffic", "background", "editors", "disks"]
-GROUPS += ["engine", "groups", "local", "history", "folders", "programs", "ransomware", "hashing", "questions"]
+GROUPS += ["engine", "groups", "local", "history", "folders", "programs", "ransomware", "hashing", "questions", "late_edits"]
 # This group needs `--wine`.
 OPTIONAL_GROUPS = ["windows"]
 

@@ -71,8 +71,7 @@ def test_edit_against_rename(fixture: Fixture) -> None:
     laptop.write({"two": b"edit 2"})
     desktop.rename("two", "moved two")
     desktop.write({"one": b"edit 1"})
-    converge(laptop, desktop)
-    laptop.assert_keeps(b"edit 1", b"edit 2")
+    converge(laptop, desktop, {"moved one": b"edit 1", "moved two": b"edit 2"})
 
 
 def test_edit_during_transfer(fixture: Fixture) -> None:

@@ -305,10 +305,12 @@ def test_share_move_overtaken(fixture: Fixture) -> None:
     owner = fixture.computer("desktop", relayed=True)
     owner.write({"inbox/scan": b"menu", "public/hours": b"hours"})
     owner.sync()
+    open_to_others(fixture, "public/")
     owner.rename("inbox/scan", "public/menu")
     relay.overtake = lambda: fixture.put("inbox/scan", b"payslip")
-    owner.sync()
-    assert [fixture.get(name) for name in ("inbox/scan", "public/menu")] == [b"payslip", b"menu"]
+    assert "new-readers" in owner.sync(status=4).stderr
+    assert fixture.get("inbox/scan") == b"payslip" and "public/menu" not in fixture.objects()
+    assert owner.read("public/menu") == b"menu"
     relay.overtake = lambda: fixture.put("inbox/scan", b"diagnosis")
     owner.shoal("mv", "-r", f"{fixture.remote}/inbox/", f"{fixture.remote}/public/", status=4)
     assert "public/scan" not in fixture.objects()

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 
+use super::late_edits::Origin;
 use super::ledger::{Ledger, Record};
 use super::{Draft, FileAction, FileTask, FolderAction, RoundPlan, Target, View, below, subtree};
 use crate::renames::{Likeness, Renames};
@@ -91,7 +92,7 @@ impl Draft<'_> {
             let is_removed =
                 matches!(self.folders.get(old), Some(FolderAction::RemoveMarker { .. }))
                     && !self.view.folders[old].is_paused;
-            (local.stamp == base.local.stamp && is_removed).then_some((new, old))
+            (local.stamp == base.as_ref()?.local.stamp && is_removed).then_some((new, old))
         });
         renames.collect()
     }
@@ -173,6 +174,8 @@ impl View {
                 self.separate_late_changes(ledger, &from, &to);
                 unfinished.extend(paths.into_iter().chain([to]));
             } else if let Some(tasks) = self.moves_between(&from, &to) {
+                let origins = Vec::from_iter(tasks.iter().filter_map(|it| self.origin_after(it)));
+                self.records.extend(origins);
                 self.pause_subtree(&from);
                 self.pause_subtree(&to);
                 self.directory_moves.push(DirectoryMove { from, to, tasks });
@@ -181,26 +184,50 @@ impl View {
         unfinished
     }
 
-    /// Returns `None` unless every file in `from` is unchanged and has its name in `to`.
-    fn moves_between(&self, from: &str, to: &str) -> Option<Vec<FileTask>> {
+    /// Returns the record that makes an unsent file a late edit under its new name.
+    fn origin_after(&self, task: &FileTask) -> Option<Record> {
+        let old = task.paths().nth(1)?;
+        let file = self.files.get(old).filter(|file| self.is_unsent(file))?;
+        let origin = match self.late_edits.get(old) {
+            Some(edit) => Origin { is_approved: false, ..edit.origin.clone() },
+            None => Origin::new(old, file.local_cid?, file.local?.id),
+        };
+        Some(Record::Origin(task.path.clone(), Some(origin)))
+    }
+
+    /// Whether no local file, and no other spelling, is in the way of a new path.
+    pub(super) fn is_free_locally(&self, to: &str) -> bool {
         let folded: Vec<String> = parents(to).chain([to]).map(|it| self.folding.fold(it)).collect();
         let mut others = self.spellings.iter().filter(|it| !parents(to).any(|above| above == *it));
-        if self.has_local_file_at_or_above(to)
-            || others.any(|other| folded.contains(&self.folding.fold(other)))
-            || subtree(&self.folders, from).any(|(_, it)| it.is_paused || !it.has_base)
+        !self.has_local_file_at_or_above(to)
+            && !others.any(|other| folded.contains(&self.folding.fold(other)))
+    }
+
+    /// Returns `None` unless every file in `from` has its name in `to`, or is unsent and may follow.
+    fn moves_between(&self, from: &str, to: &str) -> Option<Vec<FileTask>> {
+        let takes_unsent = self.judges_late_edits;
+        if !self.is_free_locally(to)
+            || subtree(&self.folders, from)
+                .any(|(_, it)| it.is_paused || !(it.has_base || takes_unsent))
             || subtree(&self.folders, to).any(|(_, it)| it.is_paused)
             || self.folders[to].refuses_move
         {
             return None;
         }
-        let tasks = self.files.range(below(from)).map(|(old, file)| {
+        let files = self.files.range(below(from)).filter(|(_, file)| file.local.is_some());
+        let tasks = files.map(|(old, file)| {
             let path = format!("{to}{}", &old[from.len()..]);
-            let state = **self.files.get(&path).filter(|it| !it.is_paused && !file.is_paused)?;
-            let base = Box::new(file.base?.unverified());
+            let state = self.files.get(&path).map(|it| **it).unwrap_or_default();
+            let base = match self.late_edits.get(old).and_then(|it| it.current_path.as_ref()) {
+                _ if file.is_paused || state.is_paused => return None,
+                Some(current) if *current == path => file.base_to_move(),
+                None if takes_unsent && self.is_unsent(file) => None,
+                None if state.remote.is_some() && !self.is_unsent(file) => file.base_to_move(),
+                Some(_) | None => return None,
+            };
             let action =
                 FileAction::Move { target: Target::Local, from: old.clone(), version: 0, base };
-            let is_unchanged = file.wanted(self.bugs) == Some(FileAction::Delete(Target::Local));
-            is_unchanged.then_some(FileTask { path, action, state, similar: None })
+            Some(FileTask { path, action, state, similar: None })
         });
         tasks.collect()
     }

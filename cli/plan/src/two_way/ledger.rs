@@ -5,7 +5,8 @@
 //!
 //! Version 0.4 may sync the same directory, and refuses a record that it does not know. A newer
 //! record is therefore stored as the end of an intent for an impossible path, which changes nothing
-//! there. That path is a NUL followed by the record in Base64.
+//! there. That path is a NUL followed by the record in Base64. Version 0.5 decodes those paths and
+//! is as strict, so the records that it does not know begin with a slash instead.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::base::{Base, DeletionCount};
 use super::burst::BurstFile;
 use super::ignore::IgnoreSources;
+use super::late_edits::Origin;
 
 /// The most records in a frame. Each has at most two paths.
 pub const FRAME_RECORDS_MAX: usize = 1024;
@@ -142,6 +144,7 @@ pub enum Record {
     Withheld(String, Option<Withheld>),
     Rules(IgnoreSources),
     Flag(Flag, bool),
+    Origin(String, Option<Origin>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -167,6 +170,8 @@ pub struct Ledger {
     /// The ignore files of the last round, or `None` if version 0.4 ran it.
     pub rules: Option<IgnoreSources>,
     pub flags: BTreeSet<Flag>,
+    /// The late edits that have not been sent, by their local paths.
+    pub origins: BTreeMap<String, Origin>,
 }
 
 /// The valid frames at the start of a log.
@@ -186,8 +191,9 @@ impl Ledger {
         match record {
             Record::Revision(revision) => self.revision = revision,
             Record::Restart { location } => {
-                let Self { revision, withheld, rules, flags, .. } = std::mem::take(self);
-                *self = Self { revision, location, withheld, rules, flags, ..Self::default() };
+                let Self { revision, withheld, rules, flags, origins, .. } = std::mem::take(self);
+                *self =
+                    Self { revision, location, withheld, rules, flags, origins, ..Self::default() };
             }
             Record::Cursor(cursor) => self.cursor = cursor,
             Record::File(path, base) => {
@@ -195,6 +201,12 @@ impl Ledger {
                 self.local_intents.remove(&path);
                 if base.is_none() {
                     self.approved.remove(&path);
+                }
+                if base
+                    .zip(self.origins.get(&path))
+                    .is_some_and(|(new, old)| new.remote_cid != old.cid)
+                {
+                    self.origins.remove(&path);
                 }
                 set(&mut self.files, path, base.map(Box::new));
             }
@@ -235,6 +247,7 @@ impl Ledger {
                 self.approved.clear();
             }
             Record::Withheld(path, why) => set(&mut self.withheld, path, why),
+            Record::Origin(path, origin) => set(&mut self.origins, path, origin),
             Record::Rules(sources) => self.rules = Some(sources),
             Record::Flag(flag, true) => drop(self.flags.insert(flag)),
             Record::Flag(flag, false) => drop(self.flags.remove(&flag)),
@@ -263,7 +276,8 @@ impl Ledger {
             .chain(self.approved.iter().map(|(path, it)| Record::Approved(path.clone(), *it)))
             .chain(entries(&self.withheld, Record::Withheld))
             .chain(self.rules.clone().map(Record::Rules))
-            .chain(self.flags.iter().map(|flag| Record::Flag(*flag, true)));
+            .chain(self.flags.iter().map(|flag| Record::Flag(*flag, true)))
+            .chain(entries(&self.origins, Record::Origin));
         let bases = files.chain(folders).chain(ids);
         let revision = [Record::Revision(self.revision.clone())];
         header.into_iter().chain(bases).chain(intents).chain(waits).chain(revision)
@@ -303,12 +317,13 @@ impl Record {
             return Ok(Cow::Borrowed(self));
         }
         let bytes = encode("sync state", self, FRAME_BYTES_MAX).map_err(io::Error::other)?;
-        Ok(Cow::Owned(Self::LocalIntent(format!("\0{}", BASE64_STANDARD.encode(bytes)), None)))
+        let mark = if matches!(self, Self::Origin(..)) { '/' } else { '\0' };
+        Ok(Cow::Owned(Self::LocalIntent(format!("{mark}{}", BASE64_STANDARD.encode(bytes)), None)))
     }
 
     fn from_stored(stored: Self) -> io::Result<Self> {
         let Self::LocalIntent(path, None) = &stored else { return Ok(stored) };
-        let Some(text) = path.strip_prefix('\0') else { return Ok(stored) };
+        let Some(text) = path.strip_prefix(['\0', '/']) else { return Ok(stored) };
         decode_state(&BASE64_STANDARD.decode(text).map_err(io::Error::other)?)
     }
 }

@@ -4,6 +4,7 @@ use protocol_base::{Cid, Codec};
 
 use super::base::{Base, DeletionCount, LocalFile};
 use super::burst::BurstFile;
+use super::late_edits::Origin;
 use super::ledger::{
     Displaced, Flag, FolderIntent, LocalIntent, Record, RemoteIntent, Revision, Staged, Withheld,
     frame, replay,
@@ -88,6 +89,18 @@ fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
     assert_eq!(
         Cid::of(Codec::Raw, &bytes).to_string(),
         "bafkreidv2kcew7uchwzdf4d5budks5pmv4iuvogib5ds36rvrtvj6jyyhe"
+    );
+}
+
+#[test]
+fn an_origin_keeps_its_format_and_is_in_a_snapshot() {
+    let origin = Origin::new("a", Cid::of(Codec::Raw, b"a"), Some(1));
+    let record = Record::Origin("b".into(), Some(origin));
+    let bytes = frame(std::slice::from_ref(&record)).unwrap();
+    assert!(replay(&bytes[..]).unwrap().ledger.snapshot().any(|it| it == record));
+    assert_eq!(
+        Cid::of(Codec::Raw, &bytes).to_string(),
+        "bafkreif7qb4oc2gm2drnvbntqjshpcde6pt2mcoigoeqsdvblzphzfigju"
     );
 }
 

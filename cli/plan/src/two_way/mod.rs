@@ -1,15 +1,17 @@
 //! Plans one round of a two-way sync, by comparing each side with the base.
 //!
-//! `path` decides for each path alone. `reused_names`, `groups`, `burst` and `waiting` first adjust the
-//! view. [`plan`] then adds `renames` and the names that are in each other's way. An action that needs
-//! another one first waits for the next round, which looks at both sides again.
+//! `path` decides for each path alone. `reused_names`, `following`, `late_edits`, `groups`, `burst` and
+//! `waiting` first adjust the view. [`plan`] then adds `renames` and the names that are in each other's
+//! way. An action that needs another one first waits for the next round, which looks at both sides again.
 
 pub mod base;
 pub mod burst;
 mod folder_moves;
+mod following;
 pub mod git_index;
 pub mod groups;
 pub mod ignore;
+pub mod late_edits;
 pub mod ledger;
 #[cfg(test)]
 mod ledger_test;
@@ -29,6 +31,7 @@ use protocol_base::fault_injection::Bugs;
 pub use self::folder_moves::DirectoryMove;
 use self::folder_moves::FolderMove;
 use self::groups::{Group, Install};
+use self::late_edits::LateEdit;
 use self::ledger::Record;
 pub use self::mass_change::REST_SECONDS;
 pub use self::path::{FileAction, FileState, FolderAction, FolderState};
@@ -56,6 +59,12 @@ pub struct View {
     pub held: BTreeMap<String, Reason>,
     /// Those of the [`Self::backdated`] objects that equal one of their earlier versions.
     pub restored: BTreeSet<String>,
+    /// Whether the cluster has judged a late edit in this round. Older peers cannot.
+    pub judges_late_edits: bool,
+    /// The late edits by their local paths, apart from ordinary conflicts.
+    pub late_edits: BTreeMap<String, LateEdit>,
+    /// The changed files that follow a move, each with its new path and the side on which it moves.
+    pub followed: BTreeMap<String, (String, Target)>,
     /// The mass changes among the reasons in `held`, each with the prefix of the folder that waits.
     pub bursts: BTreeMap<Reason, String>,
     /// The paths that the next round must look at again.
@@ -136,6 +145,7 @@ pub struct RoundPlan {
 /// Plans a round. Its cost is that of sorting the paths.
 pub fn plan(view: &View) -> RoundPlan {
     let mut draft = Draft::new(view);
+    draft.follow();
     draft.find_obstacles();
     if let Some(respelling) = draft.find_collisions() {
         let waiting = view.files.keys().chain(view.folders.keys()).cloned().collect();
@@ -180,6 +190,11 @@ impl<'a> Draft<'a> {
         // The folders with a file that looks edited only because it has not been read.
         let mut undecided = BTreeSet::new();
         for (path, state) in &view.files {
+            if let Some((to, target)) = view.followed.get(path) {
+                occupied.extend(parents(to));
+                occupied.extend(parents(path).filter(|_| state.exists(target.other())));
+                continue;
+            }
             let action = state.wanted(view.bugs);
             let exists = state.local.is_some() || state.remote.is_some();
             if exists && !matches!(action, Some(FileAction::Delete(_))) {

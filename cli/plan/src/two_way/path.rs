@@ -29,7 +29,8 @@ pub enum FileAction {
         from: String,
         /// The version of the object at `from`, in a remote move.
         version: u64,
-        base: Box<Base>,
+        /// `None` for a new file that moves with its folder.
+        base: Option<Box<Base>>,
     },
     /// Rename the file to a conflict copy. The next round syncs both names.
     SetAside(Target),
@@ -86,6 +87,8 @@ pub struct FileState {
     pub is_vacated: bool,
     /// Whether a deletion may not wait for a possible new name, because its group needs it.
     pub is_urgent: bool,
+    /// Whether the cluster must refuse the write if this late edit would gain readers.
+    pub is_guarded: bool,
     /// The side that gets a copy even if it has the content.
     pub forced: Option<Target>,
     /// What an upload stores as [`RemoteObject::seal`]. It is set for the members of a group.

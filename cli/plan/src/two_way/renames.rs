@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cli_base::target::parents;
 use protocol_base::Cid;
 
-use super::{Draft, FileAction, FileState, FileTask, Target};
+use super::{Draft, FileAction, FileState, FileTask, Target, View};
 use crate::renames::{Likeness, Renames};
 
 /// The likenesses of a file, strongest first.
@@ -35,6 +35,28 @@ fn of_copy<'a>(path: &'a str, state: &FileState, target: Target) -> Likenesses<'
     likenesses(path, id, state.cid_towards(target), state.size_towards(target))
 }
 
+impl View {
+    /// Returns the identities of the directories whose folders the bucket has.
+    pub(super) fn synced_folders(&self) -> BTreeSet<u64> {
+        self.folders.values().filter(|it| it.is_remote).filter_map(|it| it.base_id).collect()
+    }
+
+    /// Whether a move enters a folder that the bucket has under some name, and so may be shared.
+    pub(super) fn may_gain_readers(
+        &self,
+        from: &str,
+        to: &str,
+        synced_folders: &BTreeSet<u64>,
+    ) -> bool {
+        let above = |path| parents(path).filter_map(|it| self.folders.get_key_value(it));
+        above(to).any(|(path, new)| {
+            (new.is_remote || new.id.is_some_and(|id| synced_folders.contains(&id)))
+                && !above(from)
+                    .any(|(it, old)| it == path || (new.id.is_some() && old.base_id == new.id))
+        })
+    }
+}
+
 impl<'a> Draft<'a> {
     fn paths_with(&self, action: &FileAction) -> Vec<(&'a str, &'a FileState)> {
         let paths = self.files.iter().filter(|(_, other)| *other == action);
@@ -43,8 +65,7 @@ impl<'a> Draft<'a> {
 
     /// Replaces the deletion and the copy of each proven rename with a move.
     pub(super) fn pair_moves(&mut self, target: Target) {
-        let folders = self.view.folders.values().filter(|folder| folder.is_remote);
-        let synced_folders = folders.filter_map(|folder| folder.base_id).collect();
+        let synced_folders = self.view.synced_folders();
         for rank in 0..PROOFS {
             let deletions = self.paths_with(&FileAction::Delete(target)).into_iter();
             let mut old_names: Renames<'_> = deletions
@@ -69,7 +90,7 @@ impl<'a> Draft<'a> {
                 }
                 // The old content would be readable at the new name until the edit follows.
                 let is_edited = state.local_cid.is_some_and(|cid| cid != base.local_cid);
-                if is_edited && self.may_gain_readers(from, path, &synced_folders) {
+                if is_edited && self.view.may_gain_readers(from, path, &synced_folders) {
                     continue;
                 }
                 old_names.take(likeness, path);
@@ -78,7 +99,7 @@ impl<'a> Draft<'a> {
                     self.files.remove(path);
                     self.plan.waiting.extend([from, path].map(str::to_owned));
                 } else {
-                    let base = Box::new(base.unverified());
+                    let base = Some(Box::new(base.unverified()));
                     let version = self.view.files[from].remote.map_or(0, |object| object.version);
                     self.files.insert(
                         path,
@@ -87,16 +108,6 @@ impl<'a> Draft<'a> {
                 }
             }
         }
-    }
-
-    /// Whether a move enters a folder that the bucket has under some name, and so may be shared.
-    fn may_gain_readers(&self, from: &str, to: &str, synced_folders: &BTreeSet<u64>) -> bool {
-        let above = |path| parents(path).filter_map(|it| self.view.folders.get_key_value(it));
-        above(to).any(|(path, new)| {
-            (new.is_remote || new.id.is_some_and(|id| synced_folders.contains(&id)))
-                && !above(from)
-                    .any(|(it, old)| it == path || (new.id.is_some() && old.base_id == new.id))
-        })
     }
 
     /// Keeps each file that may be the old name of another until that one is stored.

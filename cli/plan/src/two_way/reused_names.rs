@@ -11,7 +11,7 @@ use super::ledger::Ledger;
 use super::{FileAction, FileState, FolderState, Target, View, below, subtree};
 
 /// Whether an editor may have given a file the name `new` while it saved `old`.
-fn is_backup_name(old: &str, new: &str) -> bool {
+pub(super) fn is_backup_name(old: &str, new: &str) -> bool {
     let [old, new] = [old, new].map(|path| path.rsplit('/').next().unwrap_or(path));
     let ending = new.strip_prefix(old).and_then(|rest| rest.chars().next());
     let is_numbered_extension = old.contains('.') && ending.is_some();
@@ -135,7 +135,7 @@ impl View {
     }
 
     /// Ends the shares of a new remote folder at `from`, if this computer is about to send it changes
-    /// that belong to the earlier folder, which was renamed to `to`.
+    /// that belong to the earlier folder, which was renamed to `to`. A late edit waits instead.
     pub(super) fn separate_late_changes(&mut self, ledger: &Ledger, from: &str, to: &str) {
         let moved = self.files.range(below(to)).filter_map(|(_, it)| Some(it.remote?.version));
         let Some(moved_at) = moved.min() else { return };
@@ -145,7 +145,10 @@ impl View {
         if !parents(to).any(|above| above == from)
             && self.folders.get(from).is_some_and(|it| it.marker.is_none_or(|at| at > moved_at))
             && synced.all(|(path, _)| self.files.get(path).is_some_and(|it| has_left(it)))
-            && self.files.range(below(from)).any(|(_, it)| is_unsent(it))
+            && self
+                .files
+                .range(below(from))
+                .any(|(path, it)| is_unsent(it) && !self.late_edits.contains_key(path))
         {
             self.replaced.push(format!("{from}/"));
         }

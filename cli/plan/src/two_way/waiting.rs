@@ -21,6 +21,8 @@ pub enum Reason {
     Unignored,
     /// The file has no base, and equals an earlier version in the bucket.
     Outdated,
+    /// A late edit would reach people who could not read its file.
+    NewReaders,
     NoRoom(Target),
 }
 
@@ -97,8 +99,7 @@ impl View {
                 Withheld::Outdated(cid) => (Reason::Outdated, Some(cid)),
             };
             let files = subtree(&self.files, root).filter(|(_, file)| {
-                let action = file.wanted(self.bugs);
-                matches!(action, Some(FileAction::Copy(Target::Remote) | FileAction::SetAside(_)))
+                self.is_unsent(file)
                     && content.zip(file.local_cid).is_none_or(|(then, now)| then == now)
             });
             let folders = subtree(&self.folders, root)

@@ -15,8 +15,9 @@ use cli_base::target::{BucketPrefix, Name};
 use cli_client::metadata::read_object;
 use cli_client::moves;
 use cli_client::origin::Origin;
-use cli_client::request::ApiRequest;
+use cli_client::request::{ApiRequest, Preconditions};
 use cli_plan::two_way::base::RemoteObject;
+use cli_plan::two_way::late_edits::{self, LateEdit};
 use cli_plan::two_way::{Target, git_index};
 use cli_transfer::download::fetch::{Fetch, FetchError};
 use cli_transfer::remote::RemoteFile;
@@ -187,6 +188,22 @@ impl<'a> Bucket<'a> {
         copy.await.unwrap_or(is_unchanged.then_some(source)).ok_or_else(|| changed(path))
     }
 
+    /// Returns the conditions for replacing `version`, or for creating the object.
+    async fn conditions(
+        &self,
+        path: &str,
+        version: Option<u64>,
+        origin: Option<&late_edits::Origin>,
+    ) -> Result<Preconditions, Fault> {
+        let mut conditions = replacing(version.map(|it| it.to_string()).as_deref());
+        if let Some(origin) = origin {
+            // After a failover to an older peer, the next round holds the edit.
+            let judged = Box::pin(versions::judge_edit(self.side, origin, path)).await?;
+            conditions.edit_of = Some(judged.ok_or_else(|| changed(path))?.1);
+        }
+        Ok(conditions)
+    }
+
     fn has_objects(&self, prefix: &str) -> bool {
         let objects = self.listing.objects();
         objects.range(prefix.to_owned()..).next().is_some_and(|(key, _)| key.starts_with(prefix))
@@ -313,6 +330,14 @@ impl RemoteSide for Bucket<'_> {
         Box::pin(versions::find_outdated(self, files)).await
     }
 
+    async fn judge_edit(
+        &self,
+        origin: &late_edits::Origin,
+        path: &str,
+    ) -> Result<Option<LateEdit>, Fault> {
+        Ok(Box::pin(versions::judge_edit(self.side, origin, path)).await?.map(|(edit, _)| edit))
+    }
+
     async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
         let deleted = Box::pin(versions::deleted_keys(self.side)).await?;
         Ok(deleted.into_iter().filter_map(|(key, time)| Some((key, time?))).collect())
@@ -383,7 +408,8 @@ impl RemoteSide for Bucket<'_> {
             None => Labels::default(),
         };
         labels.preserve = true;
-        let conditions = replacing(replaces.map(|it| it.version.to_string()).as_deref());
+        let conditions =
+            self.conditions(path, replaces.map(|it| it.version), upload.origin).await?;
         let basis = basis.map(|(path, object)| {
             (folder.listed_name(path), object.version.to_string(), object.cid)
         });
@@ -464,14 +490,19 @@ impl RemoteSide for Bucket<'_> {
         .await
     }
 
-    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault> {
+    async fn rename(
+        &self,
+        from: &str,
+        version: u64,
+        to: &str,
+        origin: Option<&late_edits::Origin>,
+    ) -> Result<(), Fault> {
+        let conditions = self.conditions(to, None, origin).await?;
         self.privacy.borrow_mut().note_rename(from, to);
         let from = self.side.folder.name(from)?;
         let to = self.side.folder.name(to)?;
         let version = version.to_string();
-        moves::move_object(self.side.endpoints, &from, &version, &to, &replacing(None))
-            .await
-            .map(drop)
+        moves::move_object(self.side.endpoints, &from, &version, &to, &conditions).await.map(drop)
     }
 
     async fn end_sharing(&self, key: &str) -> Result<(), Fault> {
@@ -493,7 +524,7 @@ impl RemoteSide for Bucket<'_> {
             let marker =
                 read_object(self.side.endpoints, &self.side.folder.name(&from)?, None).await?;
             let version = marker.version.and_then(|it| it.parse().ok()).unwrap_or_default();
-            self.rename(&from, version, &to).await
+            self.rename(&from, version, &to, None).await
         };
         // Moving the marker pauses the recipients' syncs. If that is refused, the round deletes it.
         match moved.await {

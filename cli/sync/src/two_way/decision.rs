@@ -85,7 +85,8 @@ impl Waiting {
     }
 }
 
-/// Returns the groups that a command means. Without an id, it never uploads a file that was ignored.
+/// Returns the groups that a command means. Without an id, it never uploads a file that was ignored
+/// or would gain readers.
 fn select<'a>(status: &'a FolderStatus, id: Option<&str>, decision: Decision) -> Vec<&'a Waiting> {
     let questions = status.waiting.iter().filter(|it| it.is_question()).count();
     let is_meant = |group: &&Waiting| match id {

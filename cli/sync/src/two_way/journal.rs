@@ -61,9 +61,10 @@ pub(super) fn load(directory: &Path) -> Result<StoredLedger, Fault> {
     if !stored.id.is_empty() && stored.birth == birth && is_latest && is_whole {
         return Ok(StoredLedger { replay, is_new: false, has_lost_base: false });
     }
-    let Ledger { location, cursor, withheld, rules, .. } = replay.ledger;
+    let Ledger { location, cursor, withheld, rules, origins, .. } = replay.ledger;
     let revision = Revision { id: random_hex(), birth, sequence: 0 };
-    let ledger = Ledger { revision, location, cursor, withheld, rules, ..Ledger::default() };
+    let ledger =
+        Ledger { revision, location, cursor, withheld, rules, origins, ..Ledger::default() };
     Ok(StoredLedger {
         replay: Replay { ledger, ..Replay::default() },
         is_new: true,

@@ -12,6 +12,7 @@ use cli_base::platform::names::Folding;
 use cli_plan::two_way::Target;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::scope::Scope;
 use protocol_base::{Cid, Fault, Kind};
@@ -137,6 +138,8 @@ pub(super) struct Upload<'a> {
     pub(super) executable: bool,
     /// The upload fails unless this is the current version.
     pub(super) replaces: Option<RemoteObject>,
+    /// The upload fails if this late edit would gain readers.
+    pub(super) origin: Option<&'a Origin>,
     /// An object whose blocks need not be sent.
     pub(super) basis: Option<(&'a str, RemoteObject)>,
 }
@@ -181,6 +184,9 @@ pub(super) trait RemoteSide {
     /// Returns those of the paths that had this content earlier, before an edit, deletion or move.
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault>;
 
+    /// Judges the late edit at `path`. Returns `None` if the peer is too old for that.
+    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<Option<LateEdit>, Fault>;
+
     /// Returns when each file in the bucket's trash was deleted.
     async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
         Ok(BTreeMap::new())
@@ -212,8 +218,15 @@ pub(super) trait RemoteSide {
         executable: bool,
     ) -> Result<(), Fault>;
 
-    /// Moves `from` with its history, unless it has another version or `to` exists.
-    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault>;
+    /// Moves `from` with its history, unless it has another version, `to` exists, or the late edit
+    /// of `origin` would gain readers.
+    async fn rename(
+        &self,
+        from: &str,
+        version: u64,
+        to: &str,
+        origin: Option<&Origin>,
+    ) -> Result<(), Fault>;
 
     /// Ends the shares and links of a file, or those at and below a key that ends in a slash.
     async fn end_sharing(&self, key: &str) -> Result<(), Fault>;

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_base::target::segment;
+use cli_base::target::{Name, segment};
+use cli_client::late_edits::{EditBase, base_version, whereabouts};
 use cli_client::listing::Pages;
 use cli_client::moves::move_object;
 use cli_client::request::ApiRequest;
+use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::scan::LISTING_ENTRIES_MAX;
 use futures::stream::{self, StreamExt, TryStreamExt};
@@ -86,6 +88,35 @@ pub(super) async fn deleted_keys(side: Side<'_>) -> Result<BTreeMap<String, Opti
             Some((it.key.strip_prefix(&location.prefix)?.to_owned(), parse_time(&it.deleted)))
         }));
     }
+}
+
+/// Judges the late edit at `path`, and returns the base with which a write repeats that check.
+/// Returns `None` if the peer is too old.
+pub(super) async fn judge_edit(
+    side: Side<'_>,
+    origin: &Origin,
+    path: &str,
+) -> Result<Option<(LateEdit, EditBase)>, Fault> {
+    let Side { endpoints, folder } = side;
+    let Name { bucket, key } = folder.name(&origin.path)?;
+    let target = folder.name(path)?.key;
+    let version = base_version(endpoints, &bucket, &key, &origin.cid.to_string()).await?;
+    let Some(mut base) = version.map(|version| EditBase { key, version }) else { return Ok(None) };
+    let found = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
+    let Some(mut found) = found else { return Ok(None) };
+    // The user has moved the file without seeing its new content, which may be unrelated, like the
+    // next scan. It is therefore judged as a new file, which has no version, whoever wrote it.
+    if found.key.as_ref() == Some(&base.key) && target != base.key {
+        base.version = 0;
+        let as_new = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
+        found.gains_readers |= as_new.is_none_or(|it| it.gains_readers);
+    }
+    let relative = found.key.as_deref().and_then(|it| it.strip_prefix(&folder.location().prefix));
+    let current_path = relative.map(str::to_owned);
+    Ok(Some((
+        LateEdit { origin: origin.clone(), current_path, gains_readers: found.gains_readers },
+        base,
+    )))
 }
 
 /// Restores the version with this content. If a move took it to `renamed`, moves the object back.

@@ -69,6 +69,12 @@ const fn wording(
             Some("take the server's side and move these files to the trash"),
             Some("keep the files of both sides"),
         ),
+        Reason::NewReaders => (
+            "new-readers",
+            "changed on one computer and moved or deleted on another, so syncing would show the changes to new people; to keep them private, move them out of the shared folder",
+            Some("let those people read them"),
+            None,
+        ),
         Reason::NoRoom(Target::Local) => {
             ("no-room-locally", "too large for the free space on this disk", None, None)
         }

@@ -374,7 +374,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let content = task.state.local_cid.filter(|_| target == Target::Local);
             let copy = self.conflict_path(&task.path, content)?;
             if let Some(object) = task.state.remote.filter(|_| target == Target::Remote) {
-                self.remote.rename(&task.path, object.version, &copy).await?;
+                self.remote.rename(&task.path, object.version, &copy, None).await?;
             } else {
                 self.check_closed(task, &open)?;
                 self.check_unchanged(task)?;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli_base::target::parents;
 use cli_plan::two_way::groups::{Group, Install};
+use cli_plan::two_way::late_edits::LateEdit;
 use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target};
 use cli_transfer::scope::Scope;
 use cli_transfer::{FILE_ATTEMPTS_MAX, is_transient};
@@ -103,6 +104,8 @@ pub(crate) struct Agenda {
     /// The paths that the current round has paused for only a short time.
     pub(crate) postponed: BTreeSet<String>,
     pub(super) refused_moves: BTreeSet<String>,
+    /// The late edits that would gain readers, so that not every round asks about them again.
+    pub(super) refused_edits: BTreeMap<String, LateEdit>,
     attempts: BTreeMap<String, u32>,
 }
 
@@ -111,6 +114,7 @@ impl Agenda {
     pub(crate) fn change(&mut self, key: &str) {
         let path = key.strip_suffix('/').unwrap_or(key);
         self.failures.remove(path);
+        self.refused_edits.remove(path);
         self.revisit(path);
     }
 

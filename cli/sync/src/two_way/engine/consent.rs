@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use cli_base::target::parents;
 use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::late_edits::Origin;
 use cli_plan::two_way::ledger::{Flag, LocalIntent, Record, Staged, Withheld};
 use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target, View};
 use cli_transfer::is_transient;
@@ -157,7 +158,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let mut records = Vec::new();
         match reason {
             Reason::Open | Reason::NoRoom(_) => return Ok(false),
-            Reason::Unignored if !is_confirmed => return Ok(false),
+            Reason::Unignored | Reason::NewReaders if !is_confirmed => return Ok(false),
+            Reason::NewReaders => records.extend(held.into_keys().filter_map(|path| {
+                let origin = self.ledger.borrow().origins.get(&path)?.clone();
+                Some(Record::Origin(path, Some(Origin { is_approved: true, ..origin })))
+            })),
             Reason::Unignored | Reason::Outdated => {
                 let ledger = self.ledger.borrow();
                 let roots: BTreeSet<&str> =

@@ -81,7 +81,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     pub(super) async fn prepare(&self, task: &FileTask) -> Result<LocalIntent, Fault> {
         if let FileAction::Move { from, base, .. } = &task.action {
-            return Ok(LocalIntent::Move { from: from.clone(), base: **base });
+            return Ok(match base {
+                Some(base) => LocalIntent::Move { from: from.clone(), base: **base },
+                // A new file moves with its directory, which leaves nothing to complete.
+                None => LocalIntent::Replace { old: None, new: None },
+            });
         }
         if matches!(task.action, FileAction::Relabel(_)) {
             return Ok(LocalIntent::Relabel {
@@ -143,8 +147,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             LocalIntent::Move { from, base } => {
                 let file = self.local.stat(from)?;
-                if file.is_none_or(|it| {
-                    it.modified != base.local.modified || it.size != base.local.size
+                let is_late_edit = self.ledger.borrow().origins.contains_key(path);
+                if file.is_none_or(|it| match is_late_edit {
+                    true => it.id != base.local.id,
+                    false => it.modified != base.local.modified || it.size != base.local.size,
                 }) {
                     return Err(changed(from));
                 }

@@ -11,6 +11,7 @@
 //! - A file that is open for writing keeps its name.
 //! - A group changes locally as a whole, and only to a set that one writer has stored.
 //! - Nothing is written under a reused name until the shares of the old item have moved or ended.
+//! - An edit of a moved or deleted file reaches new readers only with the user's consent.
 
 mod act;
 mod agenda;
@@ -18,6 +19,7 @@ mod bursts;
 mod completion;
 mod consent;
 mod groups;
+mod late_edits;
 mod local_changes;
 mod observe;
 mod remote_changes;
@@ -260,6 +262,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.hashes.take();
             self.restores.take();
         }
+        self.agenda.borrow_mut().refused_edits.clear();
         let agenda = self.agenda.borrow();
         if !agenda.bursts.is_empty() {
             let mut ended = self.ledger.borrow().burst.clone();

@@ -53,6 +53,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if !is_preliminary && self.has_flag(Flag::Merging) {
             self.find_outdated(&view).await?;
         }
+        if !is_preliminary && !self.remote.is_read_only() {
+            Box::pin(self.find_late_edits(&mut view)).await?;
+        }
         self.find_restored(&mut view).await?;
         Box::pin(self.read_checkouts(&view)).await?;
         let deleted_at = Box::pin(self.deletion_times(&view)).await?;
@@ -124,14 +127,22 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if is_read_only != was_read_only && (is_read_only || scope.is_none()) {
             view.records.push(Record::Flag(Flag::ReadOnly, is_read_only));
         }
-        view.hold_withheld(&ledger, |path| {
+        let is_seen = |path: &str| {
             let above = parents(path).filter_map(|it| agenda.omissions.get_key_value(it));
             scope.is_none() && above.chain(subtree(&agenda.omissions, path)).next().is_none()
-        });
+        };
+        view.hold_withheld(&ledger, is_seen);
+        view.record_origins(&ledger, is_listed, is_seen);
         if !is_read_only && !self.bugs.has(Bug::TrustFolderName) {
             view.separate_reused_names();
         }
         view.hold_open_files(open);
+        if !is_read_only && !is_preliminary {
+            view.follow_files(open);
+            view.follow_directories(&ledger, is_listed);
+            view.hold_late_edits();
+        }
+        let mut related = view.find_directory_moves(&ledger);
         view.resolve_groups(&ledger);
         let ended = ledger.claims.keys().filter(|root| {
             !view.groups.contains_key(*root)
@@ -143,9 +154,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let written = self.remote.listing().get(path).map(|object| object.written);
             written.or(deleted_at.get(path).copied())
         };
-        let mut related = view.hold_bursts(&ledger, &self.checkouts.borrow().tracked, &stored_at);
+        related.extend(view.hold_bursts(&ledger, &self.checkouts.borrow().tracked, &stored_at));
         view.pause_whole_groups();
-        related.extend(view.find_directory_moves(&ledger));
         // A single run sees no further changes, so only a watch waits for them.
         let now =
             self.local.now().filter(|_| self.settings.round_bytes_max.is_some() && !is_preliminary);

@@ -38,6 +38,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let done = self
             .for_each(batch, |task| &task.path, async |task| self.change_object(task).await)
             .await?;
+        // A name that the round cannot see may be in the way of an object that follows its folder.
+        for task in batch.iter().filter(|task| task.state.local.is_none()) {
+            let mut agenda = self.agenda.borrow_mut();
+            let from = task.paths().nth(1).filter(|_| {
+                agenda.failures.contains_key(&task.path)
+                    || agenda.refused_moves.contains(&task.path)
+            });
+            agenda.refused_moves.extend(from.map(str::to_owned));
+        }
         // A refused deletion must not take effect when the user gets more rights.
         let refused = batch.iter().filter(|task| {
             let fault = self.agenda.borrow().failures.get(&task.path).map(|fault| fault.kind);
@@ -55,6 +64,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     async fn change_object(&self, task: &FileTask) -> Result<RemoteIntent, Fault> {
         let FileTask { path, state, .. } = task;
+        let origin = self.ledger.borrow().origins.get(path).filter(|_| state.is_guarded).cloned();
         // An upload checks the content itself, so that a file that only grows is still sent.
         if task.transfer_bytes().is_none() {
             self.check_unchanged(task)?;
@@ -68,7 +78,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 return Err(changed(from));
             }
             self.remote
-                .rename(from, *version, path)
+                .rename(from, *version, path, origin.as_ref())
                 .await
                 .map_err(|fault| self.refuse_move(path, fault))?;
         } else if let (FileAction::Relabel(_), Some(object), Some(modified)) =
@@ -85,6 +95,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 seal: state.seal,
                 local: base.local,
                 executable: state.executable(),
+                origin: origin.as_ref(),
                 replaces: state.remote,
                 basis: basis.filter(|(_, object)| !object.is_lost && object.obstacle.is_none()),
             };
@@ -98,7 +109,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     /// Makes the next round copy a file that cannot be moved, as under an object lock.
     pub(super) fn refuse_move(&self, path: &str, fault: Fault) -> Fault {
-        if is_race(&fault) || is_transient(&fault) {
+        // A copy would leave a late edit behind, so its move waits for room.
+        let awaits_room =
+            fault.kind == Kind::Full && self.ledger.borrow().origins.contains_key(path);
+        if awaits_room || is_race(&fault) || is_transient(&fault) {
             return fault;
         }
         self.agenda.borrow_mut().refused_moves.insert(path.to_owned());
@@ -117,7 +131,7 @@ pub(super) fn emptying<'a>(keys: impl Iterator<Item = &'a str>) -> impl Iterator
 fn intent(task: &FileTask) -> RemoteIntent {
     if let FileAction::Move { from, base, .. } = &task.action {
         return RemoteIntent {
-            base: Some(**base),
+            base: base.as_deref().copied(),
             moved_from: Some(from.clone()),
             executable: None,
         };

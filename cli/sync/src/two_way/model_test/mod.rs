@@ -3,6 +3,7 @@
 
 mod consent;
 mod folder_moves;
+mod late_edits;
 mod programs;
 mod run;
 mod shares;

@@ -43,6 +43,8 @@ struct Process {
 pub(super) struct Run {
     pub(super) world: Rc<RefCell<World>>,
     processes: [Option<Process>; COMPUTERS],
+    /// A computer whose sync does not run.
+    pub(super) switched_off: Option<usize>,
 }
 
 async fn round(engine: Rc<Engine<ModelSide, ModelSide>>) -> bool {
@@ -94,18 +96,25 @@ fn answer(world: &mut World, reason: Reason) -> Option<bool> {
         Reason::Incomplete => world.accepts_incomplete.then_some(true),
         Reason::Deletions(_) if !world.has_one_writer && world.misfortune(2) => Some(false),
         Reason::Deletions(_) | Reason::Rewrites(_) => Some(!world.undoes_bursts),
-        Reason::Unignored => Some(true),
+        Reason::Unignored | Reason::NewReaders => Some(true),
         Reason::Outdated => Some(false),
     }
 }
 
 impl Run {
     pub(super) fn new(world: World) -> Self {
-        Self { world: Rc::new(RefCell::new(world)), processes: Default::default() }
+        Self {
+            world: Rc::new(RefCell::new(world)),
+            processes: Default::default(),
+            switched_off: None,
+        }
     }
 
     /// Advances one task of a computer. When it ends, returns whether it did anything.
-    fn poll(&mut self, index: usize, lane: usize) -> Option<bool> {
+    pub(super) fn poll(&mut self, index: usize, lane: usize) -> Option<bool> {
+        if self.switched_off == Some(index) {
+            return Some(false);
+        }
         let process = self.processes[index].get_or_insert_with(|| {
             let side =
                 ModelSide { world: Rc::clone(&self.world), index, listing: RefCell::default() };

@@ -11,6 +11,7 @@ use cli_base::target::parents;
 use cli_plan::two_way::Target;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules};
+use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_plan::two_way::ledger::{Ledger, Record};
 use cli_transfer::scope::Scope;
 use protocol_base::{Cid, Codec, Fault, Kind};
@@ -40,6 +41,11 @@ async fn pause() {
 
 fn outage() -> Fault {
     Fault::new(Kind::Unavailable, "no response")
+}
+
+fn guarded(request: Request, origin: Option<&Origin>, target: &str) -> Request {
+    let Some(origin) = origin.cloned() else { return request };
+    Request::Guarded { origin, target: target.to_owned(), request: Box::new(request) }
 }
 
 impl ModelSide {
@@ -254,6 +260,12 @@ impl RemoteSide for ModelSide {
         Ok(found.map(|(key, _)| key.clone()).collect())
     }
 
+    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<Option<LateEdit>, Fault> {
+        self.connect().await?;
+        let world = self.world.borrow();
+        Ok((!world.lineage.has_old_peers).then(|| world.judge(origin, path)))
+    }
+
     async fn restore(&self, path: &str, cid: Cid, _: Option<&str>) -> Result<(), Fault> {
         let found = self
             .world
@@ -295,9 +307,8 @@ impl RemoteSide for ModelSide {
             ..object(file.cid, Some(upload.local.modified), Some(upload.executable))
         });
         let expected = upload.replaces.map(|it| it.version);
-        self.send(Request::Write { key: upload.path.to_owned(), expected, object })
-            .await
-            .map(|()| file.cid)
+        let request = Request::Write { key: upload.path.to_owned(), expected, object };
+        self.send(guarded(request, upload.origin, upload.path)).await.map(|()| file.cid)
     }
 
     async fn download(&self, download: Download<'_>) -> Result<(), Fault> {
@@ -322,8 +333,15 @@ impl RemoteSide for ModelSide {
             .await
     }
 
-    async fn rename(&self, from: &str, version: u64, to: &str) -> Result<(), Fault> {
-        self.send(Request::Move { from: from.to_owned(), version, to: to.to_owned() }).await
+    async fn rename(
+        &self,
+        from: &str,
+        version: u64,
+        to: &str,
+        origin: Option<&Origin>,
+    ) -> Result<(), Fault> {
+        let request = Request::Move { from: from.to_owned(), version, to: to.to_owned() };
+        self.send(guarded(request, origin, to)).await
     }
 
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {

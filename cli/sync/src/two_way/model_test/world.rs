@@ -7,10 +7,12 @@ use cli_base::target::parents;
 use cli_plan::two_way::Reason;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::IgnoreRules;
+use cli_plan::two_way::late_edits::Origin;
 use cli_plan::two_way::ledger::Ledger;
 use protocol_base::{Cid, Codec, Fault, Kind, Prng};
 
 use super::super::sides::{RemoteListing, STAGING, changed};
+use super::late_edits::Lineage;
 use super::programs::Set;
 use super::run::Violation;
 
@@ -28,8 +30,22 @@ pub(super) type Disk = BTreeMap<String, Option<ModelFile>>;
 /// A conditional write to the bucket.
 #[derive(Clone, Debug)]
 pub(super) enum Request {
-    Write { key: String, expected: Option<u64>, object: Option<RemoteObject> },
-    Move { from: String, version: u64, to: String },
+    Write {
+        key: String,
+        expected: Option<u64>,
+        object: Option<RemoteObject>,
+    },
+    Move {
+        from: String,
+        version: u64,
+        to: String,
+    },
+    /// Fails if the late edit would gain readers at `target`.
+    Guarded {
+        origin: Origin,
+        target: String,
+        request: Box<Self>,
+    },
 }
 
 #[derive(Default)]
@@ -91,6 +107,7 @@ pub(super) struct World {
     pub(super) names: [&'static str; 4],
     pub(super) history: Vec<(String, RemoteObject)>,
     pub(super) shares: Vec<Share>,
+    pub(super) lineage: Lineage,
     /// Every state in which a program has left a group.
     pub(super) committed: BTreeSet<Set>,
     /// The questions that the users leave open. Meanwhile no burst ends.
@@ -195,6 +212,7 @@ impl World {
             names: ["a", "b", "c", "d"],
             history: Vec::new(),
             shares: Vec::new(),
+            lineage: Lineage::default(),
             committed: BTreeSet::new(),
             unanswered: Vec::new(),
             undoes_bursts: false,
@@ -360,6 +378,13 @@ impl World {
 
     pub(super) fn apply(&mut self, actor: &str, request: Request) -> Result<(), Fault> {
         let (key, object) = match request {
+            Request::Guarded { origin, target, request } => {
+                self.lineage.overtake();
+                if self.judge(&origin, &target).gains_readers && !self.lineage.ignores_guards {
+                    return Err(changed(&target));
+                }
+                return self.apply(actor, *request);
+            }
             Request::Write { key, expected, object }
                 if self.objects.get(&key).map(|it| it.version) == expected =>
             {
@@ -372,6 +397,7 @@ impl World {
                 for share in self.shares.iter_mut().filter(|share| share.prefix == from) {
                     share.prefix.clone_from(&to);
                 }
+                self.lineage.note_move(&from, &to, actor);
                 self.trace.push(format!("{actor} moves the object {from}"));
                 (to, Some(*self.objects.remove(&from).ok_or_else(|| changed(&from))?))
             }
@@ -386,11 +412,13 @@ impl World {
         let version = self.next_number();
         self.uploaded.extend(object.map(|it| it.cid));
         self.history.extend(object.map(|it| (key.clone(), it)));
+        self.lineage.note_write(&key, object.map(|it| it.cid));
         // A share ends with its marker.
         self.shares.retain(|share| object.is_some() || share.prefix != key);
         let mut shares = self.shares.iter().filter(|share| key.starts_with(&share.prefix));
         if object
             .is_some_and(|it| it.size > 0 && shares.any(|share| !share.content.contains(&it.cid)))
+            || object.is_some_and(|it| self.lineage.exposes(&key, it.cid))
         {
             self.violation = Some(Violation::Exposed);
             self.trace.push(format!("{key} is exposed"));

@@ -1,0 +1,172 @@
+//! Holds a *late edit* that would gain readers. That is a local change to a file which the bucket
+//! has since moved, replaced or deleted.
+//!
+//! Only the cluster knows where the file went and who could read it. The engine asks it about each
+//! of the [`View::origins`], and the upload repeats the check atomically.
+
+use std::collections::BTreeMap;
+
+use cli_base::target::parents;
+use protocol_base::Cid;
+use serde::{Deserialize, Serialize};
+
+use super::ledger::{Ledger, Record};
+use super::{FileAction, FileState, Reason, Target, View};
+
+/// The object on which a late edit is based. It stays with the local file until that is sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    pub path: String,
+    pub cid: Cid,
+    /// Identifies the local file across renames, if the file system can.
+    pub id: Option<u64>,
+    /// Whether the user has accepted the readers of the edit's present folder.
+    pub is_approved: bool,
+}
+
+impl Origin {
+    pub(super) fn new(path: &str, cid: Cid, id: Option<u64>) -> Self {
+        Self { path: path.to_owned(), cid, id, is_approved: false }
+    }
+}
+
+/// What the cluster says about a late edit.
+#[derive(Clone, Debug)]
+pub struct LateEdit {
+    pub origin: Origin,
+    /// Where the object is now. `None` if it is deleted, unknown or outside the synced folder.
+    pub current_path: Option<String>,
+    /// Whether the edit would gain readers under its local name.
+    pub gains_readers: bool,
+}
+
+impl FileState {
+    /// Whether the bucket no longer has the content of the base at this path.
+    pub(super) fn is_overtaken(&self) -> bool {
+        let stored = self.cid_towards(Target::Local);
+        self.base.is_some_and(|base| base.is_synced() && Some(base.remote_cid) != stored)
+    }
+}
+
+impl View {
+    pub(super) fn is_unsent(&self, file: &FileState) -> bool {
+        matches!(
+            file.wanted(self.bugs),
+            Some(FileAction::Copy(Target::Remote) | FileAction::SetAside(_))
+        )
+    }
+
+    /// Returns the origin of each late edit, by its local path.
+    pub fn origins(&self, ledger: &Ledger) -> BTreeMap<String, Origin> {
+        let overtaken = self.files.iter().filter_map(|(path, file)| {
+            let base = file.base.filter(|_| file.is_overtaken())?;
+            Some((path.as_str(), Origin::new(path, base.remote_cid, base.local.id)))
+        });
+        let recorded = ledger.origins.iter().map(|(path, it)| (path.as_str(), it.clone()));
+        let known: BTreeMap<&str, Origin> = overtaken.chain(recorded).collect();
+        // The user may have renamed the file, or a directory above it.
+        let by_id: BTreeMap<u64, &str> =
+            known.iter().filter_map(|(path, it)| Some((it.id?, *path))).collect();
+        let directories = self.directories_by_id();
+        let by_directory = known.keys().filter_map(|path| {
+            let names = parents(path).filter_map(|folder| {
+                let name = directories.get(ledger.folder_ids.get(folder)?)?;
+                Some(format!("{name}{}", &path[folder.len()..]))
+            });
+            Some((names.last()?, *path))
+        });
+        let by_directory: BTreeMap<String, &str> = by_directory.collect();
+        let unsent = self.files.iter().filter(|(_, file)| self.is_unsent(file));
+        let origins = unsent.filter_map(|(path, file)| {
+            let id = file.local?.id;
+            let old_name = id.and_then(|id| by_id.get(&id)).or(by_directory.get(path));
+            let old_name = old_name.filter(|_| file.base.is_none());
+            let (name, origin) =
+                known.get_key_value(path.as_str()).or_else(|| known.get_key_value(*old_name?))?;
+            let is_approved = origin.is_approved && parents(name).eq(parents(path));
+            Some((path.clone(), Origin { id, is_approved, ..origin.clone() }))
+        });
+        origins.collect()
+    }
+
+    pub(super) fn directories_by_id(&self) -> BTreeMap<u64, &str> {
+        self.folders.iter().filter_map(|(path, it)| Some((it.id?, path.as_str()))).collect()
+    }
+
+    /// Returns the name that each path had before a directory above it was renamed, if the bucket
+    /// still has the old folder.
+    pub fn former_paths<'a>(
+        &self,
+        paths: impl Iterator<Item = &'a String>,
+    ) -> BTreeMap<String, String> {
+        let leaving = self.folders.iter().filter(|(_, it)| it.is_remote && it.id != it.base_id);
+        let old_names: BTreeMap<u64, &String> =
+            leaving.filter_map(|(path, it)| Some((it.base_id?, path))).collect();
+        let renamed = paths.filter_map(|path| {
+            let former = parents(path).find_map(|folder| {
+                let old = old_names.get(&self.folders.get(folder)?.id?)?;
+                Some(format!("{old}{}", &path[folder.len()..]))
+            });
+            Some((path.clone(), former?))
+        });
+        renamed.collect()
+    }
+
+    /// Returns a new file whose folder has left the bucket. It can follow a renamed folder only if
+    /// the cluster judges late edits.
+    pub fn new_file_in_vanished_folder(&self) -> Option<Origin> {
+        let has_vanished =
+            |path| self.folders.get(path).is_some_and(|it| it.has_base && !it.is_remote);
+        let mut new =
+            self.files.iter().filter(|(_, it)| it.base.is_none() && it.local_cid.is_some());
+        let (path, file) = new.find(|(path, _)| parents(path).any(has_vanished))?;
+        Some(Origin::new(path, file.local_cid?, None))
+    }
+
+    /// Records the origins of the late edits, and forgets the others. `is_listed` says that the round
+    /// has looked at a path, and `is_seen` that it would also have found any new name of it.
+    pub fn record_origins(
+        &mut self,
+        ledger: &Ledger,
+        is_listed: impl Fn(&str) -> bool,
+        is_seen: impl Fn(&str) -> bool,
+    ) {
+        for path in ledger.origins.keys() {
+            let has_ended = match (self.files.get(path), ledger.base(path)) {
+                (Some(file), _) if file.local.is_some() => !self.is_unsent(file),
+                (None, Some(base)) => is_listed(path) && !base.was_ignored,
+                _ => is_seen(path),
+            };
+            self.records.extend(has_ended.then(|| Record::Origin(path.clone(), None)));
+        }
+        for (path, LateEdit { origin, .. }) in &self.late_edits {
+            if ledger.origins.get(path) != Some(origin) {
+                self.records.push(Record::Origin(path.clone(), Some(origin.clone())));
+            }
+        }
+    }
+
+    /// Holds the late edits that would gain readers, and guards the others.
+    pub fn hold_late_edits(&mut self) {
+        let mut held = Vec::new();
+        let synced_folders = self.synced_folders();
+        let new_names = BTreeMap::from_iter(self.followed.iter().map(|(from, (to, _))| (to, from)));
+        for (path, edit) in &self.late_edits {
+            let moved_from = new_names.get(path).copied();
+            // An edit that moves locally is judged under its new name, in the next round.
+            if edit.origin.is_approved
+                || self.followed.contains_key(path)
+                || moved_from.is_some_and(|it| !self.may_gain_readers(it, path, &synced_folders))
+            {
+                continue;
+            }
+            let Some(file) = self.files.get_mut(path).filter(|it| !it.is_vacated) else { continue };
+            file.is_guarded = true;
+            // A file that has not been read is paused, and may turn out to be unchanged.
+            if edit.gains_readers && file.local_cid.is_some() {
+                held.extend(moved_from.into_iter().chain([path]).cloned());
+            }
+        }
+        held.iter().for_each(|path| self.hold(path, Reason::NewReaders));
+    }
+}
