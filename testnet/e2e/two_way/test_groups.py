@@ -148,10 +148,8 @@ def test_repository(fixture: Fixture) -> None:
         converge(*order)
         assert not laptop.conflicts() and not git(laptop, "--no-optional-locks", "status", "--porcelain")
     git(laptop, "switch", "--quiet", "--orphan", "empty")
-    for computer in (laptop, desktop):
-        computer.answer("confirm", computer.sync(status=4).stderr)
-        computer.sync()
     converge(laptop, desktop)
+    assert desktop.read("project/first0") is None
 
     commit(laptop, "laptop")
     commit(desktop, "desktop")
