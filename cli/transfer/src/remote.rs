@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
+use std::path::Path;
 
 use cli_base::target::{BucketPrefix, Name};
 use cli_client::endpoint::Endpoints;
@@ -98,6 +99,11 @@ impl Folder {
         let Some(path) = SharedPath::of(&self.location) else { return Ok(self.clone()) };
         let share = Box::pin(ShareBinding::open(endpoints, path, options)).await?;
         Ok(Self::bound(share))
+    }
+
+    /// Returns the share that [`Self::bind`] last recorded for `other_side`, without a request.
+    pub fn bind_as_recorded(&self, other_side: &Path) -> Option<Self> {
+        ShareBinding::recorded(SharedPath::of(&self.location)?, other_side).map(Self::bound)
     }
 
     pub fn is_shared_file(&self) -> bool {

@@ -54,6 +54,12 @@ impl ShareBinding {
         Self { path, share, record: None, on_replacement: OnReplacement::Refuse }
     }
 
+    pub(crate) fn recorded(path: SharedPath, other_side: &Path) -> Option<Self> {
+        let record = record_path(other_side, &path).ok();
+        let share = load(record.as_deref())?;
+        Some(Self { path, share, record, on_replacement: OnReplacement::Refuse })
+    }
+
     pub async fn open(
         endpoints: &Endpoints,
         path: SharedPath,

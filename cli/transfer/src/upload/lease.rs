@@ -28,7 +28,7 @@ pub struct Lease {
 }
 
 impl Lease {
-    pub(crate) const fn with_id(id: String) -> Self {
+    pub const fn with_id(id: String) -> Self {
         Self { id, bucket: None }
     }
 
