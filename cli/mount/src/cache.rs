@@ -10,10 +10,12 @@ use std::{fs, io};
 use bytes::Bytes;
 use cli_base::{chunk_hash, platform};
 use cli_transfer::blocking;
+use cli_transfer::room::usable_bytes;
 use lru::LruCache;
 use protocol_base::Cid;
 
 use crate::error::{Error, Result};
+use crate::volume::LOW_SPACE_BYTES;
 
 /// A file takes a multiple of this on the disk.
 const PAGE_BYTES: u64 = 4096;
@@ -88,6 +90,10 @@ impl Cache {
     /// Adds a block if the disk has room for it.
     pub(crate) fn put(&self, cid: Cid, bytes: &[u8]) {
         if self.has(&cid) {
+            return;
+        }
+        if usable_bytes(&self.recent_dir) < LOW_SPACE_BYTES {
+            self.shrink();
             return;
         }
         let path = self.recent_dir.join(cid.to_string());

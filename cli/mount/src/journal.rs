@@ -7,26 +7,35 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Write as _};
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 
 use cli_base::failure::io_fault;
 use cli_base::{output, platform};
+use cli_client::request::random_hex;
 use cli_sync::two_way::conflict;
+use cli_transfer::room::usable_bytes;
 use lru::LruCache;
 use protocol_base::{Fault, Kind};
+use rustix::fs::{FallocateFlags, fallocate};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tempfile::NamedTempFile;
 
 use crate::cache::Cache;
 use crate::error::{Error, Result};
-use crate::state::Entry;
+use crate::state::{Entry, Unsent};
+use crate::volume::LOW_SPACE_BYTES;
 use crate::volume::sides::{Computer, Record};
 
 const LISTING_FILE: &str = "listing";
 const CLUSTER_FILE: &str = "cluster";
+const KEY_FILE: &str = "key";
+/// How long a silent cluster delays a call that can do without it.
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(1800);
 const OPEN_FILES_MAX: NonZeroUsize = NonZeroUsize::new(64).expect("it is not zero");
 /// A warning is not repeated while it is among this many.
 const WARNINGS_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero");
@@ -77,15 +86,48 @@ impl Journal {
                 fs::remove_file(&path).map_err(|error| io_fault("cannot remove", &path, &error))?;
             }
         }
+        // A draft may name an upload whose own record is gone, and that id must not be used again.
+        let last_ids = records.iter().map(|(id, record)| match record {
+            Record::Draft(unsent) => {
+                unsent.draft.stream.upload.as_ref().map_or(*id, |upload| upload.id)
+            }
+            Record::Move(_) | Record::Upload(_) => *id,
+        });
         let journal = Self {
             directory,
             handle,
             cache,
-            next_id: Cell::new(records.keys().next_back().map_or(1, |last| last + 1)),
+            next_id: Cell::new(last_ids.max().map_or(1, |last| last + 1)),
             files: RefCell::new(LruCache::new(OPEN_FILES_MAX)),
             warnings: RefCell::new(LruCache::sparse(WARNINGS_MAX)),
         };
         Ok((journal, records.into_values().collect()))
+    }
+
+    /// Reads the saved drafts of a mount that may be running.
+    pub(crate) fn drafts_in(directory: &Path) -> io::Result<Vec<Unsent>> {
+        let mut drafts = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "json") {
+                match load(&path) {
+                    Ok(Record::Draft(unsent)) => drafts.push(*unsent),
+                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                    Ok(_) | Err(_) => {}
+                }
+            }
+        }
+        Ok(drafts)
+    }
+
+    /// Returns a secret of this mount, which it creates at the first use.
+    pub(crate) fn key(&self) -> String {
+        let path = self.directory.join(KEY_FILE);
+        load(&path).unwrap_or_else(|_| {
+            let key = random_hex();
+            self.replace(&path, &key).unwrap_or_else(|error| self.warn(error.to_string()));
+            key
+        })
     }
 
     pub(crate) fn load_listing(&self) -> Option<BTreeMap<String, Entry>> {
@@ -195,6 +237,31 @@ impl Computer for Journal {
     fn remove_bytes(&self, id: u64) {
         self.files.borrow_mut().pop(&id);
         self.remove(&self.path(id, "data"));
+    }
+
+    fn free(&self, id: u64, range: Range<u64>) {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let punch = |file: &File| Ok(fallocate(file, flags, range.start, range.end - range.start)?);
+        if let Err(error) = self.with_file(id, punch) {
+            self.warn(io_fault("cannot free sent bytes in", &self.directory, &error).detail);
+        }
+    }
+
+    fn make_room(&self) -> u64 {
+        loop {
+            let usable = usable_bytes(&self.directory);
+            if usable >= LOW_SPACE_BYTES || !self.cache.shrink() {
+                return usable;
+            }
+        }
+    }
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the client is not simulated: it waits in real time"
+    )]
+    async fn short_timeout(&self) {
+        tokio::time::sleep(SHORT_TIMEOUT).await;
     }
 
     fn now(&self) -> i64 {

@@ -5,10 +5,13 @@
 
 use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use cli_client::space::{Space, space};
 use cli_transfer::blocking;
 use fuser::{
     BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
@@ -24,9 +27,10 @@ use tokio::sync::mpsc;
 
 use crate::error::{Error, Result};
 use crate::locks::Claim;
-use crate::process::{has_open, is_dying, parent_of, program_of};
+use crate::process::{has_open, is_dying, parent_of, program_of, was_killed};
+use crate::remote::SPECIAL_BITS;
 use crate::session::Mount;
-use crate::state::{Ino, NAME_BYTES_MAX};
+use crate::state::{Ino, NAME_BYTES_MAX, Program};
 use crate::volume::sides::Computer as _;
 use crate::volume::{AttributeChange, Child, Opener, Status};
 
@@ -36,13 +40,11 @@ const TTL: Duration = Duration::from_millis(500);
 const READER: FileHandle = FileHandle(0);
 const WRITER: FileHandle = FileHandle(1);
 const PERMISSIONS: u32 = 0o777;
-/// The set-ID and sticky bits, which Shoal does not store.
-const SPECIAL_BITS: u32 = 0o7000;
 /// The size of read and write calls that `stat` recommends.
 const IO_BYTES: u32 = 128 << 10;
 const PAGE_BYTES: u32 = 4096;
-/// The free space that `statfs` reports, because no single figure holds for every user and bucket.
-const FREE_PAGES: u64 = 1 << 38;
+/// The space that `statfs` reports if the peer is too old to tell.
+const UNKNOWN_SPACE: Space = Space { total_bytes: 1 << 50, free_bytes: 1 << 50 };
 /// `F_RDLCK` and `F_UNLCK`.
 const SHARED_LOCK: i32 = 0;
 const NO_LOCK: i32 = 2;
@@ -109,9 +111,53 @@ impl Kernel {
             }
         });
     }
+
+    /// Like [`Self::serve`], for a change that must run to its end. If `thread` is killed, it gets its reply at once.
+    fn serve_change(
+        &self,
+        thread: u32,
+        reply: ReplyEmpty,
+        work: impl AsyncFnOnce(&Mount) -> Result<()> + Send + 'static,
+    ) {
+        self.submit(move |mount| async move {
+            let mut work = Box::pin(work(&mount));
+            match unless_killed(thread, async { Ok(work.as_mut().await) }).await {
+                Ok(Ok(())) => reply.ok(),
+                Ok(Err(error)) => reply.fail(mount.report(&error)),
+                Err(killed) => {
+                    reply.fail(mount.report(&killed));
+                    if let Err(error) = work.await {
+                        mount.report(&error);
+                    }
+                }
+            }
+        });
+    }
 }
 
 impl Mount {
+    /// Like [`program_of`], but reads `/proc` only once for a series of writes.
+    fn author_of(&self, thread: u32) -> Program {
+        if self.last_author.get().0 != thread {
+            self.last_author.set((thread, program_of(thread)));
+        }
+        self.last_author.get().1
+    }
+
+    /// Returns the total and free bytes. Without a response, these are the last known figures.
+    async fn space(&self) -> (u64, u64) {
+        let remote = &self.volume.cluster;
+        let bucket = remote.name("").bucket;
+        if !self.volume.is_offline()
+            && let Some(Ok(found)) =
+                self.volume.if_prompt(space(&remote.link.endpoints, &bucket)).await
+        {
+            let Space { total_bytes, free_bytes } = found.unwrap_or(UNKNOWN_SPACE);
+            self.last_space.set((total_bytes, free_bytes));
+        }
+        self.last_space.get()
+    }
+
     /// Prints the explanation of an error, which the program never sees.
     fn report(&self, error: &Error) -> fuser::Errno {
         if !matches!(error, Error::Plain(_)) {
@@ -137,13 +183,22 @@ impl Mount {
         let mut folders = self.open_folders.borrow_mut();
         if offset == 0 || !folders.contains_key(&handle) {
             let dots = [(".", ino), ("..", self.volume.parent_of(ino)?)];
-            let dots =
-                dots.map(|(name, ino)| Child { name: name.to_owned(), ino, is_folder: true });
+            let dots = dots.map(|(name, ino)| Child {
+                name: name.to_owned(),
+                ino,
+                is_folder: true,
+                is_symlink: false,
+            });
             folders.insert(handle, dots.into_iter().chain(self.volume.children(ino)?).collect());
         }
         let rest = usize::try_from(offset).ok().and_then(|offset| folders[&handle].get(offset..));
         for (child, next) in rest.unwrap_or_default().iter().zip(offset.saturating_add(1)..) {
-            if reply.add(INodeNo(child.ino), next, kind_of(child.is_folder), &child.name) {
+            if reply.add(
+                INodeNo(child.ino),
+                next,
+                kind_of(child.is_folder, child.is_symlink),
+                &child.name,
+            ) {
                 break;
             }
         }
@@ -151,10 +206,10 @@ impl Mount {
     }
 }
 
-/// Gives up `work` once the thread that waits for it has been killed, which could otherwise not end during an outage.
+/// Gives up `work` once the thread that waits for it has been killed, which could otherwise not end during an upload or an outage.
 #[expect(clippy::disallowed_methods, reason = "the client is not simulated: it waits in real time")]
 async fn unless_killed<T>(thread: u32, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let mut work = std::pin::pin!(work);
+    let mut work = Box::pin(work);
     loop {
         match tokio::time::timeout(TTL, &mut work).await {
             Ok(result) => return result,
@@ -169,12 +224,17 @@ fn text_of(name: &OsStr) -> Result<String> {
     Ok(name.to_str().ok_or(Errno::ILSEQ)?.to_owned())
 }
 
-fn permissions_of(mode: u32) -> Result<u32> {
-    if mode & SPECIAL_BITS == 0 { Ok(mode & PERMISSIONS) } else { Err(Errno::PERM.into()) }
+fn permissions_of(mode: u32, is_folder: bool) -> Result<u32> {
+    let is_allowed = is_folder || mode & SPECIAL_BITS == 0;
+    if is_allowed { Ok(mode & (SPECIAL_BITS | PERMISSIONS)) } else { Err(Errno::PERM.into()) }
 }
 
-const fn kind_of(is_folder: bool) -> FileType {
-    if is_folder { FileType::Directory } else { FileType::RegularFile }
+const fn kind_of(is_folder: bool, is_symlink: bool) -> FileType {
+    match (is_folder, is_symlink) {
+        (true, _) => FileType::Directory,
+        (false, true) => FileType::Symlink,
+        (false, false) => FileType::RegularFile,
+    }
 }
 
 fn time_of(nanos: i64) -> SystemTime {
@@ -192,6 +252,7 @@ fn nanos_of(time: SystemTime) -> Result<i64> {
 
 fn attr_of(status: &Status) -> FileAttr {
     let modified = time_of(status.attributes.modified);
+    let mode = if status.is_symlink { PERMISSIONS } else { status.attributes.mode };
     FileAttr {
         ino: INodeNo(status.ino),
         size: status.size,
@@ -200,8 +261,8 @@ fn attr_of(status: &Status) -> FileAttr {
         mtime: modified,
         ctime: time_of(status.changed),
         crtime: modified,
-        kind: kind_of(status.is_folder),
-        perm: u16::try_from(status.attributes.mode).unwrap_or(0),
+        kind: kind_of(status.is_folder, status.is_symlink),
+        perm: u16::try_from(mode).unwrap_or(0),
         nlink: (!status.is_unlinked).into(),
         uid: getuid().as_raw(),
         gid: getgid().as_raw(),
@@ -275,8 +336,9 @@ impl Filesystem for Kernel {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let program = size.map_or(0, |_| program_of(request.pid()));
-        let change = move |now: i64| -> Result<AttributeChange> {
+        let thread = request.pid();
+        let program = size.map_or(0, |_| program_of(thread));
+        let change = move |now: i64, is_folder: bool| -> Result<AttributeChange> {
             if uid.is_some_and(|it| it != getuid().as_raw())
                 || gid.is_some_and(|it| it != getgid().as_raw())
             {
@@ -288,7 +350,7 @@ impl Filesystem for Kernel {
             });
             Ok(AttributeChange {
                 size,
-                mode: mode.map(permissions_of).transpose()?,
+                mode: mode.map(|mode| permissions_of(mode, is_folder)).transpose()?,
                 modified: modified.transpose()?,
                 program,
             })
@@ -296,7 +358,9 @@ impl Filesystem for Kernel {
         self.serve(
             reply,
             async move |mount| {
-                mount.volume.set_attributes(ino.0, change(mount.volume.computer.now())?).await
+                let change =
+                    change(mount.volume.computer.now(), mount.volume.status(ino.0)?.is_folder)?;
+                unless_killed(thread, mount.volume.set_attributes(ino.0, change)).await
             },
             send_attr,
         );
@@ -318,7 +382,7 @@ impl Filesystem for Kernel {
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -326,32 +390,54 @@ impl Filesystem for Kernel {
         _: Owner,
         reply: ReplyEntry,
     ) {
-        let name = text_of(name);
+        let (name, thread) = (text_of(name), request.pid());
         self.serve(
             reply,
             async move |mount| {
-                mount.volume.make_folder(parent.0, &name?, permissions_of(mode)?).await
+                let mode = permissions_of(mode, true)?;
+                unless_killed(thread, mount.volume.make_folder(parent.0, &name?, mode)).await
             },
             send_entry,
         );
     }
 
-    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let (name, program) = (text_of(name), program_of(request.pid()));
-        self.serve(
-            reply,
-            async move |mount| mount.volume.unlink(parent.0, &name?, program).await,
-            send_ok,
-        );
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        _: Owner,
+        reply: ReplyEntry,
+    ) {
+        let thread = request.pid();
+        let (name, target) = (text_of(name), target.as_os_str().as_bytes().to_vec());
+        let create = async move |mount: &Mount| {
+            unless_killed(thread, mount.volume.make_symlink(parent.0, &name?, &target)).await
+        };
+        self.serve(reply, create, send_entry);
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+    fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
+        let thread = request.pid();
+        let read = async move |mount: &Mount| {
+            unless_killed(thread, mount.volume.read_symlink(ino.0)).await
+        };
+        self.serve(reply, read, |reply, target| reply.data(&target));
+    }
+
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let (name, program) = (text_of(name), program_of(request.pid()));
+        self.serve_change(request.pid(), reply, async move |mount| {
+            mount.volume.unlink(parent.0, &name?, program).await
+        });
+    }
+
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = text_of(name);
-        self.serve(
-            reply,
-            async move |mount| mount.volume.remove_folder(parent.0, &name?).await,
-            send_ok,
-        );
+        self.serve_change(request.pid(), reply, async move |mount| {
+            mount.volume.remove_folder(parent.0, &name?).await
+        });
     }
 
     fn rename(
@@ -375,7 +461,7 @@ impl Filesystem for Kernel {
             let (from, to) = ((parent.0, name.as_str()), (new_parent.0, new_name.as_str()));
             mount.volume.rename(from, to, flags.is_empty(), program).await
         };
-        self.serve(reply, rename, send_ok);
+        self.serve_change(request.pid(), reply, rename);
     }
 
     fn create(
@@ -394,7 +480,7 @@ impl Filesystem for Kernel {
         self.serve(
             reply,
             async move |mount| {
-                mount.volume.create(parent.0, &name?, permissions_of(mode)?, program).await
+                mount.volume.create(parent.0, &name?, permissions_of(mode, false)?, program).await
             },
             |reply, status| {
                 reply.created(&TTL, &attr_of(&status), Generation(0), WRITER, FopenFlags::empty())
@@ -414,8 +500,11 @@ impl Filesystem for Kernel {
             )
             .await?;
             let emptied = AttributeChange { size: Some(0), program, ..AttributeChange::default() };
-            if truncates && let Err(error) = volume.set_attributes(ino.0, emptied).await {
-                drop(volume.release(ino.0, writes).await);
+            if truncates
+                && let Err(error) =
+                    unless_killed(thread, volume.set_attributes(ino.0, emptied)).await
+            {
+                volume.cancel_open(ino.0);
                 return Err(error);
             }
             Ok(is_cached && !truncates)
@@ -446,7 +535,7 @@ impl Filesystem for Kernel {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -461,8 +550,10 @@ impl Filesystem for Kernel {
         let appends =
             flags.contains(OFlags::APPEND) && !origin.contains(WriteFlags::FUSE_WRITE_CACHE);
         let (data, wanted) = (data.to_vec(), (!appends).then_some(offset));
+        let thread = request.pid();
         self.submit(move |mount| async move {
-            match mount.volume.write(ino.0, wanted, &data).await {
+            let write = mount.volume.write(ino.0, wanted, &data, mount.author_of(thread));
+            match unless_killed(thread, write).await {
                 Ok(actual) => {
                     reply.written(u32::try_from(data.len()).unwrap_or(u32::MAX));
                     if actual != offset {
@@ -487,6 +578,9 @@ impl Filesystem for Kernel {
         }
         let thread = request.pid();
         let flush = async move |Mount { volume, directory, .. }: &Mount| {
+            if was_killed(thread) {
+                return volume.abandon(ino.0, program_of(thread));
+            }
             // For `command > file`, a shell closes a duplicate before the command runs. The old content stays until then.
             if let Some(opener) = volume.emptied_by(ino.0)
                 && let file = directory.join(volume.path_of(ino.0)?)
@@ -497,11 +591,11 @@ impl Filesystem for Kernel {
             // Every process that has inherited the descriptor closes it, so only `release` ends the write.
             volume.sync(ino.0).await
         };
-        self.serve(reply, flush, send_ok);
+        self.serve_change(thread, reply, flush);
     }
 
-    fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.serve(reply, async move |mount| mount.volume.sync(ino.0).await, send_ok);
+    fn fsync(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.serve_change(request.pid(), reply, async move |mount| mount.volume.sync(ino.0).await);
     }
 
     fn release(
@@ -514,14 +608,17 @@ impl Filesystem for Kernel {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        let close = async move |mount: &Mount| {
+        self.submit(move |mount| async move {
             let unlocked = match holder {
                 Some(holder) => mount.unlock(ino.0, holder.0).await,
                 None => Ok(()),
             };
-            mount.volume.release(ino.0, handle == WRITER).await.and(unlocked)
-        };
-        self.serve(reply, close, send_ok);
+            if let Err(error) = mount.volume.release(ino.0, handle == WRITER).await.and(unlocked) {
+                mount.report(&error);
+            }
+        });
+        // No program waits for this reply, but an open request would take one of the kernel's slots for reading ahead.
+        reply.ok();
     }
 
     fn flock(
@@ -605,15 +702,10 @@ impl Filesystem for Kernel {
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let name_bytes_max = u32::try_from(NAME_BYTES_MAX).unwrap_or(u32::MAX);
-        reply.statfs(
-            FREE_PAGES,
-            FREE_PAGES,
-            FREE_PAGES,
-            0,
-            0,
-            PAGE_BYTES,
-            name_bytes_max,
-            PAGE_BYTES,
-        );
+        self.submit(move |mount| async move {
+            let (total, free) = mount.space().await;
+            let [total, free] = [total, free].map(|bytes| bytes / u64::from(PAGE_BYTES));
+            reply.statfs(total, free, free, 0, 0, PAGE_BYTES, name_bytes_max, PAGE_BYTES);
+        });
     }
 }

@@ -20,4 +20,4 @@ mod state;
 mod turns;
 mod volume;
 
-pub use session::{Options, run};
+pub use session::{Options, UnsentFile, list_unsent, run};

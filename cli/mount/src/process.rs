@@ -7,8 +7,13 @@ use rustix::process::Signal;
 
 use crate::state::Program;
 
+/// The name of a program need not be UTF-8.
+fn read_text(path: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
+}
+
 fn status_field(thread: &str, name: &str) -> Option<String> {
-    let status = fs::read_to_string(format!("/proc/{thread}/status")).ok()?;
+    let status = read_text(&format!("/proc/{thread}/status"))?;
     Some(status.lines().find_map(|line| line.strip_prefix(name))?.trim().to_owned())
 }
 
@@ -28,6 +33,22 @@ pub(crate) fn parent_of(program: Program) -> Option<Program> {
 /// The kernel turns every fatal signal into a pending SIGKILL.
 pub(crate) fn is_dying(thread: u32) -> bool {
     has_signal(&thread.to_string(), "SigPnd:", Signal::KILL)
+}
+
+/// Returns whether a thread is closing its files because a signal has ended its program.
+pub(crate) fn was_killed(thread: u32) -> bool {
+    /// The position of `exit_code` in `stat`, counted from the end of the program's name.
+    const EXIT_CODE_FIELD: usize = 49;
+    const SIGNAL_BITS: u32 = 0x7f;
+    // Only an exiting thread has no memory. Reading `stat` would deadlock with one that closes a file in `exec`.
+    if status_field(&thread.to_string(), "VmSize:").is_some() {
+        return false;
+    }
+    let stat = read_text(&format!("/proc/{thread}/stat")).unwrap_or_default();
+    let fields = stat.rsplit(')').next().unwrap_or_default();
+    let code =
+        fields.split_whitespace().nth(EXIT_CODE_FIELD).and_then(|code| code.parse::<u32>().ok());
+    code.is_some_and(|code| code & SIGNAL_BITS != 0)
 }
 
 /// Returns whether this process runs under `nohup`.

@@ -4,7 +4,7 @@
     reason = "the client is not simulated: it waits in real time"
 )]
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -29,11 +29,12 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{sleep, timeout};
 
 use crate::cache::Cache;
-use crate::journal::Journal;
+use crate::journal::{Journal, SHORT_TIMEOUT};
 use crate::kernel::{Job, Kernel};
 use crate::locks::Locks;
 use crate::remote::{Link, Remote};
-use crate::volume::sides::{Computer as _, Record};
+use crate::state::Program;
+use crate::volume::sides::{Cluster as _, Computer as _, Record};
 use crate::volume::{Child, Volume};
 use crate::{keep, process};
 
@@ -44,6 +45,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(100);
 const RECONNECT_DELAY: Duration = Duration::from_secs(2);
 /// How often unsent work is retried, and a changed listing is saved.
 const TIDY_INTERVAL: Duration = Duration::from_secs(20);
+const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a stop waits for commits. It is below the 90 s that systemd allows.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name whose permissions stand for those of the folder.
@@ -74,6 +76,52 @@ pub(crate) struct Mount {
     pub(crate) notifier: OnceCell<Notifier>,
     /// The content of each open folder, by its handle.
     pub(crate) open_folders: RefCell<BTreeMap<u64, Vec<Child>>>,
+    /// The thread that wrote last, and its program.
+    pub(crate) last_author: Cell<(u32, Program)>,
+    /// The total and free bytes that the cluster reported last.
+    pub(crate) last_space: Cell<(u64, u64)>,
+    /// Whether the cluster has responded, and is the one that the journal is for.
+    is_cluster_checked: Cell<bool>,
+    has_earlier_drafts: bool,
+}
+
+/// A file whose changes are only on this computer.
+#[derive(Debug, serde::Serialize)]
+pub struct UnsentFile {
+    pub path: String,
+    pub size: u64,
+    /// Why its last commit failed. `None` if none has been tried.
+    pub error: Option<String>,
+}
+
+/// Lists what a running or stopped mount has saved but not sent. It needs no cluster.
+pub fn list_unsent(endpoints: &Endpoints, options: &Options) -> Result<Vec<UnsentFile>, Fault> {
+    // The path of a killed mount cannot be resolved.
+    let directory =
+        options.directory.canonicalize().or_else(|_| std::path::absolute(&options.directory));
+    let directory =
+        directory.map_err(|error| io_fault("cannot read", &options.directory, &error))?;
+    let named = Folder::new(options.location.clone());
+    let folder = named.bind_as_recorded(&directory).unwrap_or(named);
+    let directories = local_directories(endpoints, &folder, &directory, options);
+    let drafts = match directories.and_then(|[_, journal]| Journal::drafts_in(&journal)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let detail = format!(
+                "{SCHEME}{folder} was never mounted on {}; use the same profile and --cache-dir as the mount",
+                directory.display()
+            );
+            return Err(Fault::new(Kind::NotFound, detail));
+        }
+        drafts => drafts
+            .map_err(|error| io_fault("cannot read the unsent changes of", &directory, &error))?,
+    };
+    let mut files = Vec::from_iter(drafts.into_iter().map(|unsent| UnsentFile {
+        path: unsent.path,
+        size: unsent.draft.size,
+        error: unsent.draft.last_error,
+    }));
+    files.sort_by(|a, b| a.path.cmp(&b.path));
+    Ok(files)
 }
 
 /// Serves the mount until it is unmounted, or until SIGINT, SIGTERM or SIGHUP.
@@ -94,9 +142,18 @@ async fn serve(endpoints: Endpoints, options: &Options) -> Result<(), Fault> {
         on_replacement: OnReplacement::Accept,
         dry_run: false,
     };
-    let folder = named.bind(&endpoints, bind).await?;
-    let mount = Rc::new(Mount::open(endpoints, folder, directory, options)?);
-    let is_read_only = Box::pin(mount.connect()).await?;
+    let is_silent = timeout(SHORT_TIMEOUT, Box::pin(endpoints.is_reachable())).await.is_err();
+    let folder = match named.bind_as_recorded(directory).filter(|_| is_silent) {
+        Some(folder) => folder,
+        None => named.bind(&endpoints, bind).await?,
+    };
+    let mut mount = Mount::open(endpoints, folder, directory, options)?;
+    mount.volume.kept = kept;
+    let mount = Rc::new(mount);
+    let is_read_only = Box::pin(mount.connect(is_silent)).await?;
+    // Unlike the other background work, the senders must outlast the unmount, for the last commits.
+    let senders = Rc::clone(&mount);
+    tokio::task::spawn_local(async move { senders.volume.run_senders().await });
 
     let failed = |error: io::Error| io_fault("cannot mount", directory, &error);
     let termination = platform::termination().map_err(failed)?;
@@ -133,7 +190,8 @@ async fn serve(endpoints: Endpoints, options: &Options) -> Result<(), Fault> {
             rebind,
             Box::pin(mount.tidy()),
             mount.renew_locks(),
-            keep::run(&mount, &kept)
+            Box::pin(mount.renew_uploads()),
+            keep::run(&mount, &mount.volume.kept)
         );
     };
     let served = tokio::select! {
@@ -200,7 +258,15 @@ fn config(folder: &Folder, is_read_only: bool) -> Config {
 }
 
 /// Returns the directories of the cache and of the journal. Cleaning tools empty the user's cache, so the journal is not in it.
-fn local_directories(options: &Options, key: &str) -> io::Result<[PathBuf; 2]> {
+fn local_directories(
+    endpoints: &Endpoints,
+    folder: &Folder,
+    directory: &Path,
+    options: &Options,
+) -> io::Result<[PathBuf; 2]> {
+    let profile = endpoints.profile.as_deref().unwrap_or_default();
+    let location = folder.share().map_or_else(|| folder.to_string(), |share| share.identity());
+    let key = format!("{profile}\0{location}\0{}", directory.display());
     let id = Cid::of(Codec::Raw, key.as_bytes()).to_string();
     if let Some(directory) = &options.cache_dir {
         let own = std::path::absolute(directory)?.join(id);
@@ -218,10 +284,7 @@ impl Mount {
         directory: &Path,
         options: &Options,
     ) -> Result<Self, Fault> {
-        let profile = endpoints.profile.as_deref().unwrap_or_default();
-        let location = folder.share().map_or_else(|| folder.to_string(), |share| share.identity());
-        let found =
-            local_directories(options, &format!("{profile}\0{location}\0{}", directory.display()));
+        let found = local_directories(&endpoints, &folder, directory, options);
         let [cache_dir, journal_dir] =
             found.map_err(|error| io_fault("cannot find a cache for", directory, &error))?;
         // The mount would wait for itself.
@@ -246,10 +309,11 @@ impl Mount {
                 output::warning(&format!("discarded the unsent changes to {}", unsent.path));
                 false
             }
-            Record::Draft(_) | Record::Move(_) => true,
+            Record::Draft(_) | Record::Move(_) | Record::Upload(_) => true,
         });
-        let volume =
-            Volume::new(Remote::new(Link::new(endpoints), folder, cache), journal, records);
+        let has_earlier_drafts = records.iter().any(|record| matches!(record, Record::Draft(_)));
+        let remote = Remote::new(Link::new(endpoints), folder, cache, journal.key());
+        let volume = Volume::new(remote, journal, records);
         Ok(Self {
             volume,
             directory: directory.to_owned(),
@@ -257,17 +321,26 @@ impl Mount {
             locks: Locks::new(),
             notifier: OnceCell::new(),
             open_folders: RefCell::default(),
+            last_author: Cell::default(),
+            last_space: Cell::default(),
+            is_cluster_checked: Cell::new(false),
+            has_earlier_drafts,
         })
     }
 
     /// Loads the first listing, and returns whether the mount is read-only.
-    async fn connect(&self) -> Result<bool, Fault> {
+    async fn connect(&self, is_silent: bool) -> Result<bool, Fault> {
         let Volume { cluster, computer, .. } = &self.volume;
+        if is_silent && let Some(saved) = computer.load_listing() {
+            self.volume.restore_listing(saved);
+            return Ok(!self.may_send
+                || cluster.folder().share().is_some_and(|share| share.is_read_only()));
+        }
         // The user must be able to copy out changes that the cluster refuses.
-        let has_unsent = !self.volume.save_drafts().is_empty();
+        let has_unsent = self.has_earlier_drafts;
         let refreshed = self.volume.refresh().await;
         if self.may_send && !self.volume.is_offline() {
-            self.check_cluster(has_unsent).await?;
+            self.check_cluster().await?;
         }
         match refreshed {
             Err(error) if error.is_outage() || has_unsent => {
@@ -290,19 +363,39 @@ impl Mount {
     }
 
     /// Refuses to send an earlier mount's changes to another cluster, to which the profile now leads.
-    async fn check_cluster(&self, has_unsent: bool) -> Result<(), Fault> {
+    async fn check_cluster(&self) -> Result<(), Fault> {
         let Volume { cluster, computer, .. } = &self.volume;
-        // A cluster that refuses this request refuses the changes too.
-        let Ok(id) = cluster.cluster_id().await else { return Ok(()) };
+        let id = match cluster.cluster_id().await {
+            // A cluster that refuses this request refuses the changes too.
+            Err(error) if !error.is_outage() => return Ok(()),
+            id => id?,
+        };
         match computer.load_cluster() {
             Some(earlier) if earlier == id => {}
-            Some(_) if has_unsent => {
+            Some(_) if self.has_earlier_drafts => {
                 let detail = "this mount has unsent changes for another cluster; log in to that cluster again, or copy them out with --read-only and then add --discard-unsent";
                 return Err(Fault::new(Kind::Conflict, detail));
             }
             _ => computer.save_cluster(&id).unwrap_or_else(|it| computer.warn(it.to_string())),
         }
+        self.is_cluster_checked.set(true);
         Ok(())
+    }
+
+    /// Makes up for the check that a start without the cluster has left out.
+    async fn check_cluster_once(&self) -> Result<(), Fault> {
+        if !self.is_cluster_checked.get() {
+            self.volume.refresh().await?;
+            self.check_cluster().await?;
+        }
+        Ok(())
+    }
+
+    async fn renew_uploads(&self) {
+        loop {
+            self.volume.renew_uploads().await;
+            sleep(LEASE_RENEWAL_INTERVAL).await;
+        }
     }
 
     /// Keeps the listing current, and reports when that fails and works again.
@@ -321,8 +414,11 @@ impl Mount {
                 Ok(()) | Err(_) => {}
             }
             has_failed = refreshed.is_err();
-            let is_working =
-                !has_failed && Box::pin(self.volume.cluster.wait_for_changes()).await.is_ok();
+            let is_working = !has_failed
+                && tokio::select! {
+                    waited = Box::pin(self.volume.cluster.wait_for_changes()) => waited.is_ok(),
+                    () = self.volume.needs_refresh.notified() => true,
+                };
             sleep(if is_working { SETTLE_TIME } else { RECONNECT_DELAY }).await;
         }
     }
@@ -347,8 +443,16 @@ impl Mount {
     async fn tidy(&self) {
         let mut saved = None;
         loop {
+            let retry = async {
+                match self.check_cluster_once().await {
+                    // The task that follows the folder reports an outage.
+                    Err(fault) if cli_transfer::is_transient(&fault) => Ok(()),
+                    Err(fault) => Err(fault.into()),
+                    Ok(()) => self.volume.retry().await,
+                }
+            };
             if self.may_send
-                && let Err(error) = Box::pin(self.volume.retry()).await
+                && let Err(error) = Box::pin(retry).await
             {
                 self.volume
                     .computer
@@ -381,7 +485,12 @@ impl Mount {
         self.locks.interrupt_all();
         let finish = async {
             while requests.join_next().await.is_some() {}
-            drop(Box::pin(self.volume.commit_path("")).await);
+            // Those requests may have begun another rewrite.
+            self.volume.cut_off_writers();
+            if !self.has_earlier_drafts || Box::pin(self.check_cluster_once()).await.is_ok() {
+                drop(Box::pin(self.volume.commit_path("")).await);
+                self.volume.end_unused_uploads().await;
+            }
             self.release_locks().await;
         };
         timeout(STOP_TIMEOUT, finish).await.ok();
@@ -389,7 +498,7 @@ impl Mount {
         let unsent = self.volume.save_drafts();
         let Some(first) = unsent.first() else { return Ok(()) };
         let detail = format!(
-            "the changes to {} files, such as {first}, are not sent; run the same command again to send them, or add --discard-unsent",
+            "the changes to {} files, such as {first}, are not sent; run the same command again to send them, or add --list-unsent or --discard-unsent",
             unsent.len(),
         );
         Err(Fault::new(Kind::Unavailable, detail))

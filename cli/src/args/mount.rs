@@ -17,6 +17,9 @@ pub(crate) struct MountArgs {
     /// Refuse all changes
     #[arg(long)]
     pub(crate) read_only: bool,
+    /// List the files that this mount could not send, instead of mounting; the mount may be running
+    #[arg(long, conflicts_with = "discard_unsent")]
+    pub(crate) list_unsent: bool,
     /// Drop the changes that an earlier run of this mount could not send
     #[arg(long, conflicts_with = "read_only")]
     pub(crate) discard_unsent: bool,

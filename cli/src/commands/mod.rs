@@ -81,7 +81,7 @@ pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
             }
             let endpoints = profile::endpoints(&options.connection())?;
             if let Command::Mount(args) = &**command {
-                return Box::pin(mount::run(endpoints, args)).await;
+                return Box::pin(mount::run(endpoints, args, options.json)).await;
             }
             shared_paths::resolve(&endpoints, command).await?;
             remote(&endpoints, command, options.json).await

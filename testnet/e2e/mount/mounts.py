@@ -1,8 +1,10 @@
 """Mounts the remote folder on a simulated computer."""
 
 import errno
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 from harness.processes import run
 from two_way.computer import Computer
@@ -38,6 +40,11 @@ class Mount:
         assert not self.is_mounted()
         self.start()
 
+    def unsent(self) -> dict[str, str]:
+        """Returns why each unsent file was refused."""
+        listed = self.computer.shoal("mount", self.computer.remote, self.path, *self.flags, "--list-unsent", "--json")
+        return {file["path"]: file["error"] for file in json.loads(listed.stdout)["unsent"]}
+
     def names(self) -> list[str]:
         return sorted(path.name for path in self.path.iterdir())
 
@@ -47,6 +54,23 @@ def mount(fixture: Fixture, name: str, *flags: str, relayed: bool = False) -> Mo
     if not fixture.token:
         fixture.use_restricted_user()
     return Mount(fixture.computer(name, relayed), *flags)
+
+
+def contents(fixture: Fixture) -> list[bytes]:
+    return sorted(fixture.get(name) for name in fixture.objects())
+
+
+def fill_quota(fixture: Fixture) -> None:
+    """Starts no program, which would commit this process's open files when it closed its copies of them."""
+    fixture.cluster.api("PATCH", f"buckets/{fixture.bucket}", {"quota_bytes": 100})
+
+
+def small_disk(fixture: Fixture, mib: int) -> Path:
+    disk = fixture.scope.directory / "small"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", f"size={mib}m", "tmpfs", disk)
+    fixture.scope.stack.callback(run, "umount", "--lazy", disk)
+    return disk
 
 
 @contextmanager

@@ -8,7 +8,7 @@ from harness.suite import Suite
 from two_way.disks import enter_mount_namespace
 from two_way.fixture import Fixture
 
-GROUPS = ["files", "computers", "faults"]
+GROUPS = ["files", "computers", "faults", "streams"]
 
 
 def main(suite: Suite) -> None:

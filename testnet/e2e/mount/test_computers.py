@@ -3,28 +3,26 @@
 import errno
 import fcntl
 import os
+import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.files import MIB, random_bytes
 from harness.processes import eventually, run, wait_until
 
-from mount.mounts import Mount, failing_with, mount
-
-
-def contents(fixture):
-    return sorted(fixture.get(name) for name in fixture.objects())
+from mount.mounts import Mount, contents, failing_with, mount
 
 
 def test_visibility(fixture):
     """`open` sees what was closed, while an open file keeps its version."""
     laptop, desktop = (mount(fixture, name).path for name in ("laptop", "desktop"))
     for number in range(20):
-        (laptop / "file").write_text("x" * (number * 7 % 11))
+        run("tee", laptop / "file", stdin="x" * (number * 7 % 11))
         with (desktop / "file").open("a") as file:
             file.write("y")
         assert (laptop / "file").read_text() == "x" * (number * 7 % 11) + "y"
     old, new = (random_bytes(seed, 3 * MIB) for seed in ("old", "new"))
+    run("truncate", "--size=0", laptop / "file")
     (laptop / "file").write_bytes(old)
     with (desktop / "file").open("rb") as file:
         (laptop / "file").write_bytes(new)
@@ -67,6 +65,79 @@ def test_saves_in_place(fixture):
             os.pwrite(file.fileno(), b"saved", 0)
         assert contents(fixture) == [*kept, b"saved"], first_step
         run("sh", "-c", "rm file*", cwd=laptop)
+
+
+def test_unseen_versions(fixture):
+    """A read just before a save hides no edit. A deletion makes a conflict copy only as a step of a save."""
+    laptop = mount(fixture, "laptop")
+    for first_step in ("read_bytes", "unlink"):
+        file = laptop.path / first_step / "file"
+        file.parent.mkdir()
+        file.write_bytes(b"first")
+        fixture.put(f"{first_step}/file", b"other")
+        getattr(file, first_step)()
+        file.write_bytes(b"saved")
+        assert contents(fixture) == [b"other", b"saved"], first_step
+        fixture.put(f"{first_step}/file", b"later")
+        shutil.rmtree(file.parent)
+        assert not fixture.objects()
+
+
+def test_edit_follows_move(fixture):
+    laptop, desktop = (mount(fixture, name).path for name in ("laptop", "desktop"))
+    base = random_bytes("base", 2 * MIB)
+    fixture.put("old/file", base)
+    with (laptop / "old/file").open("r+b", buffering=0) as file:
+        file.write(b"1")
+        (desktop / "old").rename(desktop / "new")
+    assert set(fixture.objects()) == {"new/file"} and fixture.get("new/file") == b"1" + base[1:]
+    with (laptop / "new/file").open("r+b", buffering=0) as file:
+        file.write(b"2")
+        (desktop / "new/file").rename(desktop / "moved")
+        fixture.put("moved", b"other")
+    assert contents(fixture) == [b"2" + base[1:], b"other"]
+    assert all(name.startswith("moved") for name in fixture.objects())
+
+
+def test_held_edit(fixture):
+    """The edit of a deleted file stays out of a folder that was shared since, through restarts and further saves."""
+    laptop = mount(fixture, "laptop")
+    fixture.put("client/offer.txt", b"offer")
+    fixture.put("client/costs.txt", b"costs")
+    path = laptop.path / "client/costs.txt"
+    with failing_with(errno.EACCES), path.open("ab") as file:
+        fixture.cluster.shoal("rm", f"{fixture.remote}/client/costs.txt")
+        fixture.cluster.shoal("share", "create", f"{fixture.remote}/client/")
+        file.write(b" 1")
+    laptop.kill()
+    laptop.start()
+    with failing_with(errno.EACCES), path.open("ab") as file:
+        file.write(b" 2")
+    with failing_with(errno.EACCES):
+        path.with_name("new-version").write_text("saved by a rename")
+    assert set(fixture.objects()) == {"client/offer.txt"} and "more people" in laptop.unsent()["client/costs.txt"]
+    run("sh", "-ec", "cp client/costs.txt .; rm client/costs.txt", cwd=laptop.path)
+    assert contents(fixture) == [b"costs 1 2", b"offer"] and not laptop.unsent()
+
+
+def test_foreign_symlinks(fixture):
+    """Another user's symlink never leads out of the mount, also after the user has moved it."""
+    laptop, desktop = (mount(fixture, name) for name in ("laptop", "desktop"))
+    fixture.token = fixture.cluster.token
+    other, outside = mount(fixture, "other").path / "old", fixture.scope.directory
+    fixture.put("old/file", b"text")
+    (laptop.path / "old/own").symlink_to(outside)
+    targets = {"inside": "../new/file", "absolute": outside, "above": "../..", "top": ".."}
+    for name, target in (targets | {"through_top": "top/..", "through_own": "own/laptop"}).items():
+        (other / name).symlink_to(target)
+    assert not (other / "own").is_symlink()
+    (laptop.path / "old").rename(laptop.path / "new")
+    for folder in (laptop.path / "new", desktop.path / "new"):
+        assert (folder / "inside").read_text() == "text" and (folder / "own").readlink() == outside
+        assert (folder / "absolute").read_text() == str(outside) and (folder / "above").read_text() == "../.."
+        for name in ("through_top", "through_own"):
+            with failing_with(errno.EACCES):
+                os.listdir(folder / name)
 
 
 def test_shell_locks(fixture):

@@ -3,12 +3,20 @@
 import errno
 import os
 import signal
+import sys
 from pathlib import Path
 
 from harness.files import MIB, random_bytes
 from harness.processes import eventually, run, wait_until
 
-from mount.mounts import failing_with, mount
+from mount.mounts import Mount, failing_with, fill_quota, mount, small_disk
+
+
+def write_refused(fixture, path, content):
+    """The quota fills between the write and its `close`."""
+    with failing_with(errno.EDQUOT), path.open("wb", buffering=0) as file:
+        assert file.write(content) == len(content)
+        fill_quota(fixture)
 
 
 def test_offline(fixture):
@@ -35,12 +43,30 @@ def test_offline(fixture):
     assert (laptop.path / "other").read_bytes() == b"not cached"
 
 
+def test_silent_network(fixture):
+    """Kept files open, and the mount of a share starts, before any request has timed out."""
+    fixture.use_restricted_user()
+    fixture.put("kept/file", b"text")
+    fixture.token = fixture.cluster.add_restricted_user("traveller")
+    fixture.cluster.shoal("share", "create", f"{fixture.remote}/", "--user", "traveller", "--write")
+    computer = fixture.computer("laptop", relayed=True)
+    computer.remote = "shoal://Shared/shared"
+    laptop = Mount(computer, "--keep", "kept")
+    laptop.process.wait_until("keep the file", lambda: "kept for reading" in laptop.process.log.read_text())
+    with fixture.relay.stalling_after(0):
+        assert (laptop.path / "kept/file").read_bytes() == b"text" and not (laptop.path / "kept/other").exists()
+        laptop.restart()
+        assert (laptop.path / "kept/file").read_bytes() == b"text"
+        assert "the mount is out of date" not in laptop.process.log.read_text()
+    fixture.put("kept/file", b"changed")
+    wait_until("the new version", lambda: (laptop.path / "kept/file").read_bytes() == b"changed")
+
+
 def test_quota(fixture):
     """A refused file is reported by `close`, survives a kill, and is sent once it fits."""
     laptop, content = mount(fixture, "laptop"), random_bytes("quota", 3 * MIB)
-    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1MiB")
-    with failing_with(errno.EDQUOT):
-        (laptop.path / "large").write_bytes(content)
+    write_refused(fixture, laptop.path / "large", content)
+    assert "quota" in laptop.unsent()["large"]
     laptop.kill()
     laptop.start()
     assert (laptop.path / "large").read_bytes() == content and not fixture.objects()
@@ -53,24 +79,24 @@ def test_quota(fixture):
 
 
 def test_full_disk(fixture):
-    """The cache makes room for changes. A new file need not fit. If an edit does not, what was synced is intact."""
-    disk = fixture.scope.directory / "small"
-    disk.mkdir()
-    run("mount", "-t", "tmpfs", "-o", "size=6m", "tmpfs", disk)
-    fixture.scope.stack.callback(run, "umount", "--lazy", disk)
+    """No change needs to fit on a disk that is smaller than the window. After a kill, what was synced is intact."""
+    disk = small_disk(fixture, 6)
     laptop, large = mount(fixture, "laptop", "--cache-dir", str(disk)), random_bytes("large", 9 * MIB)
     fixture.put("large", large)
     assert (laptop.path / "large").read_bytes() == large
+    (laptop.path / "large").write_bytes(large[::-1])
+    assert fixture.get("large") == large[::-1]
+    run("cp", "/dev/zero", disk / "filler", status=1)
     with failing_with(errno.ENOSPC):
-        (laptop.path / "large").write_bytes(bytes(9 * MIB))
-    assert fixture.get("large") == large
+        (laptop.path / "large").write_bytes(large)
+    assert fixture.get("large") == large[::-1]
+    (disk / "filler").unlink()
     descriptor = os.open(laptop.path / "new", os.O_WRONLY | os.O_CREAT)
     assert os.write(descriptor, large) == len(large)
     os.fsync(descriptor)
     os.lseek(descriptor, 0, os.SEEK_SET)
-    with failing_with(errno.ENOSPC):
-        for _ in range(9):
-            os.write(descriptor, bytes(MIB))
+    for _ in range(9):
+        os.write(descriptor, bytes(MIB))
     laptop.process.kill()
     with failing_with(errno.ENOTCONN):
         os.close(descriptor)
@@ -85,7 +111,7 @@ def test_interrupted_move(fixture):
     for number in range(60):
         fixture.put(f"old/{number}", b"text")
     eventually(lambda: run("sh", "-c", "test $(ls old | wc -l) = 60", cwd=laptop.path))
-    with fixture.relay.stalling_after(20_000):
+    with fixture.relay.stalling_after(5000):
         fixture.scope.start("mv", "mv", laptop.path / "old", laptop.path / "new")
         wait_until("a part of the move", fixture.relay.is_stalled)
         laptop.kill()
@@ -143,13 +169,29 @@ def test_unfinished_writes(fixture):
     assert fixture.get("file") == b"old" and sorted(map(fixture.get, fixture.objects())) == [b"old", b"part\n"]
 
 
+def test_stopped_with_database(fixture):
+    """A log that its database has trimmed is no unfinished rewrite."""
+    laptop = mount(fixture, "laptop")
+    steps = ["pragma journal_mode=wal", "pragma synchronous=normal", "pragma journal_size_limit=4096"]
+    steps += ["create table t(a)", "create table large as select randomblob(200000)", "pragma wal_checkpoint"]
+    steps += ["insert into t values (1)"] * 9
+    script = f"""import signal, sqlite3
+db = sqlite3.connect("{laptop.path}/db", isolation_level=None)
+for step in {steps}: db.execute(step).fetchall()
+open("written", "w")
+signal.pause()"""
+    program = fixture.scope.start("database", sys.executable, "-c", script)
+    program.wait_until("write", (fixture.scope.directory / "written").exists)
+    laptop.restart()
+    assert run("sqlite3", laptop.path / "db", "select count(*) from t").stdout == "9\n"
+    assert set(fixture.objects()) == {"db"}
+
+
 def test_killed_with_open_files(fixture):
     """A log keeps its earlier lines, and a rewrite of refused content replaces nothing."""
     laptop = mount(fixture, "laptop")
     fixture.put("file", b"old")
-    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1000")
-    with failing_with(errno.EDQUOT):
-        (laptop.path / "file").write_bytes(bytes(5000))
+    write_refused(fixture, laptop.path / "file", bytes(5000))
     script = f"exec 3> '{laptop.path}/file' >> '{laptop.path}/log'; echo line; kill -STOP $$"
     fixture.scope.start("shell", "sh", "-c", script)
     wait_until("a checkpoint", lambda: len(list(laptop.computer.home.glob("state/shoal/mounts/*/*.json"))) == 2)
@@ -163,9 +205,7 @@ def test_killed_with_open_files(fixture):
 def test_other_cluster(fixture):
     """Unsent changes do not follow the profile to another cluster."""
     laptop = mount(fixture, "laptop")
-    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1")
-    with failing_with(errno.EDQUOT):
-        (laptop.path / "diary").write_text("private")
+    write_refused(fixture, laptop.path / "diary", b"private" * 100)
     laptop.kill()
     fixture.use_own_cluster()
     fixture.use_restricted_user()

@@ -4,9 +4,10 @@ import errno
 import mmap
 import os
 import stat
+import sys
 
 from harness.files import AWKWARD_NAMES, MIB, random_bytes
-from harness.processes import eventually, run
+from harness.processes import eventually, run, wait_until
 
 from mount.mounts import Mount, failing_with, mount
 
@@ -71,7 +72,6 @@ def test_unsupported(fixture):
     path.write_text("text")
     for code, call in [
         (errno.EPERM, lambda: os.link(path, f"{path}2")),
-        (errno.EPERM, lambda: os.symlink("file", f"{path}2")),
         (errno.EPERM, lambda: os.mkfifo(f"{path}2")),
         (errno.EPERM, lambda: os.chown(path, 1, 1)),
         (errno.EPERM, lambda: os.chmod(path, 0o4755)),
@@ -151,6 +151,28 @@ def test_programs(fixture):
     run(*git, "fsck", "--strict")
     assert run(*git, "status", "--short").stdout == ""
     assert run("sqlite3", laptop.path / "db", "pragma integrity_check; select a from t").stdout == "ok\n7\n"
+
+
+def test_projects(fixture):
+    """Symlinks and set-gid folders survive a copy, a rename and a restart. Elsewhere, a symlink is a small file."""
+    laptop, project = mount(fixture, "laptop"), fixture.scope.directory / "project"
+    (project / "src").mkdir(parents=True)
+    (project / "src").chmod(0o2775)
+    (project / "README").write_text("text")
+    for name, target in [("inside", "../README"), ("outside", "/bin/sh"), ("dangling", os.fsdecode(b"\xff"))]:
+        (project / "src" / name).symlink_to(target)
+    script = 'cp -a "$0" copy; mv copy moved; tar -cC "$0/.." project | tar -x; git init --shared --template= repository'
+    run("sh", "-ec", script, project, cwd=laptop.path)
+    run(sys.executable, "-m", "venv", "--without-pip", laptop.path / "venv")
+    laptop.restart()
+    run(laptop.path / "venv/bin/python", "-c", "pass")
+    for name in ("moved", "project"):
+        run("diff", "-r", "--no-dereference", project, laptop.path / name)
+        assert (laptop.path / name / "src").stat().st_mode == stat.S_IFDIR | 0o2775
+    laptop.computer.shoal("sync", "--preserve", f"{laptop.computer.remote}/moved", project.with_name("synced"))
+    assert (project.with_name("synced") / "src/outside").read_text() == "/bin/sh"
+    fixture.put("moved/src/inside", b"a file now")
+    wait_until("the new type", lambda: (laptop.path / "moved/src/inside").read_text() == "a file now")
 
 
 def test_without_root(fixture):

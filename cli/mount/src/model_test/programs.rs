@@ -6,7 +6,7 @@ use protocol_base::{Cid, Codec};
 use rustix::io::Errno;
 
 use super::ModelVolume;
-use super::world::{World, index};
+use super::world::{IMAGE, World, index};
 use crate::error::Result;
 use crate::state::{Ino, Program};
 use crate::volume::{AttributeChange, Opener};
@@ -36,7 +36,7 @@ impl User<'_> {
 
     pub(super) async fn run_program(&self) {
         self.program.set(self.program.get() + 1);
-        let result = match self.world().below(12) {
+        let result = match self.world().below(15) {
             0..=3 => self.append().await,
             4 | 5 => self.save().await,
             6 => self.rename_document().await,
@@ -51,6 +51,7 @@ impl User<'_> {
                     .await
             }
             8 => self.volume.unlink(ROOT, DATA, self.program.get()).await,
+            9..=11 => self.rewrite_image().await,
             _ => self.edit_data().await,
         };
         assert!(!result.is_err_and(|error| error.errno() == Errno::IO));
@@ -112,7 +113,7 @@ impl User<'_> {
         let (ino, line) =
             (self.open(self.folder().await?, self.pick(DOCUMENTS)).await?, self.new_line());
         self.world().pause().await;
-        let written = self.volume.write(ino, None, line.as_bytes()).await;
+        let written = self.volume.write(ino, None, line.as_bytes(), self.program.get()).await;
         let closed = self.close(ino).await;
         self.lines.borrow_mut().extend(written.is_ok().then_some(line));
         closed
@@ -127,10 +128,54 @@ impl User<'_> {
         let content = [read?, line.clone().into_bytes()].concat();
         let temporary = format!("{line}.tmp");
         let ino = self.open(folder, &temporary).await?;
-        let written = self.volume.write(ino, Some(0), &content).await;
+        let written = self.write_in_order(ino, &content).await;
         self.close(ino).await.and(written)?;
         self.lines.borrow_mut().push(line);
         self.volume.rename((folder, &temporary), (folder, name), true, self.program.get()).await
+    }
+
+    async fn write_in_order(&self, ino: Ino, content: &[u8]) -> Result<()> {
+        for part in content.chunks(index(10 + self.world().below(30))) {
+            let written = self.volume.write(ino, None, part, self.program.get()).await;
+            if written.as_ref().is_err_and(|error| error.errno() == Errno::DQUOT) {
+                self.world().note("refused");
+            }
+            written?;
+            self.world().pause().await;
+        }
+        Ok(())
+    }
+
+    /// Copies over a file, and may be killed at any point of that.
+    async fn rewrite_image(&self) -> Result<()> {
+        let (ino, program) = (self.open(ROOT, IMAGE).await?, self.program.get());
+        let length = u8::try_from(64 + self.world().below(192)).unwrap();
+        let content = vec![length; length.into()];
+        let copy = async {
+            let emptied = AttributeChange { size: Some(0), program, ..Default::default() };
+            self.volume.set_attributes(ino, emptied).await?;
+            self.write_in_order(ino, &content).await?;
+            // Some programs read their output, and fill in a header at the end.
+            self.volume.write(ino, Some(3), &content[..4], program).await?;
+            assert_eq!(self.volume.read(ino, 0, u32::MAX).await?, content);
+            Result::Ok(())
+        };
+        let signal = async {
+            while !self.world().fails_once_in(40) {
+                self.world().pause().await;
+            }
+        };
+        let copied = tokio::select! {
+            biased;
+            copied = Box::pin(copy) => Some(copied),
+            () = signal => None,
+        };
+        let Some(copied) = copied else {
+            self.world().note("killed");
+            self.volume.abandon(ino, program)?;
+            return self.volume.release(ino, true).await;
+        };
+        self.close(ino).await.and(copied).map(|()| self.assert_committed(&content))
     }
 
     async fn rename_document(&self) -> Result<()> {
@@ -203,7 +248,7 @@ impl User<'_> {
                 let bytes = Vec::from_iter(
                     (0..=world.below(12)).map(|_| world.below(256).to_le_bytes()[0]),
                 );
-                self.volume.write(ino, Some(at), &bytes).await?;
+                self.volume.write(ino, Some(at), &bytes, self.program.get()).await?;
                 expected.resize(expected.len().max(index(at) + bytes.len()), 0);
                 expected[index(at)..][..bytes.len()].copy_from_slice(&bytes);
             }

@@ -1,17 +1,24 @@
 //! A cluster and journals in memory. Each request takes a random time, and may fail before or after it takes effect.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use std::task::Poll;
 
+use bytes::Bytes;
 use protocol_base::prng::Prng;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use rustix::io::Errno;
 
 use crate::error::{Error, Result};
-use crate::state::{Attributes, Entry, Unsent};
-use crate::volume::sides::{Cluster, Computer, Purpose, ReadDraft, Record, Update};
+use crate::state::{Attributes, BaseName, Entry, NANOS_PER_SECOND, Unsent};
+use crate::volume::sides::{
+    Cluster, Computer, Location, Move, Purpose, ReadDraft, Record, Update, Uploads,
+};
+
+/// A file that programs only ever rewrite as a whole. Its content repeats one byte, whose value is its length.
+pub(super) const IMAGE: &str = "image";
 
 pub(super) struct World {
     prng: RefCell<Prng>,
@@ -20,6 +27,16 @@ pub(super) struct World {
     /// Every change, whose index is its version.
     pub(super) log: RefCell<Vec<(String, Option<Entry>)>>,
     pub(super) has_faults: Cell<bool>,
+    /// The blocks of each open upload, by its lease.
+    uploads: RefCell<BTreeMap<String, BTreeMap<Cid, Vec<u8>>>>,
+    /// The version that has taken the place of each earlier one, by a write or a move.
+    successors: RefCell<BTreeMap<u64, u64>>,
+    /// The limit on the size of all current versions.
+    pub(super) quota: Cell<Option<u64>>,
+    /// Whether the edit of a file that has left its name would gain readers.
+    pub(super) has_new_share: Cell<bool>,
+    /// The rare situations that have occurred.
+    pub(super) events: RefCell<BTreeSet<&'static str>>,
 }
 
 pub(super) fn index(offset: u64) -> usize {
@@ -35,6 +52,11 @@ impl World {
             contents,
             log,
             has_faults: Cell::new(true),
+            uploads: RefCell::default(),
+            successors: RefCell::default(),
+            quota: Cell::default(),
+            has_new_share: Cell::default(),
+            events: RefCell::default(),
         }
     }
 
@@ -57,6 +79,62 @@ impl World {
         .await;
     }
 
+    pub(super) fn note(&self, event: &'static str) {
+        self.events.borrow_mut().insert(event);
+    }
+
+    pub(super) fn used_bytes(&self) -> u64 {
+        self.objects.borrow().values().map(|entry| entry.size).sum()
+    }
+
+    fn check_room(&self, path: &str, size: u64) -> Result<()> {
+        let replaced = self.objects.borrow().get(path).map_or(0, |entry| entry.size);
+        let fits =
+            self.quota.get().is_none_or(|quota| self.used_bytes() - replaced + size <= quota);
+        if fits { Ok(()) } else { Err(Fault::new(Kind::Full, "over quota").into()) }
+    }
+
+    fn upload(&self, lease: &str) -> Result<RefMut<'_, BTreeMap<Cid, Vec<u8>>>> {
+        let blocks = RefMut::filter_map(self.uploads.borrow_mut(), |all| all.get_mut(lease));
+        blocks.map_err(|_| Fault::new(Kind::Conflict, "the upload has expired").into())
+    }
+
+    /// Expiry can lose what a failed `close` has left, so it spares the documents, which are in folders.
+    pub(super) fn expire_uploads(&self) {
+        self.uploads.borrow_mut().retain(|lease, _| lease.contains('/'));
+    }
+
+    /// A lost response can leave an empty upload behind, which costs nothing.
+    pub(super) fn has_uncommitted_blocks(&self) -> bool {
+        self.uploads.borrow().values().any(|blocks| !blocks.is_empty())
+    }
+
+    fn locate(&self, base: &BaseName) -> Location {
+        let successors = self.successors.borrow();
+        let last =
+            std::iter::successors(Some(base.version), |it| successors.get(it).copied()).last();
+        let objects = self.objects.borrow();
+        let path = objects.iter().find(|(_, it)| Some(it.version) == last).map(|(path, _)| path);
+        Location {
+            gains_readers: self.has_new_share.get() && path != Some(&base.path),
+            path: path.cloned(),
+        }
+    }
+
+    fn rename(
+        &self,
+        from: &str,
+        source: &Entry,
+        to: &str,
+        replaces: Option<&Entry>,
+    ) -> Result<Entry> {
+        self.check(from, Some(source)).and(self.check(to, replaces))?;
+        self.remove(from);
+        let moved = self.put(to, *source);
+        self.successors.borrow_mut().insert(source.version, moved.version);
+        Ok(moved)
+    }
+
     fn check(&self, path: &str, expected: Option<&Entry>) -> Result<()> {
         let found = self.objects.borrow().get(path).map(|it| it.version);
         let holds = found == expected.map(|it| it.version);
@@ -66,7 +144,14 @@ impl World {
     fn put(&self, path: &str, entry: Entry) -> Entry {
         let entry = Entry { version: self.log.borrow().len() as u64, ..entry };
         self.log.borrow_mut().push((path.to_owned(), Some(entry)));
-        self.objects.borrow_mut().insert(path.to_owned(), entry);
+        let replaced = self.objects.borrow_mut().insert(path.to_owned(), entry);
+        self.successors.borrow_mut().extend(replaced.map(|old| (old.version, entry.version)));
+        if path == IMAGE && replaced.is_some_and(|old| old.size > 0) {
+            let content = &self.contents.borrow()[&entry.cid];
+            let is_whole = !content.is_empty()
+                && content.iter().all(|byte| usize::from(*byte) == content.len());
+            assert!(is_whole, "a partial rewrite has replaced the file: {content:?}");
+        }
         entry
     }
 
@@ -86,6 +171,23 @@ pub(super) struct Link {
 }
 
 impl Link {
+    /// Takes each sent leaf from the upload, as the cluster does.
+    async fn assemble(
+        &self,
+        Unsent { draft, .. }: &Unsent,
+        read: &impl ReadDraft,
+    ) -> Result<Vec<u8>> {
+        let Some(upload) = &draft.stream.upload else { return read(0..draft.size).await };
+        let mut content = Vec::new();
+        for (range, sent) in draft.leaves(std::iter::empty()) {
+            content.extend(match sent {
+                Some(cid) => self.world.upload(&upload.lease)?[&cid].clone(),
+                None => read(range).await?,
+            });
+        }
+        Ok(content)
+    }
+
     async fn travel(&self) -> Result<()> {
         self.world.pause().await;
         let fails = self.is_cut.get() || self.world.fails_once_in(60);
@@ -97,6 +199,33 @@ impl Link {
         self.travel().await?;
         let response = serve(&self.world);
         self.travel().await.and(response)
+    }
+}
+
+impl Uploads for Link {
+    async fn begin_upload(&self, path: &str) -> Result<String> {
+        let lease = format!("{path} {}", self.world.below(u64::MAX));
+        self.request(|world| Ok(world.uploads.borrow_mut().insert(lease.clone(), BTreeMap::new())))
+            .await?;
+        Ok(lease)
+    }
+
+    async fn send_leaf(&self, lease: &str, _: &str, bytes: Vec<u8>) -> Result<Cid> {
+        let cid = Cid::of(Codec::Raw, &bytes);
+        self.request(|world| Ok(world.upload(lease)?.insert(cid, bytes))).await.map(|_| cid)
+    }
+
+    async fn read_leaf(&self, lease: &str, cid: Cid) -> Result<Bytes> {
+        self.request(|world| Ok(world.upload(lease)?[&cid].clone().into())).await
+    }
+
+    async fn renew_upload(&self, lease: &str) -> Result<()> {
+        self.request(|world| world.upload(lease).map(drop).inspect_err(|_| world.note("expired")))
+            .await
+    }
+
+    async fn end_upload(&self, lease: &str) -> Result<()> {
+        self.request(|world| Ok(world.uploads.borrow_mut().remove(lease))).await.map(drop)
     }
 }
 
@@ -136,17 +265,29 @@ impl Cluster for Link {
         unsent: &Unsent,
         read: &impl ReadDraft,
     ) -> Result<Entry> {
-        let content = match replaces.zip(unsent.edit()) {
+        let content = match replaces.zip(unsent.draft.edit(unsent.base)) {
             Some((old, range)) => {
                 let mut content = self.world.contents.borrow()[&old.cid].clone();
                 let replaced = index(range.start)..index(range.end).min(content.len());
                 content.splice(replaced, read(range).await?);
                 content
             }
-            None => read(0..unsent.draft.size).await?,
+            None => self.assemble(unsent, read).await?,
         };
         let serve = |world: &World| {
             world.check(path, replaces)?;
+            world.check_room(path, unsent.draft.size)?;
+            match &unsent.edit_of {
+                Some(base) if world.locate(base).gains_readers => {
+                    return Err(Fault::new(Kind::Precondition, path).into());
+                }
+                Some(base) if base.path != path && replaces.is_some() => world.note("followed"),
+                Some(_) => {}
+                None => assert!(
+                    unsent.base.is_none() || unsent.base.as_ref() == replaces,
+                    "a late edit of {path} has no guard"
+                ),
+            }
             if world.fails_once_in(25) {
                 return Err(Fault::new(Kind::Full, "over quota").into());
             }
@@ -155,14 +296,42 @@ impl Cluster for Link {
             let attributes = unsent.draft.attributes;
             Ok(world.put(
                 path,
-                Entry { cid, size, version: 0, written: 0, attributes, is_readable: true },
+                Entry {
+                    cid,
+                    size,
+                    version: 0,
+                    written: 0,
+                    attributes,
+                    is_readable: true,
+                    symlink: None,
+                },
             ))
         };
         self.request(serve).await
     }
 
+    async fn store_symlink(&self, _: &str, _: &[u8], _: Attributes) -> Result<Entry> {
+        unreachable!("no program of the model makes a symlink")
+    }
+
+    async fn check_room(&self, path: &str, size: u64) -> Result<()> {
+        self.request(|world| world.check_room(path, size)).await
+    }
+
+    async fn locate(&self, base: &BaseName, _: Option<&str>) -> Result<Option<Location>> {
+        self.request(|world| Ok(Some(world.locate(base)))).await
+    }
+
+    async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>> {
+        Ok(self.stat(path).await?.filter(|entry| entry.cid == content))
+    }
+
+    async fn keeps_deleted(&self, _: &str) -> bool {
+        self.travel().await.is_ok()
+    }
+
     async fn cid_of(&self, unsent: &Unsent, read: &impl ReadDraft) -> Result<Cid> {
-        Ok(Cid::of(Codec::Raw, &read(0..unsent.draft.size).await?))
+        Ok(Cid::of(Codec::Raw, &self.assemble(unsent, read).await?))
     }
 
     async fn set_attributes(
@@ -189,12 +358,13 @@ impl Cluster for Link {
         replaces: Option<&Entry>,
         _: Purpose,
     ) -> Result<Entry> {
-        let serve = |world: &World| {
-            world.check(from, Some(source)).and(world.check(to, replaces))?;
-            world.remove(from);
-            Ok(world.put(to, *source))
-        };
-        self.request(serve).await
+        self.request(|world| world.rename(from, source, to, replaces)).await
+    }
+
+    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>> {
+        let rename =
+            |Move { from, source, to }: &Move| self.world.rename(from, source, to, None).ok();
+        self.request(|_| Ok(moves.iter().map(rename).collect())).await
     }
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()> {
@@ -218,6 +388,7 @@ impl Cluster for Link {
 pub(super) struct Disk {
     pub(super) world: Rc<World>,
     pub(super) last_id: Cell<u64>,
+    pub(super) is_nearly_full: Cell<bool>,
     pub(super) bytes: RefCell<BTreeMap<u64, Vec<u8>>>,
     pub(super) records: RefCell<BTreeMap<u64, Record>>,
 }
@@ -245,6 +416,9 @@ impl Computer for Rc<Disk> {
     }
 
     fn save(&self, id: u64, record: &Record) -> Result<()> {
+        if matches!(record, Record::Draft(unsent) if unsent.draft.held_base.is_some()) {
+            self.world.note("held");
+        }
         let stored = serde_json::from_slice(&serde_json::to_vec(record).unwrap()).unwrap();
         self.records.borrow_mut().insert(id, stored);
         Ok(())
@@ -259,8 +433,25 @@ impl Computer for Rc<Disk> {
         self.bytes.borrow_mut().remove(&id);
     }
 
+    fn free(&self, id: u64, range: Range<u64>) {
+        self.world.note("dropped");
+        let mut files = self.bytes.borrow_mut();
+        let bytes = files.get_mut(&id).unwrap().iter_mut();
+        bytes.take(index(range.end)).skip(index(range.start)).for_each(|byte| *byte = b'?');
+    }
+
+    fn make_room(&self) -> u64 {
+        if self.is_nearly_full.get() { 0 } else { u64::MAX }
+    }
+
+    async fn short_timeout(&self) {
+        for _ in 0..4 {
+            self.world.pause().await;
+        }
+    }
+
     fn now(&self) -> i64 {
-        self.world.log.borrow().len().try_into().unwrap()
+        i64::try_from(self.world.log.borrow().len()).unwrap() * NANOS_PER_SECOND
     }
 
     fn conflict_label(&self) -> String {

@@ -6,11 +6,12 @@ use cli_client::changes::{Feed, FeedEvent};
 use cli_transfer::filter::Filter;
 use protocol_base::Fault;
 
-use super::{Remote, entry_of};
+use super::Remote;
 use crate::volume::sides::Update;
 
 impl Remote {
     pub(super) async fn next_update(&self) -> Result<Update, Fault> {
+        Box::pin(self.identify()).await?;
         let (endpoints, folder) = (&self.link.endpoints, self.folder());
         let cursor = self.cursor.borrow().clone();
         let mut feed = match cursor.clone() {
@@ -27,13 +28,14 @@ impl Remote {
                 let Some(path) = change.key.strip_prefix(&folder.location().prefix) else {
                     continue;
                 };
-                let entry = change.object.map(|it| entry_of(&folder.listed_name(path), &it));
+                let entry = change.object.map(|it| self.entry_of(&folder.listed_name(path), &it));
                 changes.push((path.to_owned(), entry.transpose()?));
             }
             Update::Changes { changes, has_more: feed.has_more() }
         } else {
             let filter = Filter::default();
-            let listing = folder.list_as(endpoints, &filter, true, |name, it| entry_of(&name, &it));
+            let listing =
+                folder.list_as(endpoints, &filter, true, |name, it| self.entry_of(&name, &it));
             Update::Everything(Box::pin(self.link.with_quorum(listing)).await?.unwrap_or_default())
         };
         // The files of a share that is being moved disappear one by one.

@@ -4,34 +4,45 @@ mod blocks;
 mod feed;
 mod link;
 mod store;
+mod symlinks;
+mod uploads;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::rc::Rc;
 
 pub(crate) use blocks::Blocks;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Name};
 use cli_base::value::Match;
+use cli_client::late_edits::{EditBase, whereabouts};
 use cli_client::metadata::{cid_of, read_bucket, read_object};
-use cli_client::moves::follow_folder;
+use cli_client::moves::{follow_folder, move_objects};
 use cli_client::request::ApiRequest;
 use cli_sync::replacing;
 use cli_transfer::is_transient;
 use cli_transfer::remote::Folder;
+use cli_transfer::upload::checked::with_digest;
 pub(crate) use link::Link;
-use protocol_api::{FileAttributes, MOUNT_HEADER, Object, ObjectOp, ObjectRequest};
+use lru::LruCache;
+use protocol_api::{FileAttributes, MOUNT_HEADER, Object, ObjectMove, ObjectOp, ObjectRequest};
+use protocol_base::dag::Block;
 use protocol_base::limits::KEY_BYTES_MAX;
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::{ContentType, DIRECTORY_TYPE};
 use reqwest::Method;
 
 use crate::cache::Cache;
 use crate::error::{Error, Result};
-use crate::state::{Attributes, Entry, Unsent, is_folder};
-use crate::volume::sides::{Cluster, Purpose, ReadDraft, Update};
+use crate::state::{Attributes, BaseName, Entry, NANOS_PER_SECOND, Unsent, is_folder};
+use crate::volume::sides::{Cluster, Location, Move, Purpose, ReadDraft, Update};
 
-pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
+const SENT_LEAVES_MAX: NonZeroUsize = NonZeroUsize::new(1024).expect("it is not zero");
+/// The type in a stored mode, also for a folder.
+const REGULAR_FILE: u32 = 0o100_000;
+/// The set-ID and sticky bits. Only folders keep them, because there they let no program run with other rights.
+pub(crate) const SPECIAL_BITS: u32 = 0o7000;
 
 #[derive(Debug)]
 pub(crate) struct Remote {
@@ -43,42 +54,27 @@ pub(crate) struct Remote {
     cursor: RefCell<Option<String>>,
     /// Whether the mount removes interim versions, once that is known. It leaves a thinned history to the cluster.
     drops_versions: Cell<Option<bool>>,
+    identity: OnceCell<symlinks::Identity>,
+    /// Signs symlinks if the cluster has no key for the user.
+    local_key: String,
+    /// The latest leaves with their leases, so that a file that repeats itself is sent once.
+    sent_leaves: RefCell<LruCache<(String, Cid), ()>>,
+    /// The dropped leaf that was read last. The kernel reads a leaf in several parts.
+    read_back: RefCell<Option<Block>>,
 }
 
-fn entry_of(name: &Name, object: &Object) -> std::result::Result<Entry, Fault> {
-    // Other programs give these names other formats, which is no reason to leave out the file.
-    let attribute = |entry: &str| {
-        let value = object.metadata.get(entry)?;
-        FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
-    };
-    let written = chrono::DateTime::parse_from_rfc3339(&object.modified).ok();
-    let written = written.and_then(|time| time.timestamp_nanos_opt()).unwrap_or_default();
-    let default = Attributes::default_for(&name.key, written);
-    let modified = attribute("mtime").and_then(FileAttributes::mtime);
-    let modified = modified
-        .and_then(|(seconds, nanos)| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(nanos));
-    let mode = attribute("mode").and_then(FileAttributes::mode);
-    let version = object.version.as_deref().and_then(|text| text.parse().ok());
-    let no_version =
-        || Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"));
-    let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
-    Ok(Entry {
-        cid: cid_of(name, object)?,
-        size: object.size,
-        version: version.ok_or_else(no_version)?,
-        written,
-        attributes: Attributes {
-            mode: mode.unwrap_or(default.mode),
-            modified: modified.unwrap_or(written),
-        },
-        is_readable: !is_tree && !object.status.customer_key,
-    })
+fn nanos_of(time: &str) -> i64 {
+    let time = chrono::DateTime::parse_from_rfc3339(time).ok();
+    time.and_then(|time| time.timestamp_nanos_opt()).unwrap_or_default()
 }
 
 fn metadata_of(Attributes { mode, modified }: Attributes) -> BTreeMap<String, String> {
     let (seconds, nanos) =
         (modified.div_euclid(NANOS_PER_SECOND), modified.rem_euclid(NANOS_PER_SECOND));
-    FileAttributes::of_stat(mode, seconds, nanos).to_metadata()
+    let mut metadata = FileAttributes::of_stat(mode, seconds, nanos).to_metadata();
+    // Other clients ignore the special bits, which `of_stat` drops.
+    metadata.insert("mode".to_owned(), format!("{:o}", REGULAR_FILE | mode));
+    metadata
 }
 
 /// Makes a write depend on the version at `name`, and lets the cluster recognise it as a step of an editor's save.
@@ -103,7 +99,7 @@ fn placed(
 }
 
 impl Remote {
-    pub(crate) fn new(link: Link, folder: Folder, cache: Rc<Cache>) -> Self {
+    pub(crate) fn new(link: Link, folder: Folder, cache: Rc<Cache>, local_key: String) -> Self {
         let link = Rc::new(link);
         let blocks = Rc::new(Blocks::new(Rc::clone(&link), cache));
         Self {
@@ -112,6 +108,10 @@ impl Remote {
             folder: RefCell::new(Rc::new(folder)),
             cursor: RefCell::default(),
             drops_versions: Cell::default(),
+            identity: OnceCell::new(),
+            local_key,
+            sent_leaves: RefCell::new(LruCache::new(SENT_LEAVES_MAX)),
+            read_back: RefCell::default(),
         }
     }
 
@@ -133,16 +133,43 @@ impl Remote {
         Ok(self.link.send::<protocol_api::Cluster>(&request).await?.id)
     }
 
-    /// Fails if the user may not write `size` bytes to a path.
-    pub(crate) async fn check_room(&self, path: &str, size: u64) -> Result<()> {
-        let name = self.name(path);
-        let request =
-            ApiRequest::get(name.path("room"), format!("write {name}")).parameter("size", size);
-        match self.link.send::<()>(&request).await {
-            // Older peers lack the route.
-            Err(error) if error.is(Kind::NotFound) => Ok(()),
-            checked => checked,
-        }
+    fn entry_of(&self, name: &Name, object: &Object) -> std::result::Result<Entry, Fault> {
+        // Other programs give these names other formats, which is no reason to leave out the file.
+        let attribute = |entry: &str| {
+            let value = object.metadata.get(entry)?;
+            FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
+        };
+        let written = nanos_of(&object.modified);
+        let default = Attributes::default_for(&name.key, written);
+        let modified = attribute("mtime").and_then(FileAttributes::mtime);
+        let modified = modified
+            .and_then(|(seconds, nanos)| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(nanos));
+        let mode = attribute("mode").and_then(FileAttributes::mode);
+        let folder_mode = object.metadata.get("mode").filter(|_| is_folder(&name.key));
+        let special = folder_mode.and_then(|text| u32::from_str_radix(text, 8).ok()).unwrap_or(0)
+            & SPECIAL_BITS;
+        let cid = cid_of(name, object)?;
+        let version = object.version.as_deref().and_then(|text| text.parse().ok());
+        let no_version = || {
+            Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"))
+        };
+        let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
+        Ok(Entry {
+            cid,
+            size: object.size,
+            version: version.ok_or_else(no_version)?,
+            written,
+            attributes: Attributes {
+                mode: mode.map_or(default.mode, |mode| mode | special),
+                modified: modified.unwrap_or(written),
+            },
+            is_readable: !is_tree && !object.status.customer_key,
+            symlink: self.symlink_of(object, cid),
+        })
+    }
+
+    fn edit_base(&self, base: &BaseName) -> EditBase {
+        EditBase { key: self.name(&base.path).key, version: base.version }
     }
 
     async fn object(&self, name: &Name) -> Result<Object> {
@@ -177,7 +204,7 @@ impl Remote {
 
     /// Sends a request that responds with the new version of `name`.
     async fn write(&self, name: &Name, request: &ApiRequest) -> Result<Entry> {
-        Ok(entry_of(name, &self.link.send(request).await?)?)
+        Ok(self.entry_of(name, &self.link.send(request).await?)?)
     }
 }
 
@@ -199,7 +226,7 @@ impl Cluster for Remote {
                 let probe = async || folder.probe(&self.link.endpoints).await;
                 Box::pin(self.link.with_retries(probe)).await.map(|()| None)
             }
-            found => Ok(Some(entry_of(&name, &found?)?)),
+            found => Ok(Some(self.entry_of(&name, &found?)?)),
         }
     }
 
@@ -215,6 +242,67 @@ impl Cluster for Remote {
         read: &impl ReadDraft,
     ) -> Result<Entry> {
         Box::pin(self.store_draft(path, replaces, unsent, read)).await
+    }
+
+    async fn store_symlink(
+        &self,
+        path: &str,
+        target: &[u8],
+        attributes: Attributes,
+    ) -> Result<Entry> {
+        Box::pin(self.link.with_retries(async || self.identify().await)).await?;
+        let (name, cid) = (self.name(path), Cid::of(Codec::Raw, target));
+        let mark = format!("{}={}", symlinks::SYMLINK_ENTRY, self.symlink_mark(target));
+        let request = store::upload(Method::PUT, &name, attributes, target.to_vec().into());
+        let request = with_digest(request.parameter("metadata", mark), *cid.digest());
+        self.blocks.cache.put(cid, target);
+        self.write(&name, &request.conditions(&replacing(None))).await
+    }
+
+    async fn check_room(&self, path: &str, size: u64) -> Result<()> {
+        let name = self.name(path);
+        let request =
+            ApiRequest::get(name.path("room"), format!("write {name}")).parameter("size", size);
+        match self.link.send::<()>(&request).await {
+            // Older peers lack the route.
+            Err(error) if error.is(Kind::NotFound) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Option<Location>> {
+        let (folder, base) = (self.folder(), self.edit_base(base));
+        let BucketPrefix { bucket, prefix } = folder.location();
+        let target = target.map(|path| self.name(path).key);
+        let ask =
+            async || whereabouts(&self.link.endpoints, bucket, &base, target.as_deref()).await;
+        let found = Box::pin(self.link.with_retries(ask)).await?;
+        Ok(found.map(|found| Location {
+            path: found.key.and_then(|key| key.strip_prefix(prefix).map(str::to_owned)),
+            gains_readers: found.gains_readers,
+        }))
+    }
+
+    async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>> {
+        let (folder, name) = (self.folder(), self.name(path));
+        let list = async || folder.versions(&self.link.endpoints, path).await;
+        let versions = Box::pin(self.link.with_retries(list)).await?;
+        let mut entries = versions.iter().filter_map(|object| self.entry_of(&name, object).ok());
+        Ok(entries.find(|entry| entry.cid == content))
+    }
+
+    async fn keeps_deleted(&self, path: &str) -> bool {
+        let (endpoints, folder) = (&self.link.endpoints, self.folder());
+        match Box::pin(read_bucket(endpoints, &folder.location().bucket)).await {
+            Ok(bucket) => {
+                matches!(bucket.versioning.as_str(), "native" | "enabled")
+                    && bucket.keep_versions != Some(1)
+            }
+            // The recipient of a share cannot read the bucket's settings, but sees whether the file has a history.
+            Err(_) => {
+                Box::pin(folder.versions(endpoints, path)).await.is_ok_and(|all| all.len() > 1)
+            }
+        }
     }
 
     async fn cid_of(&self, unsent: &Unsent, read: &impl ReadDraft) -> Result<Cid> {
@@ -264,7 +352,29 @@ impl Cluster for Remote {
         let document = document.map(|it| Object { public: it.public && is_save, ..it });
         let moved = self.link.send(&placed(request, &to, replaces, reuses_name)).await?;
         let labelled = Box::pin(self.relabel(&to, &moved, document)).await;
-        Ok(entry_of(&to, &labelled.unwrap_or(moved))?)
+        Ok(self.entry_of(&to, &labelled.unwrap_or(moved))?)
+    }
+
+    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>> {
+        let bucket = self.name("").bucket;
+        let batch = Vec::from_iter(moves.iter().map(|Move { from, source, to }| ObjectMove {
+            from: self.name(from).key,
+            version: source.version.to_string(),
+            to: self.name(to).key,
+        }));
+        let send = async || move_objects(&self.link.endpoints, &bucket, &batch).await;
+        let results = Box::pin(self.link.with_retries(send)).await?;
+        let results = results.unwrap_or_else(|| vec![Default::default(); moves.len()]);
+        let moved = moves.iter().zip(results).map(|(Move { source, .. }, result)| {
+            let (version, written) = (result.version?.parse().ok()?, nanos_of(&result.modified?));
+            let mut entry = Entry { version, written, ..*source };
+            // An object that has recorded no time shows that of its version.
+            if source.attributes.modified == source.written {
+                entry.attributes.modified = written;
+            }
+            Some(entry)
+        });
+        Ok(moved.collect())
     }
 
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()> {

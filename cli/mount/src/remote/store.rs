@@ -6,16 +6,14 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use cli_base::chunk_hash;
-use cli_base::output::Progress;
 use cli_base::target::Name;
 use cli_client::endpoint::REQUEST_TIMEOUT;
 use cli_client::origin::Origin;
-use cli_client::request::ApiRequest;
+use cli_client::request::{ApiRequest, Preconditions};
 use cli_transfer::blocking;
 use cli_transfer::upload::checked::with_digest;
 use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::resumable::is_missing_block;
-use cli_transfer::upload::store::Uploader;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use protocol_api::{Object, ObjectOp, ObjectRequest};
 use protocol_base::dag::{Block, FileBuilder, Root};
@@ -26,26 +24,28 @@ use reqwest::Method;
 
 use super::{Remote, guarded, metadata_of, placed};
 use crate::error::{Error, Result};
-use crate::state::{Entry, Source, Unsent};
-use crate::volume::sides::ReadDraft;
+use crate::state::{Attributes, Entry, LEAF_BYTES, Source, Unsent};
+use crate::volume::sides::{Cluster as _, ReadDraft, Uploads as _};
 
-const LEAF_BYTES: u64 = CHUNK_BYTES as u64;
-/// A longer edit is sent as leaves, which adds at most this much.
-const EDIT_BYTES_MAX: u64 = 2 * LEAF_BYTES;
 /// The leaves that are read, hashed and sent at once.
 const LEAVES_AT_ONCE: usize = 8;
 
-async fn hash(bytes: Vec<u8>) -> Result<Block> {
+pub(super) async fn hash(bytes: Vec<u8>) -> Result<Block> {
     Ok(blocking(move || {
         Ok(Block { cid: chunk_hash::cid(Codec::Raw, &bytes), bytes: bytes.into() })
     })
     .await?)
 }
 
-/// Returns the request that writes `body`, with the attributes of a draft.
-fn upload(method: Method, name: &Name, unsent: &Unsent, body: Bytes) -> ApiRequest {
+/// Returns the request that writes `body`.
+pub(super) fn upload(
+    method: Method,
+    name: &Name,
+    attributes: Attributes,
+    body: Bytes,
+) -> ApiRequest {
     let mut request = ApiRequest::write(method, name.path("objects"), format!("write {name}"));
-    for (entry, value) in metadata_of(unsent.draft.attributes) {
+    for (entry, value) in metadata_of(attributes) {
         request = request.parameter("metadata", format!("{entry}={value}"));
     }
     let request = request.header("content-length", body.len().to_string());
@@ -62,6 +62,15 @@ fn as_race(error: Error) -> Error {
 }
 
 impl Remote {
+    async fn commit(&self, name: &Name, request: ApiRequest, unsent: &Unsent) -> Result<Entry> {
+        let edit_of = unsent.edit_of.as_ref().map(|base| self.edit_base(base));
+        self.write(
+            name,
+            &request.conditions(&Preconditions { edit_of, ..Preconditions::default() }),
+        )
+        .await
+    }
+
     pub(super) async fn store_draft(
         &self,
         path: &str,
@@ -70,18 +79,19 @@ impl Remote {
         read: &impl ReadDraft,
     ) -> Result<Entry> {
         let (name, draft) = (self.name(path), &unsent.draft);
-        let edit =
-            unsent.edit().filter(|it| replaces.is_some() && it.end - it.start <= EDIT_BYTES_MAX);
+        let edit = draft.edit(unsent.base).filter(|_| replaces.is_some());
         // A quota would refuse the bytes only after they were sent.
-        if draft.is_saved || (edit.is_none() && draft.size > LEAF_BYTES) {
+        if draft.is_saved
+            || (edit.is_none() && draft.size > LEAF_BYTES && draft.stream.upload.is_none())
+        {
             self.check_room(path, draft.size).await?;
         }
         if let Some(range) = edit.filter(|it| it.end - it.start < draft.size) {
             let Block { cid, bytes } = hash(read(range.clone()).await?).await?;
-            let request =
-                upload(Method::PATCH, &name, unsent, bytes).parameter("offset", range.start);
+            let request = upload(Method::PATCH, &name, draft.attributes, bytes)
+                .parameter("offset", range.start);
             let request = guarded(with_digest(request, *cid.digest()), &name, replaces);
-            match self.write(&name, &request).await {
+            match self.commit(&name, request, unsent).await {
                 // An older peer cannot keep the attributes in an edit.
                 Err(error) if error.is(Kind::Invalid) => {}
                 edited => return edited.map_err(as_race),
@@ -119,8 +129,10 @@ impl Remote {
         read: &impl ReadDraft,
     ) -> Result<Entry> {
         let Block { cid, bytes } = hash(read(0..unsent.draft.size).await?).await?;
-        let mut request =
-            with_digest(upload(Method::PUT, name, unsent, bytes.clone()), *cid.digest());
+        let mut request = with_digest(
+            upload(Method::PUT, name, unsent.draft.attributes, bytes.clone()),
+            *cid.digest(),
+        );
         if let Some(Object { content_type, tags, public, .. }) = labels {
             request = request
                 .header("content-type", content_type)
@@ -130,7 +142,7 @@ impl Remote {
             }
         }
         let request = placed(request, name, replaces, unsent.draft.reuses_name);
-        let entry = self.write(name, &request).await?;
+        let entry = self.commit(name, request, unsent).await?;
         if !bytes.is_empty() {
             self.blocks.cache.put(cid, &bytes);
         }
@@ -147,19 +159,16 @@ impl Remote {
         read: &impl ReadDraft,
     ) -> Result<Entry> {
         let (endpoints, operation) = (&self.link.endpoints, &format!("write {name}"));
-        let lease =
-            self.link.with_retries(async || Lease::begin(endpoints, operation, None).await).await?;
-        let lease = lease.for_object(Some(name));
-        let uploader =
-            Uploader { endpoints, storage: Default::default(), progress: &Progress::hidden() };
+        let begin = async || Lease::begin(endpoints, operation, None).await;
+        let upload = unsent.draft.stream.upload.as_ref();
+        let lease = match upload {
+            Some(upload) => upload.lease.clone(),
+            None => self.link.with_retries(begin).await?.id,
+        };
         let sent = RefCell::new(BTreeSet::new());
         let send = async |block: Block| {
             if sent.borrow_mut().insert(block.cid) {
-                Box::pin(
-                    self.link.with_retries(async || lease.put(uploader, &block, operation).await),
-                )
-                .await?;
-                self.blocks.cache.put(block.cid, &block.bytes);
+                self.put_block(&lease, name, &block).await?;
             }
             Ok(())
         };
@@ -167,7 +176,7 @@ impl Remote {
             let Root { cid, size, .. } = self.build(unsent, reuses, read, send).await?;
             let content_type = labels.as_ref().map(|it| it.content_type.clone());
             let Object { tags, public, .. } = labels.unwrap_or_default();
-            let (cid, upload) = (cid.to_string(), lease.id.clone());
+            let (cid, upload) = (cid.to_string(), lease.clone());
             let op = ObjectOp::Name { cid, upload, size, tags, content_type, public };
             let body = ObjectRequest { op, metadata: Some(metadata_of(unsent.draft.attributes)) };
             let request =
@@ -178,19 +187,19 @@ impl Remote {
                 let version = base.version.to_string();
                 request = Origin::Object(&self.name(&unsent.path), Some(&version)).apply(request);
             }
-            self.write(name, &request).await
+            self.commit(name, request, unsent).await
         };
         let committed = Box::pin(commit).await;
-        if !committed.as_ref().is_err_and(Error::is_outage) {
-            Box::pin(lease.end(endpoints)).await;
+        if upload.is_none() && !committed.as_ref().is_err_and(Error::is_outage) {
+            drop(self.end_upload(&lease).await);
         }
         committed
     }
 
-    /// Passes the blocks of a draft to `emit`. With `reuses`, it leaves out the leaves that the base has.
+    /// Passes the unsent blocks of a draft to `emit`. With `reuses`, it leaves out the leaves that the base has.
     pub(super) async fn build(
         &self,
-        Unsent { path, base, draft }: &Unsent,
+        Unsent { path, base, draft, .. }: &Unsent,
         reuses: bool,
         read: &impl ReadDraft,
         emit: impl AsyncFn(Block) -> Result<()>,

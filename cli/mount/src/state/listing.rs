@@ -16,7 +16,8 @@ pub(crate) struct Listing {
     entries: BTreeMap<String, Entry>,
     /// The paths that the mount has worked on during the latest read.
     touched: BTreeSet<String>,
-    doubts: BTreeSet<String>,
+    /// The latest result for each path that was read while the mount worked on it.
+    doubts: BTreeMap<String, Option<Entry>>,
     /// For each folder, how often an item has appeared or disappeared since its marker last changed.
     name_changes: BTreeMap<String, u32>,
     /// Grows with every change.
@@ -111,8 +112,8 @@ impl Listing {
         if !covers(&self.touched, path) {
             self.set(path, entry);
             self.doubts.remove(path);
-        } else if self.get(path) != entry {
-            self.doubts.insert(path.to_owned());
+        } else {
+            self.doubts.insert(path.to_owned(), entry);
         }
     }
 
@@ -131,8 +132,11 @@ impl Listing {
         }
     }
 
-    pub(crate) fn doubts(&self) -> Vec<String> {
-        self.doubts.iter().cloned().collect()
+    /// Returns the paths to read again. It leaves out those that are `busy`, whose results are still to come.
+    pub(crate) fn doubts(&mut self, busy: &BTreeSet<String>) -> Vec<String> {
+        self.doubts
+            .retain(|path, read| covers(busy, path) || self.entries.get(path) != read.as_ref());
+        self.doubts.keys().filter(|path| !covers(busy, path)).cloned().collect()
     }
 }
 
@@ -146,7 +150,15 @@ mod tests {
     #[test]
     fn children_are_listed_once_and_a_path_without_a_name_is_reported() {
         let (cid, attributes) = (Cid::of(Codec::Raw, &[]), Attributes::default_for("file", 0));
-        let entry = Entry { cid, size: 0, version: 1, written: 0, attributes, is_readable: true };
+        let entry = Entry {
+            cid,
+            size: 0,
+            version: 1,
+            written: 0,
+            attributes,
+            is_readable: true,
+            symlink: None,
+        };
         let mut listing = Listing::default();
         for path in
             ["", "a/", "a/b/c", "a/b/d", "a/b-c", "a/b0", "a/c", "a0", "d//e", "e/f", "e/f/g"]

@@ -6,15 +6,21 @@ mod draft;
 mod listing;
 mod nodes;
 mod seen;
+mod stream;
+mod symlink;
 
 use std::collections::BTreeSet;
 
-pub(crate) use draft::{Draft, Source, Unsent};
+pub(crate) use draft::{BaseName, Draft, Source, Unsent};
 pub(crate) use listing::{Listing, NAME_BYTES_MAX};
 pub(crate) use nodes::{Ino, Node, Nodes};
 use protocol_base::Cid;
 pub(crate) use seen::{Program, Seen};
 use serde::{Deserialize, Serialize};
+pub(crate) use stream::{LEAF_BYTES, Stream, Upload, leaf_of};
+pub(crate) use symlink::Symlink;
+
+pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// The largest file. The list of its blocks is held in memory.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 40;
@@ -29,6 +35,8 @@ pub(crate) struct Entry {
     pub(crate) attributes: Attributes,
     /// False for a directory tree, and for an object that is encrypted with a customer's key.
     pub(crate) is_readable: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) symlink: Option<Symlink>,
 }
 
 /// What a program can set, besides the content.

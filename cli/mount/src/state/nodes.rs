@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::{Cid, Codec};
 
-use super::{Attributes, Draft, Entry, Program, Unsent};
+use super::{Attributes, Draft, Entry, LEAF_BYTES, Program, Unsent};
 
 pub(crate) type Ino = u64;
 
@@ -22,6 +22,8 @@ pub(crate) struct Node {
     /// Whether this mount has deleted or replaced it. Its draft is then never sent.
     pub(crate) is_unlinked: bool,
     pub(crate) is_superseded: bool,
+    /// It never changes, because the kernel fails an inode whose type does.
+    pub(crate) is_symlink: bool,
     /// The references that the kernel holds.
     pub(crate) lookups: u64,
     pub(crate) handles: u32,
@@ -30,9 +32,13 @@ pub(crate) struct Node {
     pub(crate) cached: Option<Cid>,
     /// The program that opened it for writing last.
     pub(crate) writer: Program,
+    /// The program that wrote to it last, while it is open for writing.
+    pub(crate) author: Option<Program>,
+    /// The size up to which the quotas had room for its draft.
+    pub(crate) allowed_size: u64,
     /// Whether that program has opened a version that is new to it, and has not read from it yet.
     pub(crate) is_unread: bool,
-    /// Whether a program has cut the file short, and has not closed or synced it since.
+    /// Whether a program has cut the file short to write it anew, and has not closed or synced it since.
     pub(crate) is_rewriting: bool,
     /// The version that a program has committed while it keeps the file open, and when.
     pub(crate) interim: Option<(u64, i64)>,
@@ -55,13 +61,32 @@ impl Node {
     /// Returns the draft, if it is to be sent.
     pub(crate) fn unsent(&self) -> Option<Unsent> {
         let draft = self.draft.clone().filter(|_| !self.is_unlinked)?;
-        Some(Unsent { path: self.path.clone(), base: self.entry, draft })
+        Some(Unsent { path: self.path.clone(), base: self.entry, draft, edit_of: None })
+    }
+
+    /// Returns whether its draft is sent leaf by leaf, instead of with the request that commits it.
+    pub(crate) fn is_streamed(&self) -> bool {
+        self.draft.as_ref().is_some_and(|draft| {
+            let is_large = draft.size > LEAF_BYTES && draft.edit(self.entry).is_none();
+            is_large
+                && !self.is_unlinked
+                && draft.held_base.is_none()
+                && !draft.stream.has_lost_leaves()
+        })
+    }
+
+    /// Keeps an unfinished rewrite from replacing the file.
+    pub(crate) const fn cut_off(&mut self) {
+        if let Some(draft) = &mut self.draft {
+            draft.is_partial |= self.is_rewriting;
+        }
     }
 
     /// Moves on to the current version of its path, unless that would change content that is in use. Returns whether
     /// the path still leads to this node.
     pub(crate) fn follow(&mut self, current: Option<Entry>) -> bool {
         let is_unused = self.handles == 0 && self.draft.is_none();
+        let current = current.filter(|entry| entry.is_symlink_at(&self.path) == self.is_symlink);
         let follows = current.is_some_and(|it| is_unused || self.cid() == Some(it.cid));
         if follows {
             self.entry = current;
@@ -113,6 +138,16 @@ impl Nodes {
         let nodes = self.at(folder).into_iter().map(|ino| &self.nodes[&ino]);
         let drafts = nodes.filter(|node| node.draft.is_some() && !node.is_superseded);
         drafts.map(|node| node.path.as_str()).collect()
+    }
+
+    /// Returns how much the other open files have grown since their last commits.
+    pub(crate) fn growth_beside(&self, ino: Ino) -> u64 {
+        let open = self
+            .nodes
+            .iter()
+            .filter(|(other, it)| **other != ino && it.writers > 0 && !it.is_unlinked);
+        open.map(|(_, node)| node.size().saturating_sub(node.entry.map_or(0, |base| base.size)))
+            .sum()
     }
 
     /// Returns the number that a path has or would get. It is the same in every mount, because backup programs read a

@@ -1,19 +1,31 @@
 //! The operations of the file system. They reach the cluster and the disk only through the traits in [`sides`].
 //!
-//! Operations overlap at their `await` points. One that changes a path holds that path's turn throughout.
+//! Operations overlap at their `await` points. One that changes a path holds that path's turn throughout. One that
+//! changes or commits a draft holds the turn of the file's content, which it takes first.
 
 mod commit;
+mod conflicts;
 mod files;
+mod folder_moves;
+mod late_edits;
 mod names;
+mod room;
 pub(crate) mod sides;
+mod stream;
+mod symlinks;
+mod writes;
 
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use files::{AttributeChange, Opener};
+pub(crate) use files::Opener;
+pub(crate) use room::LOW_SPACE_BYTES;
+use room::Room;
 use rustix::io::Errno;
 use sides::{Cluster, Computer, FolderMove, Record, Update};
-use tokio::sync::Mutex;
+use stream::Streams;
+use tokio::sync::{Mutex, Notify};
+pub(crate) use writes::AttributeChange;
 
 use crate::error::{Error, Result};
 use crate::state::{
@@ -33,6 +45,7 @@ const UNNAMED: &str = ".shoal-unnamed";
 pub(crate) struct Status {
     pub(crate) ino: Ino,
     pub(crate) is_folder: bool,
+    pub(crate) is_symlink: bool,
     pub(crate) is_unlinked: bool,
     pub(crate) size: u64,
     pub(crate) attributes: Attributes,
@@ -45,6 +58,7 @@ pub(crate) struct Child {
     pub(crate) name: String,
     pub(crate) ino: Ino,
     pub(crate) is_folder: bool,
+    pub(crate) is_symlink: bool,
 }
 
 #[derive(Debug)]
@@ -54,6 +68,14 @@ pub(crate) struct Volume<C, L> {
     listing: RefCell<Listing>,
     nodes: RefCell<Nodes>,
     turns: Turns,
+    /// The turns of the content of files, by inode number.
+    contents: Turns,
+    streams: Streams,
+    room: Room,
+    /// The files whose drafts would gain readers.
+    held: RefCell<BTreeSet<Ino>>,
+    /// The files and folders that are kept for reading offline, without a final slash.
+    pub(crate) kept: Vec<String>,
     seen: RefCell<Seen>,
     /// The thread and path of each `open` that the kernel is about to repeat.
     reopening: RefCell<BTreeSet<(u32, String)>>,
@@ -64,20 +86,39 @@ pub(crate) struct Volume<C, L> {
     /// The number and result of the last refresh.
     refreshed: Mutex<(u64, Result<()>)>,
     is_offline: Cell<bool>,
+    /// Whether a refresh is overdue. Kept files then open without one.
+    is_silent: Cell<bool>,
+    /// Asks the background task to repeat a refresh that was given up.
+    pub(crate) needs_refresh: Notify,
 }
 
 impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Starts with the work that an earlier mount has left.
     pub(crate) fn new(cluster: C, computer: L, records: Vec<Record>) -> Self {
         let (mut nodes, mut moves) = (Nodes::default(), Vec::new());
+        let (mut streams, mut held) = (Streams::default(), BTreeSet::new());
+        let mut used_uploads = Vec::new();
         for record in records {
             match record {
-                Record::Draft(Unsent { path, base, draft }) => {
-                    nodes.add(Node { path, entry: base, draft: Some(draft), ..Node::default() });
+                Record::Draft(unsent) => {
+                    let Unsent { path, base, draft, .. } = *unsent;
+                    let (upload, is_held) =
+                        (draft.stream.upload.clone(), draft.held_base.is_some());
+                    let ino = nodes.add(Node {
+                        path,
+                        entry: base,
+                        draft: Some(draft),
+                        ..Node::default()
+                    });
+                    held.extend(is_held.then_some(ino));
+                    streams.files.get_mut().extend(upload.is_some().then_some(ino));
+                    used_uploads.extend(upload);
                 }
                 Record::Move(unfinished) => moves.push(unfinished),
+                Record::Upload(upload) => streams.unused.get_mut().push(upload),
             }
         }
+        streams.unused.get_mut().retain(|upload| !used_uploads.contains(upload));
         Self {
             root: Cell::new(Attributes::default_for("", computer.now())),
             cluster,
@@ -85,12 +126,19 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             listing: RefCell::default(),
             nodes: RefCell::new(nodes),
             turns: Turns::default(),
+            contents: Turns::default(),
+            streams,
+            room: Room::default(),
+            held: RefCell::new(held),
+            kept: Vec::new(),
             seen: RefCell::default(),
             reopening: RefCell::default(),
             unfinished_moves: RefCell::new(moves),
             refreshes_begun: Cell::new(0),
             refreshed: Mutex::new((0, Ok(()))),
             is_offline: Cell::new(false),
+            is_silent: Cell::new(false),
+            needs_refresh: Notify::new(),
         }
     }
 
@@ -101,6 +149,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Starts from an earlier mount's listing, while the cluster is unreachable.
     pub(crate) fn restore_listing(&self, entries: BTreeMap<String, Entry>) {
         self.listing.borrow_mut().observe_all(entries);
+        self.is_silent.set(true);
     }
 
     /// Brings the listing up to a moment after this call began. Concurrent calls share their requests.
@@ -112,6 +161,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             self.refreshes_begun.set(number);
             *last = (number, self.catch_up().await);
             self.is_offline.set(last.1.as_ref().is_err_and(Error::is_outage));
+            self.is_silent.set(false);
         }
         last.1.clone()
     }
@@ -130,7 +180,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 Update::Everything(entries) => listing.observe_all(entries),
             }
         }
-        let doubts = self.listing().doubts();
+        let doubts = self.listing.borrow_mut().doubts(&self.turns.taken());
         for path in doubts.iter().filter(|path| !covers(&self.turns.taken(), path)) {
             self.listing.borrow_mut().begin_read(self.turns.taken());
             let entry = self.cluster.stat(path).await?;
@@ -145,6 +195,34 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             return Ok(());
         }
         self.refresh().await.or_else(|error| if error.is_outage() { Ok(()) } else { Err(error) })
+    }
+
+    /// Refreshes before a path is read. If it is kept, or is a folder above a kept one, this waits only briefly.
+    async fn refresh_for(&self, path: &str) -> Result<()> {
+        let contains = |folder: &str, path: &str| std::path::Path::new(path).starts_with(folder);
+        if !self.kept.iter().any(|kept| contains(kept, path) || contains(path, kept)) {
+            return self.refresh_if_online().await;
+        }
+        if self.is_silent.get() {
+            return Ok(());
+        }
+        self.if_prompt(self.refresh_if_online()).await.unwrap_or_else(|| {
+            self.is_silent.set(true);
+            self.needs_refresh.notify_one();
+            self.computer.warn(
+                "the cluster is slow to respond, so kept files may be out of date".to_owned(),
+            );
+            Ok(())
+        })
+    }
+
+    /// Returns the result of a read from the cluster, unless it takes too long.
+    pub(crate) async fn if_prompt<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased; // a response counts, even if it came late
+            result = Box::pin(read) => Some(result),
+            () = self.computer.short_timeout() => None,
+        }
     }
 
     pub(crate) const fn is_offline(&self) -> bool {
@@ -214,6 +292,10 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Ok(self.take_turn(|| Ok([self.node(ino)?.path.clone()])).await?.0)
     }
 
+    async fn take_content_turn(&self, ino: Ino) -> Turn<'_> {
+        self.contents.take(&[&ino.to_string()]).await
+    }
+
     /// Returns the path of the file `name` in a folder, followed by `ending`.
     fn child_path(&self, folder: Ino, name: &str, ending: &str) -> Result<String> {
         let path = format!("{}{name}{ending}", self.path_of(folder)?);
@@ -250,7 +332,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) async fn lookup(&self, folder: Ino, name: &str) -> Result<Status> {
         if self.occupant(&self.child_path(folder, name, "")?).is_none() {
             // Another computer may have created it a moment ago.
-            self.refresh_if_online().await?;
+            self.refresh_for(&self.path_of(folder)?).await?;
         }
         let path = self.child_path(folder, name, "")?;
         let Some(path) = self.occupant(&path) else {
@@ -266,10 +348,11 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             return Err(Errno::NOENT.into());
         };
         let entry = self.entry(&path);
+        let is_symlink = entry.is_some_and(|entry| entry.is_symlink_at(&path));
         let known = self.nodes.borrow().current(&path);
         let ino = match known {
             Some(ino) if is_folder(&path) || self.node(ino)?.follow(entry) => ino,
-            _ => self.nodes.borrow_mut().add(Node { path, entry, ..Node::default() }),
+            _ => self.nodes.borrow_mut().add(Node { path, entry, is_symlink, ..Node::default() }),
         };
         self.node(ino)?.lookups += 1;
         self.status(ino)
@@ -284,7 +367,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
 
     fn collect(&self, ino: Ino) {
         if let Some(draft) = self.nodes.borrow_mut().collect(ino).and_then(|node| node.draft) {
-            self.computer.remove_bytes(draft.id);
+            self.dispose(ino, draft);
         }
     }
 
@@ -301,7 +384,15 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             let written = node.entry.filter(|_| node.draft.is_none()).map(|entry| entry.written);
             (node.size(), node.attributes(), written.unwrap_or(node.attributes().modified))
         };
-        Ok(Status { ino, is_folder, is_unlinked: node.is_unlinked, size, attributes, changed })
+        Ok(Status {
+            ino,
+            is_folder,
+            is_symlink: node.is_symlink,
+            is_unlinked: node.is_unlinked,
+            size,
+            attributes,
+            changed,
+        })
     }
 
     /// Returns the attributes of a folder and the time of their last change. Without a marker, its first file dates it.
@@ -327,7 +418,9 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         }
         let child = |(name, is_folder): (String, bool)| {
             let path = format!("{folder}{name}{}", if is_folder { "/" } else { "" });
-            Child { ino: nodes.number_of(&path), name, is_folder }
+            let is_symlink = self.entry(&path).is_some_and(|entry| entry.is_symlink_at(&path))
+                && self.draft_at(&path).is_none();
+            Child { ino: nodes.number_of(&path), name, is_folder, is_symlink }
         };
         Ok(children.names.into_iter().map(child).collect())
     }

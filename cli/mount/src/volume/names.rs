@@ -1,16 +1,12 @@
 //! Creates folders, and deletes and renames files and folders. Each operation returns after its commit.
 
-use futures::{StreamExt as _, stream};
 use protocol_metadata::metadata::files::is_scratch_for;
 use rustix::io::Errno;
 
-use super::sides::{Cluster, Computer, FolderMove, Purpose, Record};
+use super::sides::{Cluster, Computer, Purpose};
 use super::{ATTEMPTS_MAX, Status, Volume};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::state::{Attributes, Entry, Ino, Program, is_folder, parent};
-
-/// The files of a folder that move at once.
-const MOVES_MAX: usize = 8;
 
 impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) async fn make_folder(&self, folder: Ino, name: &str, mode: u32) -> Result<Status> {
@@ -56,25 +52,30 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         self.require_online()?;
         self.keep_parent(&self.child_path(folder, name, "")?).await?;
         let (_turn, [path]) = self.take_turn(|| Ok([self.child_path(folder, name, "")?])).await?;
-        match self.draft_at(&path) {
+        let unseen = match self.draft_at(&path) {
             None if self.entry(&path).is_none() => return Err(Errno::NOENT.into()),
             None => self.delete_seen(&path, program).await?,
             // A draft can hide another computer's version, which the user has then not chosen to delete.
             Some(ino) => {
                 let base = self.node(ino)?.cid();
                 self.delete(&path, |current| base == Some(current.cid)).await?;
+                None
             }
-        }
-        self.seen.borrow_mut().note_deletion(program, &path);
+        };
+        self.seen.borrow_mut().note_deletion(program, &path, unseen, self.computer.now());
         self.unlink_nodes(&path);
         Ok(())
     }
 
-    /// Deletes a file, but keeps a version that the program has not seen. Some editors save by deleting the document first.
-    async fn delete_seen(&self, path: &str, program: Program) -> Result<()> {
+    /// Deletes a file, and returns its version if the program has not seen it. Without a trash, that version is copied first.
+    async fn delete_seen(&self, path: &str, program: Program) -> Result<Option<Entry>> {
+        let mut unseen = None;
         for _ in 0..ATTEMPTS_MAX {
-            let Some(checked) = self.entry(path) else { return Ok(()) };
-            self.keep_unseen(path, program).await?;
+            let Some(checked) = self.entry(path) else { return Ok(unseen) };
+            if self.unseen(path, program).is_some() && !self.cluster.keeps_deleted(path).await {
+                self.keep_unseen(path, program).await?;
+            }
+            unseen = self.unseen(path, program);
             self.delete(path, |current| current.cid == checked.cid).await?;
         }
         Err(Errno::BUSY.into())
@@ -93,14 +94,14 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Ok(())
     }
 
-    fn require_empty(&self, folder: &str) -> Result<()> {
+    pub(super) fn require_empty(&self, folder: &str) -> Result<()> {
         let has_objects = self.listing().below(folder).any(|(path, _)| path != folder);
         let is_empty = !has_objects && self.nodes.borrow().drafts_in(folder).is_empty();
         if is_empty { Ok(()) } else { Err(Errno::NOTEMPTY.into()) }
     }
 
     /// Deletes the current version of a path, if it is `wanted`. Returns whether there was one.
-    async fn delete(&self, path: &str, wanted: impl Fn(&Entry) -> bool) -> Result<bool> {
+    pub(super) async fn delete(&self, path: &str, wanted: impl Fn(&Entry) -> bool) -> Result<bool> {
         for attempt in 0..ATTEMPTS_MAX {
             let Some(current) = self.entry(path).filter(&wanted) else { return Ok(attempt > 0) };
             match self.cluster.delete(path, &current).await {
@@ -112,7 +113,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     }
 
     /// Detaches the node that a path leads to. A superseded one keeps its draft, which no user has deleted.
-    fn unlink_nodes(&self, path: &str) {
+    pub(super) fn unlink_nodes(&self, path: &str) {
         let mut nodes = self.nodes.borrow_mut();
         let Some(ino) = nodes.current(path) else { return };
         nodes.unlink(ino);
@@ -120,6 +121,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             self.computer.remove_record(draft.id);
         }
         drop(nodes);
+        self.streams.changed.notify_waiters();
         self.collect(ino);
     }
 
@@ -141,6 +143,12 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         }
         if is_folder(&source) {
             self.refresh().await?;
+        } else if let Some(ino) = self.draft_at(&source) {
+            self.commit(ino).await?;
+            // The draft has gone elsewhere, so the name may belong to another computer's file.
+            if self.path_of(ino)? != paths()?[0] {
+                return Err(Errno::BUSY.into());
+            }
         }
         let (_turn, [from, to]) = self.take_turn(paths).await?;
         match self.occupant(to.trim_end_matches('/')) {
@@ -161,13 +169,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         may_replace: bool,
         program: Program,
     ) -> Result<()> {
-        if let Some(ino) = self.draft_at(from) {
-            self.commit_in_turn(ino, false).await?;
-            // The name now belongs to another computer's file.
-            if self.path_of(ino)? != from {
-                return Err(Errno::BUSY.into());
-            }
-        }
+        self.require_not_held(to, program)?;
+        self.keep_deleted(to, program).await?;
         let purpose = if self.seen.borrow_mut().take_name(program, to) {
             Purpose::Reuse
         } else if self.seen.borrow().has_opened(program, from) {
@@ -196,12 +199,12 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Err(Errno::BUSY.into())
     }
 
-    async fn learn_both(&self, from: &str, to: &str) -> Result<()> {
+    pub(super) async fn learn_both(&self, from: &str, to: &str) -> Result<()> {
         self.learn(from).await?;
         self.learn(to).await
     }
 
-    fn note_move(&self, from: &str, to: &str, entry: Entry) {
+    pub(super) fn note_move(&self, from: &str, to: &str, entry: Entry) {
         self.set_entry(from, None);
         self.set_entry(to, Some(entry));
         if !is_folder(from) {
@@ -209,7 +212,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         }
     }
 
-    fn move_nodes(&self, from: &str, to: &str) {
+    pub(super) fn move_nodes(&self, from: &str, to: &str) {
         let nodes = self.nodes.borrow().at(from);
         for ino in nodes {
             let Ok(mut node) = self.node(ino) else { continue };
@@ -222,84 +225,5 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 self.save_draft(ino);
             }
         }
-    }
-
-    async fn rename_folder(&self, from: String, to: String) -> Result<()> {
-        self.require_empty(&to)?;
-        let (mut longest, mut newest) = (0, 0);
-        for (path, entry) in self.listing().below(&from) {
-            (longest, newest) = (longest.max(path.len() - from.len()), newest.max(entry.version));
-        }
-        if to.len() + longest > self.cluster.path_bytes_max() {
-            return Err(Errno::NAMETOOLONG.into());
-        }
-        self.delete(&to, |_| true).await?;
-        self.unlink_nodes(&to);
-        let begun = FolderMove { id: self.computer.new_id(), from, to, newest };
-        self.computer.save(begun.id, &Record::Move(begun.clone()))?;
-        self.finish_move(begun).await
-    }
-
-    pub(super) async fn finish_moves(&self) -> Result<()> {
-        let mut result = Ok(());
-        for unfinished in self.unfinished_moves.take() {
-            let paths = || Ok([unfinished.from.clone(), unfinished.to.clone()]);
-            let (_turn, _) = self.take_turn(paths).await?;
-            result = result.and(self.finish_move(unfinished).await);
-        }
-        result
-    }
-
-    /// After an outage the move stays in the journal, and is finished later. A refusal ends it.
-    async fn finish_move(&self, begun: FolderMove) -> Result<()> {
-        self.seen.borrow_mut().copy_folder(&begun.from, &begun.to);
-        let moved = self.move_objects(&begun).await;
-        if moved.as_ref().is_err_and(Error::is_outage) {
-            self.unfinished_moves.borrow_mut().push(begun);
-            return moved;
-        }
-        let FolderMove { id, from, to, .. } = &begun;
-        self.computer.remove_record(*id);
-        if self.listing().below(from).next().is_none() {
-            self.move_nodes(from, to);
-        } else if self.has_folder(to) {
-            self.computer.warn(format!(
-                "{from} has moved to {to} only in part; both folders now have files"
-            ));
-        }
-        moved
-    }
-
-    async fn move_objects(&self, FolderMove { from, to, newest, .. }: &FolderMove) -> Result<()> {
-        let is_due =
-            |(path, entry): (&String, &Entry)| (entry.version <= *newest).then(|| path.clone());
-        let paths = Vec::from_iter(self.listing().below(from).filter_map(is_due));
-        let move_one = async |path: &String| {
-            self.move_object(path, &format!("{to}{}", &path[from.len()..])).await
-        };
-        // The marker goes first, so that the cluster recognises the move.
-        let (first, others) = paths.split_at(paths.len().min(1));
-        for paths in [first].into_iter().chain(others.chunks(16 * MOVES_MAX)) {
-            // A cancelled request would leave its outcome unknown, so each batch runs to its end.
-            let moves = stream::iter(paths).map(&move_one).buffer_unordered(MOVES_MAX);
-            moves.fold(Ok(()), async |all: Result<()>, one| all.and(one)).await?;
-        }
-        self.cluster.move_shares(from, to).await
-    }
-
-    /// Moves one object of a folder, unless its new path is taken.
-    async fn move_object(&self, from: &str, to: &str) -> Result<()> {
-        for _ in 0..ATTEMPTS_MAX {
-            let Some(source) = self.entry(from) else { return Ok(()) };
-            if self.entry(to).is_some() {
-                // One marker is as good as another.
-                return self.delete(from, |_| is_folder(from)).await.map(drop);
-            }
-            match self.cluster.rename(from, &source, to, None, Purpose::Move).await {
-                Err(error) if error.is_race() => self.learn_both(from, to).await?,
-                moved => return moved.map(|entry| self.note_move(from, to, entry)),
-            }
-        }
-        Err(Errno::BUSY.into())
     }
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use bytes::Bytes;
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
-use crate::state::{Attributes, Entry, Unsent};
+use crate::state::{Attributes, BaseName, Entry, Unsent, Upload};
 
 /// How the remote folder has changed since the last update.
 #[derive(Debug)]
@@ -31,9 +32,39 @@ pub(crate) trait ReadDraft: AsyncFn(Range<u64>) -> Result<Vec<u8>> {}
 
 impl<T: AsyncFn(Range<u64>) -> Result<Vec<u8>>> ReadDraft for T {}
 
+/// Where the base of a draft is now.
+#[derive(Debug)]
+pub(crate) struct Location {
+    /// `None` if it was deleted, or has left the mounted folder.
+    pub(crate) path: Option<String>,
+    pub(crate) gains_readers: bool,
+}
+
+/// One object of a folder that is renamed.
+#[derive(Debug)]
+pub(crate) struct Move {
+    pub(crate) from: String,
+    pub(crate) source: Entry,
+    pub(crate) to: String,
+}
+
+/// The leases under which the cluster keeps leaves until their commit. An expired one gives `Kind::Conflict`.
+pub(crate) trait Uploads {
+    async fn begin_upload(&self, path: &str) -> Result<String>;
+
+    async fn send_leaf(&self, lease: &str, path: &str, bytes: Vec<u8>) -> Result<Cid>;
+
+    /// Returns verified bytes. An older peer fails with `Kind::Invalid`.
+    async fn read_leaf(&self, lease: &str, cid: Cid) -> Result<Bytes>;
+
+    async fn renew_upload(&self, lease: &str) -> Result<()>;
+
+    async fn end_upload(&self, lease: &str) -> Result<()>;
+}
+
 /// The remote folder. A change fails as a [race](crate::error::Error::is_race) unless each of its objects is at the
 /// given version, where `None` means that the path is free.
-pub(crate) trait Cluster {
+pub(crate) trait Cluster: Uploads {
     async fn update(&self) -> Result<Update>;
 
     async fn stat(&self, path: &str) -> Result<Option<Entry>>;
@@ -48,6 +79,26 @@ pub(crate) trait Cluster {
         unsent: &Unsent,
         read: &impl ReadDraft,
     ) -> Result<Entry>;
+
+    async fn store_symlink(
+        &self,
+        path: &str,
+        target: &[u8],
+        attributes: Attributes,
+    ) -> Result<Entry>;
+
+    /// Fails if the user may not write `size` bytes to a path.
+    async fn check_room(&self, path: &str, size: u64) -> Result<()>;
+
+    /// Finds a base, and says whether its edit would gain readers at `target`, or else where the base is. Returns `None` if
+    /// the peer is too old.
+    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Option<Location>>;
+
+    /// Returns a version of a file that has the given content.
+    async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>>;
+
+    /// Returns whether the user is known to be able to copy a version after its file was deleted.
+    async fn keeps_deleted(&self, path: &str) -> bool;
 
     /// Returns the CID that [`Self::store`] would give a draft.
     async fn cid_of(&self, unsent: &Unsent, read: &impl ReadDraft) -> Result<Cid>;
@@ -66,6 +117,9 @@ pub(crate) trait Cluster {
         purpose: Purpose,
     ) -> Result<Entry>;
 
+    /// Moves objects to free paths with one request. Returns the new version of each, or `None` if it has not moved.
+    async fn rename_all(&self, moves: &[Move]) -> Result<Vec<Option<Entry>>>;
+
     async fn delete(&self, path: &str, entry: &Entry) -> Result<()>;
 
     /// Removes a version that is no longer current, if the user may.
@@ -80,8 +134,10 @@ pub(crate) trait Cluster {
 /// Work that a later mount has to finish.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Record {
-    Draft(Unsent),
+    Draft(Box<Unsent>),
     Move(FolderMove),
+    /// An upload to end, unless a draft uses it.
+    Upload(Upload),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -109,6 +165,15 @@ pub(crate) trait Computer {
     fn remove_record(&self, id: u64);
 
     fn remove_bytes(&self, id: u64);
+
+    /// Gives the space of some bytes of a draft back to the disk.
+    fn free(&self, id: u64, range: Range<u64>);
+
+    /// Shrinks the cache if the disk is near its reserve. Returns the free bytes beyond the reserve.
+    fn make_room(&self) -> u64;
+
+    /// Waits for as long as a request may delay a call that can do without its response.
+    async fn short_timeout(&self);
 
     /// Returns the time in Unix nanoseconds.
     fn now(&self) -> i64;

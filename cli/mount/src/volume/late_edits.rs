@@ -1,0 +1,71 @@
+//! Directs the edit of a file that was moved or deleted meanwhile, and holds one that would gain readers.
+
+use protocol_metadata::metadata::files::is_scratch_for;
+use rustix::io::Errno;
+
+use super::Volume;
+use super::sides::{Cluster, Computer};
+use crate::error::{Error, Result};
+use crate::state::{BaseName, Ino, Program, Unsent, parent};
+
+fn held(path: &str) -> Error {
+    let detail = format!(
+        "the changes to {path} are not sent: the file was moved or deleted elsewhere, and more people could now read them; copy the file to another folder, and then delete it"
+    );
+    Error::Local(Errno::ACCESS, detail)
+}
+
+impl<C: Cluster, L: Computer> Volume<C, L> {
+    /// Returns the draft of a file under the path to which it must go.
+    pub(super) async fn direct(&self, ino: Ino, mut unsent: Unsent) -> Result<Unsent> {
+        let Some(base) = unsent.base else { return Ok(unsent) };
+        let name = match &unsent.draft.held_base {
+            Some(name) => name.clone(),
+            None if self.entry(&unsent.path) == Some(base) && !unsent.draft.is_partial => {
+                return Ok(unsent);
+            }
+            None => BaseName { path: unsent.path.clone(), version: base.version },
+        };
+        let Some(found) = self.cluster.locate(&name, None).await? else {
+            return if unsent.draft.held_base.is_some() {
+                Err(held(&unsent.path))
+            } else {
+                Ok(unsent)
+            };
+        };
+        // A move to a backup name is a step of a save, and a move to a desktop's trash is a deletion.
+        let is_followed = |path: &String| {
+            !is_scratch_for(path, &name.path)
+                && !path.split('/').any(|it| it.starts_with(".Trash-"))
+        };
+        let (target, gains_readers) = match found.path.filter(is_followed) {
+            Some(path) => (path, found.gains_readers),
+            None => {
+                let here = self.cluster.locate(&name, Some(&unsent.path)).await?;
+                (unsent.path.clone(), here.is_none_or(|here| here.gains_readers))
+            }
+        };
+        if gains_readers {
+            self.draft(ino).ok_or(Errno::STALE)?.held_base = Some(name);
+            self.held.borrow_mut().insert(ino);
+            return Err(held(&unsent.path));
+        }
+        if target != unsent.path {
+            // A move gives a version a new number, which a restricted user needs to read it.
+            unsent.base = self.cluster.find_version(&target, base.cid).await?.or(unsent.base);
+        }
+        Ok(Unsent { path: target, edit_of: Some(name), ..unsent })
+    }
+
+    /// Refuses the steps of a save by rename, which would send a held draft's content as a new file.
+    pub(super) fn require_not_held(&self, path: &str, program: Program) -> Result<()> {
+        let is_saved_by = |document: &String| {
+            let may_be_copy =
+                is_scratch_for(path, document) || self.seen.borrow().has_opened(program, document);
+            document == path || (parent(document) == parent(path) && may_be_copy)
+        };
+        let files = self.held.borrow();
+        let mut documents = files.iter().filter_map(|ino| self.path_of(*ino).ok());
+        documents.find(is_saved_by).map_or(Ok(()), |document| Err(held(&document)))
+    }
+}

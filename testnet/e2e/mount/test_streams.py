@@ -1,0 +1,101 @@
+"""Copies that are sent while they are written: cancelled, over a quota, or larger than the local disk."""
+
+import errno
+import os
+import shutil
+import signal
+
+from harness.files import MIB, random_bytes
+from harness.processes import eventually, run, wait_until
+
+from mount.mounts import contents, failing_with, fill_quota, mount, small_disk
+
+
+def test_cancelled_copy(fixture):
+    """While nothing can be sent, `cp` stays a window ahead and can be killed. Its part never replaces a file."""
+    laptop, source = mount(fixture, "laptop", relayed=True), fixture.scope.directory / "source"
+    content = random_bytes("source", 32 * MIB)
+    source.write_bytes(content)
+    fixture.put("old", b"old")
+
+    def cancel_copy(name, signal_number):
+        copy = fixture.scope.start("cp", "cp", source, laptop.path / name)
+        wait_until("a part of the copy", fixture.relay.is_stalled)
+        wait_until("a full window", lambda: (laptop.path / name).stat().st_size >= 10 * MIB)
+        copy.process.send_signal(signal_number)
+        assert copy.wait() == -signal_number
+
+    with fixture.relay.stalling_after(MIB):
+        cancel_copy("old", signal.SIGTERM)
+    wait_until("the conflict copy", lambda: len(fixture.objects()) == 2)
+    part = max(contents(fixture), key=len)
+    assert fixture.get("old") == b"old" and content.startswith(part) and len(part) < 13 * MIB
+    with fixture.relay.stalling_after(MIB):
+        cancel_copy("new", signal.SIGKILL)
+        run("rm", laptop.path / "new")
+    run("cp", source, laptop.path / "old")
+    laptop.process.stop()
+    assert fixture.get("old") == content and len(fixture.objects()) == 2
+
+
+def test_killed_bystander(fixture):
+    """A killed program cuts off only its own rewrite, also if its shell then closes the file."""
+    folder = mount(fixture, "laptop").path
+    fixture.put("file", b"old")
+    run("sh", "-c", "{ printf whole; sh -c 'kill $$'; true; } > file", cwd=folder)
+    assert contents(fixture) == [b"whole"]
+    run("sh", "-c", "{ sh -c 'printf part; kill $$'; true; } > file", cwd=folder)
+    assert fixture.get("file") == b"whole" and contents(fixture) == [b"part", b"whole"]
+
+
+def test_refused_writes(fixture):
+    """A full quota refuses `write`, and the mount shows only what the cluster has."""
+    laptop, photos = mount(fixture, "laptop"), fixture.scope.directory / "photos"
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", str(4 * MIB + 8192))
+    assert shutil.disk_usage(laptop.path) == (4 * MIB + 8192, 0, 4 * MIB + 8192)
+    photos.mkdir()
+    for number in range(6):
+        (photos / str(number)).write_bytes(random_bytes(str(number), 2 * MIB))
+    assert run("cp", *sorted(photos.iterdir()), laptop.path, status=1).stderr.count("quota exceeded") == 4
+    assert laptop.names() == sorted(fixture.objects()) == ["0", "1"] and not laptop.unsent()
+    assert shutil.disk_usage(laptop.path).free == 8192
+    with failing_with(errno.EDQUOT):
+        (laptop.path / "0").write_bytes(bytes(MIB))
+    assert fixture.get("0") == (laptop.path / "0").read_bytes() == (photos / "0").read_bytes()
+    run("sh", "-ec", "echo one > notes; sed -i s/one/two/ notes", cwd=laptop.path)
+    assert fixture.get("notes") == b"two\n"
+
+
+def test_larger_than_disk(fixture):
+    """Dropped bytes can be read and changed, and survive a refused commit and a kill."""
+    disk = small_disk(fixture, 24)
+    laptop, content = mount(fixture, "laptop", "--cache-dir", str(disk)), random_bytes("large", 40 * MIB)
+    fixture.put("file", b"old")
+    with failing_with(errno.EDQUOT), (laptop.path / "file").open("wb", buffering=0) as file:
+        for start in range(0, len(content), MIB):
+            file.write(content[start : start + MIB])
+            assert shutil.disk_usage(disk).free > 4 * MIB
+        os.pwrite(file.fileno(), b"head", 0)
+        fill_quota(fixture)
+    laptop.kill()
+    laptop.start()
+    content = b"head" + content[4:]
+    assert (laptop.path / "file").read_bytes() == content and fixture.get("file") == b"old"
+    fixture.cluster.shoal("bucket", "set", fixture.bucket, "--quota", "1GiB")
+    laptop.process.stop()
+    assert contents(fixture) == [content]
+
+
+def test_large_move(fixture):
+    """A folder moves with a few requests, and with its link."""
+    laptop = mount(fixture, "laptop", relayed=True)
+    for number in range(200):
+        fixture.put(f"old/{number}", b"text")
+    fixture.cluster.shoal("share", "create", f"{fixture.remote}/old/")
+    eventually((laptop.path / "old/199").read_bytes)
+    before = fixture.relay.requests
+    (laptop.path / "old").rename(laptop.path / "new")
+    assert (laptop.path / "new/199").read_bytes() == b"text" and fixture.relay.requests - before < 100
+    assert set(fixture.objects()) == {f"new/{number}" for number in range(200)}
+    (link,) = fixture.cluster.api("GET", f"shares?bucket={fixture.bucket}")["shares"]
+    assert link["key"] == "shared/new/"
