@@ -4,8 +4,11 @@ It needs root, and runs in new network and mount namespaces. Each part starts ea
 loopback, with its headers.
 """
 
+import argparse
+import filecmp
 import os
 import shutil
+import signal
 import socket
 import statistics
 import sys
@@ -25,6 +28,8 @@ from measure.sync_speed import traffic_mib
 
 SYSTEMS: dict[str, Callable[[Scope], System]] = {"shoal": Shoal, "weed": SeaweedFS, "rclone": Rclone}
 LARGE_BYTES = 256 * MIB
+# The sizes of the parts `copy` and `rename`, which options can change.
+SIZES = {"copy_mib": 1024, "rename_files": 20_000}
 
 Results = dict[str, float]
 
@@ -118,21 +123,73 @@ def plain_tcp(content: bytes) -> None:
         assert len(received.result()) == len(content)
 
 
+def limit_link(scope: Scope) -> None:
+    run("ip", "link", "set", "lo", "mtu", "1500")
+    run("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "200mbit", "burst", "256k", "latency", "50ms")
+    scope.stack.callback(run, "ip", "link", "set", "lo", "mtu", "65536")
+    scope.stack.callback(run, "tc", "qdisc", "del", "dev", "lo", "root")
+
+
 def test_link(scope: Scope, system: System) -> Results:
     """rclone is left out, because its `fsync` does not wait for the upload."""
     if isinstance(system, Rclone):
         return {}
     first, second = (mount(scope, system, name)[0] for name in ("first", "second"))
     content = os.urandom(LARGE_BYTES)
-    run("ip", "link", "set", "lo", "mtu", "1500")
-    run("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "200mbit", "burst", "256k", "latency", "50ms")
-    scope.stack.callback(run, "ip", "link", "set", "lo", "mtu", "65536")
-    scope.stack.callback(run, "tc", "qdisc", "del", "dev", "lo", "root")
+    limit_link(scope)
     link = seconds(partial(plain_tcp, content))
     written = seconds(partial(write, first / "large", content))
     read = seconds((second / "large").read_bytes)
     assert (second / "large").read_bytes() == content
     return {"Writing 256 MiB, share of 200 Mbit/s": link / written, "Reading it, likewise": link / read}
+
+
+def test_copy(scope: Scope, system: System) -> Results:
+    """Copies a file through a local disk of 128 MiB, and then interrupts a second copy over it."""
+    if not isinstance(system, Shoal):
+        return {}
+    mib, disk, source = SIZES["copy_mib"], scope.directory / "first-cache", scope.directory / "source"
+    disk.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", disk)
+    scope.stack.callback(run, "umount", "--lazy", disk)
+    run("dd", "if=/dev/urandom", f"of={source}", "bs=1M", f"count={mib}", "iflag=fullblock", "conv=fsync")
+    first, process = mount(scope, system, "first")
+    limit_link(scope)
+    link = seconds(partial(plain_tcp, bytes(LARGE_BYTES))) * mib * MIB / LARGE_BYTES
+    free = []
+    with ThreadPoolExecutor() as pool:
+        copied = pool.submit(seconds, partial(run, "cp", source, first / "large"))
+        while not copied.done():
+            free.append(shutil.disk_usage(disk).free)
+            time.sleep(0.05)
+
+    before = traffic_mib()
+    copy = scope.start("cp", "env", "--default-signal=INT", "cp", source, first / "large")
+    copy.wait_until("send a part", lambda: traffic_mib() - before > mib / 4)
+    copy.process.send_signal(signal.SIGINT)
+    ended = seconds(copy.wait)
+    assert copy.wait() == -signal.SIGINT
+    process.stop()
+    assert filecmp.cmp(source, mount(scope, system, "second")[0] / "large", shallow=False)
+    return {
+        f"Copying {mib:,} MiB with 128 MiB free, share of plain TCP at 200 Mbit/s": link / copied.result(),
+        "That copy, Mbit/s": mib * MIB * 8 / 1e6 / copied.result(),
+        "Least free local space during it, MiB": min(free) / MIB,
+        "From Ctrl-C to the end of `cp`, s": ended,
+    }
+
+
+def test_rename(scope: Scope, system: System) -> Results:
+    if not isinstance(system, Shoal):
+        return {}
+    first, count = mount(scope, system, "first")[0], SIZES["rename_files"] // 100 * 100
+    (first / "old").mkdir()
+    fill(first / "old", count)
+    renamed = seconds(partial(os.rename, first / "old", first / "new"))
+    opened = seconds((first / "new/0/0").read_bytes)
+    second, _ = mount(scope, system, "second")
+    assert os.listdir(second) == ["new"] and run("ls", "-lR", second).stdout.count("\n-") == count
+    return {f"Renaming a folder of {count:,} files, s": renamed, "The next `open`, s": opened}
 
 
 def test_unpack(scope: Scope, system: System) -> Results:
@@ -157,7 +214,13 @@ def test_memory(scope: Scope, system: System) -> Results:
     return {"Peak MiB after `ls -lR` of 100,000 files": memory_mib(process.process.pid)}
 
 
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    for name, size in SIZES.items():
+        parser.add_argument(f"--{name.replace('_', '-')}", type=int, default=size, help=f"default: {size}")
+
+
 def main(suite: Suite) -> None:
+    SIZES.update({name: getattr(suite.options, name) for name in SIZES})
     if not unshare(CLONE_NEWNET) or not enter_mount_namespace():
         sys.exit("cannot create namespaces; run this as root")
     run("ip", "link", "set", "lo", "up")

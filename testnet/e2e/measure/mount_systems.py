@@ -81,7 +81,7 @@ def mount(scope: Scope, system: System, name: str, is_relayed: bool = False) -> 
     """Starts a mount with an empty cache."""
     directory, cache = scope.directory / name, scope.directory / f"{name}-cache"
     for path in (directory, cache):
-        path.mkdir()
+        path.mkdir(exist_ok=True)
     scope.stack.callback(run, "umount", "--lazy", "--no-canonicalize", directory, status=None)
     process = scope.start(name, *system.command(directory, cache, is_relayed))
     process.wait_until("mount", directory.is_mount)
