@@ -114,7 +114,9 @@ def test_held_edit(fixture):
     with failing_with(errno.EACCES), path.open("ab") as file:
         file.write(b" 2")
     with failing_with(errno.EACCES):
-        path.with_name("new-version").write_text("saved by a rename")
+        path.with_name("costs.txt.tmp").touch()
+    with failing_with(errno.EACCES):
+        path.with_name("new-version").write_text(path.read_text())
     assert set(fixture.objects()) == {"client/offer.txt"} and "more people" in laptop.unsent()["client/costs.txt"]
     run("sh", "-ec", "cp client/costs.txt .; rm client/costs.txt", cwd=laptop.path)
     assert contents(fixture) == [b"costs 1 2", b"offer"] and not laptop.unsent()

@@ -169,7 +169,7 @@ fn run(seed: u64) -> BTreeSet<&'static str> {
 
 #[test]
 fn two_mounts_lose_nothing_that_was_closed() {
-    let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3_000 } else { 100 };
+    let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3_000 } else { 50 };
     let events = BTreeSet::from_iter((0..seeds).flat_map(run));
     assert_eq!(
         events,

@@ -114,9 +114,22 @@ impl User<'_> {
             (self.open(self.folder().await?, self.pick(DOCUMENTS)).await?, self.new_line());
         self.world().pause().await;
         let written = self.volume.write(ino, None, line.as_bytes(), self.program.get()).await;
+        if self.world().fails_once_in(4) {
+            self.move_elsewhere(ino);
+        }
         let closed = self.close(ino).await;
         self.lines.borrow_mut().extend(written.is_ok().then_some(line));
         closed
+    }
+
+    /// Plays another client that moves an open document, if the new name is free.
+    fn move_elsewhere(&self, ino: Ino) {
+        let from = self.volume.last_path_of(ino).unwrap();
+        let to = format!("{}/{}", self.pick(FOLDERS), self.pick(DOCUMENTS));
+        let source = self.world().objects.borrow().get(&from).copied();
+        if let Some(source) = source {
+            drop(self.world().rename(&from, &source, &to, None));
+        }
     }
 
     /// Reads a document, and later renames a longer copy over it.

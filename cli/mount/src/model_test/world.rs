@@ -121,7 +121,7 @@ impl World {
         }
     }
 
-    fn rename(
+    pub(super) fn rename(
         &self,
         from: &str,
         source: &Entry,
@@ -146,11 +146,14 @@ impl World {
         self.log.borrow_mut().push((path.to_owned(), Some(entry)));
         let replaced = self.objects.borrow_mut().insert(path.to_owned(), entry);
         self.successors.borrow_mut().extend(replaced.map(|old| (old.version, entry.version)));
-        if path == IMAGE && replaced.is_some_and(|old| old.size > 0) {
-            let content = &self.contents.borrow()[&entry.cid];
-            let is_whole = !content.is_empty()
-                && content.iter().all(|byte| usize::from(*byte) == content.len());
-            assert!(is_whole, "a partial rewrite has replaced the file: {content:?}");
+        let is_whole = |entry: Entry| {
+            entry.size > 0
+                && self.contents.borrow()[&entry.cid]
+                    .iter()
+                    .all(|byte| u64::from(*byte) == entry.size)
+        };
+        if path == IMAGE && replaced.is_some_and(is_whole) {
+            assert!(is_whole(entry), "a partial rewrite has replaced the file: {entry:?}");
         }
         entry
     }

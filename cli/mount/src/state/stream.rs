@@ -10,10 +10,13 @@ use protocol_base::Cid;
 use protocol_base::limits::CHUNK_BYTES;
 use serde::{Deserialize, Serialize};
 
+use super::NANOS_PER_SECOND;
 use crate::error::Error;
 
 /// The model test uses tiny leaves, so that its small files are streamed too.
 pub(crate) const LEAF_BYTES: u64 = if cfg!(test) { 16 } else { CHUNK_BYTES as u64 };
+/// A small part of the time of a lease.
+const CONFIRMED_NANOS: i64 = 24 * 3600 * NANOS_PER_SECOND;
 
 /// A lease under which the cluster keeps uncommitted blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +40,9 @@ pub(crate) struct Stream {
     /// Writes below this offset queue nothing, so that a leaf that keeps changing is not sent each time.
     #[serde(skip)]
     pub(crate) position: u64,
+    /// When this mount last sent a leaf, which showed that the upload had not expired.
+    #[serde(skip)]
+    confirmed_at: Option<i64>,
     /// Why sending has paused.
     #[serde(skip)]
     pub(crate) failure: Option<Error>,
@@ -73,12 +79,13 @@ impl Stream {
         self.failure = None;
     }
 
-    pub(crate) fn finish(&mut self, leaf: u64, result: Result<Cid, Error>) {
+    pub(crate) fn finish(&mut self, leaf: u64, result: Result<Cid, Error>, now: i64) {
         self.sending.remove(&leaf);
         match result {
             Ok(cid) => {
                 self.sent.insert(leaf, cid);
                 self.droppable.insert(leaf);
+                self.confirmed_at = Some(now);
             }
             Err(error) => {
                 self.queued.insert(leaf);
@@ -91,6 +98,11 @@ impl Stream {
     pub(crate) fn dropped(&self, range: Range<u64>) -> impl Iterator<Item = (u64, Cid)> {
         let sent = self.sent.range(leaf_of(range.start)..range.end);
         sent.filter(|(leaf, _)| !self.droppable.contains(leaf)).map(|(leaf, cid)| (*leaf, *cid))
+    }
+
+    /// Returns whether the upload is known to be open, so that its leaves may be dropped.
+    pub(crate) fn is_confirmed(&self, now: i64) -> bool {
+        self.confirmed_at.is_some_and(|at| now - at < CONFIRMED_NANOS)
     }
 
     pub(crate) fn dropped_count(&self) -> u64 {

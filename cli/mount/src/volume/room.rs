@@ -104,7 +104,10 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     /// Drops the sent leaves of a file, if it has at least `leaves_min`.
     pub(super) async fn drop_sent(&self, ino: Ino, leaves_min: usize) -> Option<()> {
         let (upload, cid) = {
-            let draft = self.draft(ino).filter(|it| it.stream.droppable.len() >= leaves_min)?;
+            let draft = self.draft(ino).filter(|it| {
+                it.stream.droppable.len() >= leaves_min
+                    && it.stream.is_confirmed(self.computer.now())
+            })?;
             (draft.stream.upload.clone()?, *draft.stream.sent.values().next()?)
         };
         if self.room.can_read_back.get().is_none() {

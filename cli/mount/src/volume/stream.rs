@@ -66,7 +66,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 };
                 let result = Box::pin(self.send_leaf(attempt)).await;
                 if let Some(mut stream) = self.stream_of(attempt) {
-                    stream.finish(attempt.leaf, result);
+                    stream.finish(attempt.leaf, result, self.computer.now());
                 }
                 self.streams.changed.notify_waiters();
             }

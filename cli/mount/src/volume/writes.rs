@@ -99,9 +99,10 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             self.computer.remove_bytes(id);
         }
         written?;
+        // A rewrite that was cut off before its first byte can still be completed.
+        let starts_over = node.is_rewriting && size == 0 && start == 0;
         let draft = self.draft_of(&mut node, || id);
-        // A write to the start of an empty file begins a new attempt.
-        draft.is_partial &= size > 0 || start > 0;
+        draft.is_partial &= !starts_over;
         draft.write(start..end);
         Ok(())
     }
@@ -168,6 +169,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let mut node = self.node(ino)?;
         // A program that trims a file after writing to it, as a database trims its log, is not starting over.
         node.is_rewriting |= size < old_size && (size == 0 || node.author.is_none());
+        // An earlier attempt may have left an empty draft.
+        node.is_rewriting |= size == 0 && node.entry.is_some_and(|base| base.size > 0);
         let draft = self.draft_of(&mut node, || self.computer.new_id());
         draft.truncate(size);
         // The earlier record would mix its own bytes with those that follow.
