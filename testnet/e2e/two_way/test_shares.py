@@ -212,7 +212,7 @@ def test_share_name_reused_one_way(fixture: Fixture) -> None:
 
 
 def test_share_recreated_one_way(fixture: Fixture) -> None:
-    """A new subdirectory inherits no shares. One that is only emptied keeps them, and so does a new source."""
+    """A new subdirectory inherits no shares. An emptied or rebuilt one keeps them, and so does a new source."""
     owner = fixture.computer("desktop")
     owner.write({"client/offer": b"offer", "outbox/readme": b"readme", "site/index": b"old"})
     owner.shoal("sync", owner.folder, owner.remote)
@@ -225,6 +225,9 @@ def test_share_recreated_one_way(fixture: Fixture) -> None:
     assert "outbox/" in owner.shoal("sync", owner.folder, owner.remote).stderr
     owner.write({"client/offer": b"private"})
     assert "client/" in owner.shoal("sync", owner.folder, owner.remote).stderr
+    shutil.rmtree(owner.folder / "site")
+    owner.write({"site/index": b"rebuilt", "site/home": b"rebuilt", "site/assets/2": b"new"})
+    owner.shoal("sync", owner.folder, owner.remote)
     shutil.rmtree(owner.folder)
     owner.write({"site/other": b"new"})
     owner.shoal("sync", owner.folder, owner.remote)

@@ -46,7 +46,7 @@ pub(crate) async fn run(sync: SyncContext<'_>, follow_symlinks: bool) -> Result<
         Box::pin(destination::list(sync.side(), options, sync.list_remote(), scan)).await?;
     local.report_omissions(directory, false, options.report);
     if !options.dry_run {
-        Box::pin(shares::end_for_reused_names(sync, &local)).await?;
+        Box::pin(shares::end_for_reused_names(sync, &local, &remote)).await?;
     }
     let bytes = local.files().map(|(_, bytes)| bytes).sum();
     let progress = &options.report.start_progress(&folder.to_string(), Some(bytes));
