@@ -4,6 +4,7 @@ use protocol_base::limits::{KEY_BYTES_MAX, SAVE_VERSIONS_MAX, SHARE_FOLLOW_MAX};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::share::{Scope, ShareOp};
 use protocol_metadata::metadata::trash::TrashOp;
+use protocol_metadata::metadata::trash::late_edit::EditBase;
 use protocol_metadata::metadata::{ObjectName, Op};
 
 use super::inputs::*;
@@ -34,6 +35,14 @@ pub(super) fn deepest(world: &mut World) {
     let rename = move_op(file.clone(), named(&format!("{renamed}f")));
     let back_up = move_op(file.clone(), named(&format!("{folder}f~")));
     world.measure(owner(), [back_up, delete_op(file.clone()), world.fixed_link_op(&file)]);
+
+    // An edit with an unknown base examines the sharing of every level, and is then refused.
+    let on_drive = world.client.clone();
+    let base = EditBase { key: file.key.clone(), version: 1 };
+    world.client.get_or_insert_default().set_edit_base(&base);
+    let late_edit = move_op(file.clone(), named(&format!("{folder}g")));
+    world.attempt(owner(), late_edit).expect_err("the links are newer than the base");
+    world.client = on_drive;
 
     let to = world.now();
     world.elapsed_ms += 1;

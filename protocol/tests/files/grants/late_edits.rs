@@ -87,6 +87,7 @@ fn an_edit_of_a_deleted_file_waits_only_for_later_readers() {
         for steps in [
             "rm Smith/costing; link Smith/",
             "rm Smith/costing; link",
+            "mv Smith/costing .Trash-0/files/costing; link Smith/",
             "rm Smith/costing; give Smith/ ann",
             "rm Smith/costing; grant ann",
             "rm Smith/costing; publish Smith/",

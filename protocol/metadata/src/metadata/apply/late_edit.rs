@@ -18,8 +18,15 @@ impl Step<'_> {
         if let Some(base) = self.client.edit_base()
             && let Some((name, user)) = self.history.written.as_ref().zip(self.user())
             && let Some(rights) = self.rights(&name.bucket)?
-            && late_edit::judge(self.draft.base(), user, &rights, &base, Some(&name.key), self.at)?
-                .gains_readers
+            && late_edit::judge_commit(
+                self.draft.base(),
+                user,
+                &rights,
+                &base,
+                Some(&name.key),
+                self.at,
+            )?
+            .gains_readers
         {
             return Err(TrashRefusal::NewReaders.into());
         }

@@ -13,7 +13,7 @@ pub(in crate::metadata) fn suspends(source: &dyn Source, key: &str) -> Result<bo
 }
 
 /// A trash is at the top of a drive, and any folder can be mounted as one.
-fn contains(key: &str) -> bool {
+pub(in crate::metadata) fn contains(key: &str) -> bool {
     let is_uid = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let Some((folders, _)) = key.rsplit_once('/') else { return false };
     let parents = [""].into_iter().chain(folders.split('/'));

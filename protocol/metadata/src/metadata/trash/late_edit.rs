@@ -13,6 +13,7 @@ use super::rows;
 use super::trail::Trail;
 use crate::metadata::access::Access;
 use crate::metadata::command::ObjectName;
+use crate::metadata::files::desktop_trash;
 use crate::metadata::files::rows::{self as file_rows, LinkTarget, Tenure};
 use crate::metadata::files::sharing::{self, Sharing};
 use crate::metadata::name::{BucketName, ObjectKey, UserName};
@@ -46,7 +47,7 @@ impl FromStr for EditBase {
 /// Where an edit's file is now, and whether the edit must wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// `None` if the file is deleted, unknown or closed to the user.
+    /// `None` if the file is deleted, in a desktop's trash, unknown or closed to the user.
     pub key: Option<ObjectKey>,
     pub gains_readers: bool,
 }
@@ -60,13 +61,35 @@ pub fn judge(
     target: Option<&ObjectKey>,
     now: WallTime,
 ) -> Result<Verdict, SourceError> {
+    let mut verdict = judge_commit(source, user, rights, base, target, now)?;
+    // A recipient may ask only about a folder to which the file, or its folder, has really moved.
+    if let Some(folder) = target.map(folder_of).filter(|it| *it != folder_of(&base.key))
+        && rights.base_access() < Some(Access::Write)
+        && verdict.key.as_ref().is_none_or(|key| *key != base.key && folder_of(key) != folder)
+    {
+        let renamed = renamed_to(source, rights.bucket(), folder_of(&base.key))?;
+        verdict.gains_readers |= renamed.as_deref() != Some(folder);
+    }
+    Ok(verdict)
+}
+
+/// The part of [`judge`] that a commit repeats. The search for a renamed folder is too slow for that.
+pub(in crate::metadata) fn judge_commit(
+    source: &dyn Source,
+    user: &UserName,
+    rights: &Rights,
+    base: &EditBase,
+    target: Option<&ObjectKey>,
+    now: WallTime,
+) -> Result<Verdict, SourceError> {
     let bucket = &rights.bucket().name;
     let trail = Trail::of(source, rights.bucket(), base.key.clone(), base.version)?;
     let current = trail.key.as_ref().map(|it| query::object(source, bucket, it)).transpose()?;
     let tags = current.flatten().map(|version| version.tags);
     let key = trail.key.filter(|key| {
         let read = Operation::on_object(Action::GetObject, key.as_str());
-        rights.allows(&read.with_existing_tags(tags.as_ref()))
+        let is_discarded = desktop_trash::contains(key.as_str()) && *key != base.key;
+        !is_discarded && rights.allows(&read.with_existing_tags(tags.as_ref()))
     });
     let target = target.or(key.as_ref()).unwrap_or(&base.key);
     let joins_file = key.as_ref().is_some_and(|key| folder_of(key) == folder_of(target));
@@ -87,11 +110,7 @@ pub fn judge(
         !is_recipient && at_old_key.is_some_and(|it| it.owner != *user) && compare(true)?
     } else if !stays_in_folder {
         // The edit, or a new file, follows the folder that it was in.
-        let is_recorded = || -> Result<bool, SourceError> {
-            let renamed = renamed_to(source, rights.bucket(), folder_of(&base.key))?;
-            Ok(renamed.as_deref() == Some(folder_of(target)))
-        };
-        (is_recipient && !is_recorded()?) || compare(base.version == 0)?
+        compare(base.version == 0)?
     } else if trail.departure.is_some() || (base.version > 0 && !is_recipient) {
         compare(false)?
     } else {
@@ -160,6 +179,7 @@ impl EarlierReaders<'_> {
         for (member, _) in members {
             if let Some(link) = share::query::share(self.source, table::number_in(&member)?)?
                 && link.expires.is_none_or(|expires| now < expires)
+                && !link.is_fixed(self.source)?
                 && !self.was_shared_by(link.id, link.scope.key())?
             {
                 return Ok(false);
