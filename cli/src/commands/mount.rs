@@ -7,6 +7,8 @@ use crate::args::mount::MountArgs;
 
 #[cfg(target_os = "linux")]
 pub(crate) async fn run(endpoints: Endpoints, args: &MountArgs, json: bool) -> Result<(), Failure> {
+    use super::vacated::{FirstRead, report_from};
+
     let options = cli_mount::Options {
         location: args.location.clone(),
         directory: args.directory.clone(),
@@ -19,7 +21,11 @@ pub(crate) async fn run(endpoints: Endpoints, args: &MountArgs, json: bool) -> R
     if args.list_unsent {
         return print_unsent(&cli_mount::list_unsent(&endpoints, &options)?, json);
     }
-    Ok(cli_mount::run(endpoints, &options).await?)
+    let written = Vec::from_iter((!args.read_only).then(|| args.location.to_string()));
+    // The mount owns its client, so the report needs a copy.
+    let reporter = endpoints.with_learned(&[], endpoints.trust())?;
+    let mount = Box::pin(cli_mount::run(endpoints, &options));
+    Ok(report_from(FirstRead::DuringCommand, &reporter, &written, true, mount).await?)
 }
 
 #[cfg(target_os = "linux")]

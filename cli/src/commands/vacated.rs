@@ -27,15 +27,36 @@ pub(super) async fn report<T>(
     is_recursive: bool,
     command: impl Future<Output = T>,
 ) -> T {
+    report_from(FirstRead::BeforeCommand, endpoints, paths, is_recursive, command).await
+}
+
+/// When the publications are first read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FirstRead {
+    BeforeCommand,
+    /// For a command that must start at once during an outage.
+    DuringCommand,
+}
+
+/// Like [`report`], with a choice of whether the command waits for the first read.
+pub(super) async fn report_from<T>(
+    first_read: FirstRead,
+    endpoints: &Endpoints,
+    paths: &[String],
+    is_recursive: bool,
+    command: impl Future<Output = T>,
+) -> T {
     let buckets = paths.iter().filter_map(|path| {
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
         (is_recursive || key.contains('/')).then_some((bucket, BTreeSet::new()))
     });
     let mut publications = Publications { endpoints, paths, prefixes: buckets.collect() };
-    Box::pin(publications.check()).await;
+    if first_read == FirstRead::BeforeCommand {
+        Box::pin(publications.check()).await;
+    }
     let result = tokio::select! {
         result = command => result,
-        never = Box::pin(publications.keep_checking()) => match never {},
+        never = Box::pin(publications.keep_checking(first_read)) => match never {},
     };
     publications.prefixes.retain(|_, prefixes| !prefixes.is_empty());
     Box::pin(publications.check()).await;
@@ -50,7 +71,10 @@ struct Publications<'a> {
 }
 
 impl Publications<'_> {
-    async fn keep_checking(&mut self) -> std::convert::Infallible {
+    async fn keep_checking(&mut self, first_read: FirstRead) -> std::convert::Infallible {
+        if first_read == FirstRead::DuringCommand {
+            self.check().await;
+        }
         loop {
             let is_empty = self.prefixes.values().all(BTreeSet::is_empty);
             sleep(if is_empty { UNPUBLISHED_CHECK_INTERVAL } else { CHECK_INTERVAL }).await;
