@@ -122,6 +122,36 @@ def test_held_edit(fixture):
     assert contents(fixture) == [b"costs 1 2", b"offer"] and not laptop.unsent()
 
 
+def test_save_after_removal(fixture):
+    """An editor that has closed a file cannot bring it back into a folder that was shared since."""
+    folder, remote = mount(fixture, "laptop").path / "client", f"{fixture.remote}/client"
+    for name in ("moved.txt", "deleted.txt", "early.txt", "own.txt"):
+        fixture.put(f"client/{name}", b"old")
+        (folder / name).read_bytes()
+    (folder / "own.txt").unlink()
+    fixture.cluster.shoal("mv", f"{remote}/early.txt", f"{fixture.remote}/early.txt")
+    (folder / "early.txt").write_bytes(b"new")
+    fixture.cluster.shoal("mv", f"{remote}/moved.txt", f"{fixture.remote}/moved.txt")
+    fixture.cluster.shoal("rm", f"{remote}/deleted.txt")
+    fixture.cluster.shoal("share", "create", f"{remote}/")
+    for name in ("moved.txt", "deleted.txt", "moved.txt.tmp"):
+        with failing_with(errno.EACCES):
+            (folder / name).write_bytes(b"private")
+    (folder / "own.txt").write_bytes(b"new")
+    run("tee", folder / "deleted.txt", stdin="new")
+    assert contents(fixture) == [b"new"] * 3 + [b"old"] * 2
+
+
+def test_ended_publication(fixture):
+    fixture.use_restricted_user()
+    fixture.put("album/photo", b"photo")
+    fixture.cluster.shoal("publish", "--folder", f"{fixture.bucket}/shared/album/")
+    laptop = mount(fixture, "laptop")
+    shutil.rmtree(laptop.path / "album")
+    laptop.process.stop()
+    assert "album/ is no longer published" in laptop.process.log.read_text()
+
+
 def test_foreign_symlinks(fixture):
     """Another user's symlink never leads out of the mount, also after the user has moved it."""
     laptop, desktop = (mount(fixture, name) for name in ("laptop", "desktop"))

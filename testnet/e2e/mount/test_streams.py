@@ -4,6 +4,7 @@ import errno
 import os
 import shutil
 import signal
+import sys
 
 from harness.files import MIB, random_bytes
 from harness.processes import eventually, run, wait_until
@@ -46,6 +47,24 @@ def test_killed_bystander(fixture):
     assert contents(fixture) == [b"whole"]
     run("sh", "-c", "{ sh -c 'printf part; kill $$'; true; } > file", cwd=folder)
     assert fixture.get("file") == b"whole" and contents(fixture) == [b"part", b"whole"]
+
+
+def test_rename_while_written(fixture):
+    """A rename neither waits for an upload, nor commits another program's unfinished rewrite."""
+    folder, content = mount(fixture, "laptop").path, random_bytes("large", 5 * MIB)
+    with (folder / "part").open("wb", buffering=0) as file:
+        for start in reversed(range(0, len(content), MIB)):
+            os.pwrite(file.fileno(), content[start : start + MIB], start)
+        (folder / "part").rename(folder / "whole")
+        assert os.listdir(folder) == ["whole"] and not fixture.objects()
+    assert set(fixture.objects()) == {"whole"}
+    script = "import signal, sys; file = open(sys.argv[1], 'wb', 0); file.write(b'part'); signal.pause()"
+    writer = fixture.scope.start("writer", sys.executable, "-c", script, folder / "whole")
+    wait_until("the rewrite", lambda: (folder / "whole").stat().st_size == 4)
+    (folder / "whole").rename(folder / "renamed")
+    writer.kill()
+    wait_until("the conflict copy", lambda: len(fixture.objects()) == 2)
+    assert fixture.get("renamed") == content and b"part" in contents(fixture)
 
 
 def test_refused_writes(fixture):

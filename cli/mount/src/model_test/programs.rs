@@ -139,9 +139,16 @@ impl User<'_> {
         let read = self.volume.read(ino, 0, u32::MAX).await;
         self.close(ino).await?;
         let content = [read?, line.clone().into_bytes()].concat();
-        let temporary = format!("{line}.tmp");
+        let mut temporary = format!("{line}.tmp");
         let ino = self.open(folder, &temporary).await?;
         let written = self.write_in_order(ino, &content).await;
+        if self.world().fails_once_in(3) {
+            let (other, program) = (format!("{line}.part"), self.program.get());
+            let renamed = self.volume.rename((folder, &temporary), (folder, &other), true, program);
+            if renamed.await.is_ok() {
+                temporary = other;
+            }
+        }
         self.close(ino).await.and(written)?;
         self.lines.borrow_mut().push(line);
         self.volume.rename((folder, &temporary), (folder, name), true, self.program.get()).await

@@ -115,6 +115,14 @@ impl Draft {
         self.stream.failure = None;
     }
 
+    /// Returns whether a commit would have to send more than `count` leaves.
+    pub(crate) fn has_more_unsent_leaves_than(&self, count: usize) -> bool {
+        let changed = self.written.iter().flat_map(|(start, end)| leaves_in(*start..*end));
+        let mut previous = None;
+        let distinct = changed.filter(|leaf| previous.replace(*leaf) != Some(*leaf));
+        distinct.filter(|leaf| !self.stream.sent.contains_key(leaf)).nth(count).is_some()
+    }
+
     pub(crate) fn range_of(&self, leaf: u64) -> Range<u64> {
         leaf..self.size.min(leaf + LEAF_BYTES)
     }

@@ -4,8 +4,9 @@ use std::num::NonZeroUsize;
 
 use lru::LruCache;
 use protocol_base::Cid;
+use protocol_metadata::metadata::files::is_scratch_for;
 
-use super::{Entry, NANOS_PER_SECOND};
+use super::{BaseName, Entry, NANOS_PER_SECOND, parent};
 
 /// A process id.
 pub(crate) type Program = u32;
@@ -17,6 +18,8 @@ const ENTRIES_MAX: NonZeroUsize = NonZeroUsize::new(16_384).expect("it is not ze
 const READ_DELAY_NANOS: i64 = 10 * NANOS_PER_SECOND;
 /// How long after a deletion or a lock a program's write still belongs to it.
 const SAVE_NANOS_MAX: i64 = 120 * NANOS_PER_SECOND;
+/// How many of a program's latest files a temporary file may belong to.
+const RECENT_FILES_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
 struct View {
@@ -38,6 +41,8 @@ pub(crate) struct Seen {
     contents: LruCache<(Program, String), View>,
     deletions: LruCache<String, Deletion>,
     locked_at: LruCache<Program, i64>,
+    /// The version that any program last opened or wrote at a path, unless this mount has removed that name.
+    versions: LruCache<String, u64>,
 }
 
 impl Default for Seen {
@@ -46,6 +51,7 @@ impl Default for Seen {
             contents: LruCache::sparse(ENTRIES_MAX),
             deletions: LruCache::sparse(ENTRIES_MAX),
             locked_at: LruCache::sparse(ENTRIES_MAX),
+            versions: LruCache::sparse(ENTRIES_MAX),
         }
     }
 }
@@ -68,9 +74,34 @@ impl Seen {
         }
     }
 
-    pub(crate) fn note_write(&mut self, program: Program, path: &str, content: Cid) {
+    pub(crate) fn note_write(&mut self, program: Program, path: &str, entry: Entry) {
+        let content = entry.cid;
+        self.note_version(path, Some(entry));
         self.note_known(program, path, content);
         self.contents.put((ANY, path.to_owned()), View { content, known_from: i64::MIN });
+    }
+
+    pub(crate) fn note_version(&mut self, path: &str, entry: Option<Entry>) {
+        match entry {
+            Some(entry) => self.versions.put(path.to_owned(), entry.version),
+            None => self.versions.pop(path),
+        };
+    }
+
+    /// Returns the files that a program has seen, and may be saving by writing to `path`.
+    pub(crate) fn bases_of(&self, program: Program, path: &str) -> Vec<BaseName> {
+        let own = self.contents.iter().filter(|((reader, _), _)| *reader == program);
+        let recent = own.take(RECENT_FILES_MAX).map(|((_, file), _)| file.as_str());
+        let beside =
+            recent.filter(|file| parent(file) == parent(path) && is_scratch_for(path, file));
+        let base = |file: &str| {
+            Some(BaseName { version: *self.versions.peek(file)?, path: file.to_owned() })
+        };
+        std::iter::once(path)
+            .chain(beside)
+            .filter(|file| self.has_opened(program, file))
+            .filter_map(base)
+            .collect()
     }
 
     /// A program that takes a lock expects other writers, so its next reads count at once.
@@ -98,6 +129,7 @@ impl Seen {
         unseen: Option<Entry>,
         at: i64,
     ) {
+        self.note_version(path, None);
         self.deletions.put(path.to_owned(), Deletion { program, at, unseen });
     }
 

@@ -269,7 +269,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 (entry, replaced)
             }
             Committed::InPlace { entry, replaced } => {
-                self.seen.borrow_mut().note_write(self.node(ino)?.writer, name, entry.cid);
+                self.seen.borrow_mut().note_write(self.node(ino)?.writer, name, entry);
                 (entry, replaced)
             }
             Committed::AsCopy(copy, entry) => {

@@ -64,6 +64,9 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             let reason = "it is a directory tree, or is encrypted with a customer key";
             return Err(Error::Local(Errno::IO, format!("cannot open {}: {reason}", node.path)));
         }
+        if !node.is_unlinked {
+            self.seen.borrow_mut().note_version(&node.path, node.entry);
+        }
         node.handles += 1;
         node.writers += u32::from(writes);
         let shown = node.cid();
@@ -91,6 +94,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         self.require_online()?;
         let (_turn, [path]) = self.take_turn(|| Ok([self.new_path(folder, name, "")?])).await?;
         self.require_not_held(&path, writer)?;
+        self.require_no_new_readers(&path, writer).await?;
         self.keep_deleted(&path, writer).await?;
         self.seen.borrow_mut().note_known(writer, &path, Cid::of(Codec::Raw, &[]));
         let attributes = Attributes { mode, modified: self.computer.now() };

@@ -57,6 +57,22 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         Ok(Unsent { path: target, edit_of: Some(name), ..unsent })
     }
 
+    /// Refuses a save that would bring back a moved or deleted file for new readers. Such a save never follows a move,
+    /// because the program may only be reusing the name, and would then overwrite the moved file.
+    pub(super) async fn require_no_new_readers(&self, path: &str, program: Program) -> Result<()> {
+        let bases = self.seen.borrow().bases_of(program, path);
+        for base in bases.iter().filter(|base| self.occupant(&base.path).is_none()) {
+            if self.cluster.locate(base, Some(path)).await?.is_some_and(|it| it.gains_readers) {
+                let detail = format!(
+                    "cannot save {}: the file was moved or deleted elsewhere, and more people could now read it here; save it in another folder",
+                    base.path
+                );
+                return Err(Error::Local(Errno::ACCESS, detail));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses the steps of a save by rename, which would send a held draft's content as a new file.
     pub(super) fn require_not_held(&self, path: &str, program: Program) -> Result<()> {
         let is_saved_by = |document: &String| {

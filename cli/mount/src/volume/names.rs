@@ -8,6 +8,9 @@ use super::{ATTEMPTS_MAX, Status, Volume};
 use crate::error::Result;
 use crate::state::{Attributes, Entry, Ino, Program, is_folder, parent};
 
+/// A rename waits for this many leaves. That covers a small file, but not a running copy.
+const UNSENT_LEAVES_MAX: usize = 2;
+
 impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(crate) async fn make_folder(&self, folder: Ino, name: &str, mode: u32) -> Result<Status> {
         self.require_online()?;
@@ -130,7 +133,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         &self,
         from: (Ino, &str),
         to: (Ino, &str),
-        may_replace: bool,
+        mut may_replace: bool,
         program: Program,
     ) -> Result<()> {
         self.require_online()?;
@@ -141,16 +144,24 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         if !paths()?[1].starts_with(parent(&source)) {
             self.keep_parent(&source).await?;
         }
+        let drafted = self.draft_at(&source);
         if is_folder(&source) {
             self.refresh().await?;
-        } else if let Some(ino) = self.draft_at(&source) {
-            self.commit(ino).await?;
-            // The draft has gone elsewhere, so the name may belong to another computer's file.
-            if self.path_of(ino)? != paths()?[0] {
-                return Err(Errno::BUSY.into());
+        } else if let Some(ino) = drafted {
+            // Only committed content may replace another file.
+            if self.occupant(&paths()?[1]).is_none() && self.moves_uncommitted(ino, program)? {
+                may_replace = false;
+            } else {
+                self.commit(ino).await?;
             }
         }
         let (_turn, [from, to]) = self.take_turn(paths).await?;
+        // The draft has gone elsewhere, so the name may belong to another computer's file.
+        if let Some(ino) = drafted
+            && self.path_of(ino)? != from
+        {
+            return Err(Errno::BUSY.into());
+        }
         match self.occupant(to.trim_end_matches('/')) {
             _ if from == to => Ok(()),
             Some(_) if !may_replace => Err(Errno::EXIST.into()),
@@ -162,6 +173,18 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         }
     }
 
+    /// Returns whether a rename takes a draft along instead of committing it. A long upload would block the folder, and
+    /// an unfinished rewrite would replace the file.
+    fn moves_uncommitted(&self, ino: Ino, program: Program) -> Result<bool> {
+        let node = self.node(ino)?;
+        let Some(draft) = &node.draft else { return Ok(false) };
+        let is_late_edit = draft.held_base.is_some() || self.entry(&node.path) != node.entry;
+        // The writer's own rename ends a save, so the new name must not show the earlier content.
+        let is_save = node.entry.is_some() && node.writer == program;
+        let is_long = draft.has_more_unsent_leaves_than(UNSENT_LEAVES_MAX);
+        Ok(!is_late_edit && !is_save && (node.is_rewriting || is_long))
+    }
+
     async fn rename_file(
         &self,
         from: &str,
@@ -170,6 +193,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         program: Program,
     ) -> Result<()> {
         self.require_not_held(to, program)?;
+        self.require_no_new_readers(to, program).await?;
         self.keep_deleted(to, program).await?;
         let purpose = if self.seen.borrow_mut().take_name(program, to) {
             Purpose::Reuse
@@ -178,6 +202,18 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         } else {
             Purpose::Move
         };
+        // The cluster does not have a new file yet.
+        if let Some(ino) = self.draft_at(from)
+            && self.entry(from).is_none()
+            && self.node(ino)?.entry.is_none()
+        {
+            self.draft(ino).ok_or(Errno::STALE)?.reuses_name = purpose == Purpose::Reuse;
+            self.nodes.borrow_mut().set_path(ino, to.to_owned());
+            if self.draft(ino).is_some_and(|draft| draft.is_saved) {
+                self.save_draft(ino);
+            }
+            return Ok(());
+        }
         for _ in 0..ATTEMPTS_MAX {
             let (source, target) = (self.entry(from).ok_or(Errno::NOENT)?, self.entry(to));
             if target.is_some() && !may_replace {
@@ -190,7 +226,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 moved => {
                     let entry = moved?;
                     self.unlink_nodes(to);
-                    self.seen.borrow_mut().note_write(program, to, entry.cid);
+                    self.seen.borrow_mut().note_write(program, to, entry);
                     self.note_move(from, to, entry);
                     return Ok(());
                 }
@@ -205,6 +241,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     }
 
     pub(super) fn note_move(&self, from: &str, to: &str, entry: Entry) {
+        self.seen.borrow_mut().note_version(from, None);
         self.set_entry(from, None);
         self.set_entry(to, Some(entry));
         if !is_folder(from) {
