@@ -6,7 +6,7 @@ from harness.files import MIB, random_bytes
 
 from two_way.computer import converge
 from two_way.fixture import Fixture
-from two_way.test_groups import commit, git, waiting
+from two_way.test_groups import commit, git, insert, waiting
 from two_way.test_shares import assert_open, open_to_others
 
 KEPT = {"Smith/offer": b"offer", "Private/notes": b"notes"}
@@ -46,6 +46,53 @@ def test_deleted_before_a_link(fixture: Fixture) -> None:
     laptop.answer("confirm", message)
     converge(laptop, desktop)
     assert desktop.read("Smith Ltd/costing") == b"saved again"
+
+
+def test_saved_and_renamed_while_held(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(FILES)
+    laptop.write(EDIT)
+    desktop.delete("Smith/costing")
+    desktop.sync()
+    link(fixture, "Smith/")
+    laptop.sync(status=4)
+    for name in ("Smith/second", "Smith/third"):
+        laptop.write({name: name.encode()})
+        laptop.delete(*waiting(laptop))
+        laptop.sync(status=4)
+        assert waiting(laptop) == {name} and fixture.objects().keys() == KEPT.keys()
+
+
+def test_new_files_in_a_deleted_folder_and_database(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(KEPT)
+    insert(laptop, "old")
+    converge(laptop, desktop)
+    insert(laptop, "only in the log", crash=True)
+    laptop.write({"Private/diary": b"diary"})
+    desktop.delete("a.db", "Private/notes")
+    (desktop.folder / "Private").rmdir()
+    desktop.sync()
+    link(fixture, "")
+    for _ in range(2):
+        message = laptop.sync(status=4).stderr
+        assert fixture.objects().keys() == {"Smith/offer"} and "a.db" in waiting(laptop)
+    laptop.answer("confirm", message)
+    converge(laptop, desktop)
+    assert desktop.files().keys() >= {"a.db", "a.db-wal", "Private/diary"}
+
+
+def test_repository_moved_out_before_a_link(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair(KEPT)
+    commit(laptop, "first")
+    laptop.rename("project", "Smith/project")
+    converge(laptop, desktop)
+    laptop.rename("Smith/project", "project")
+    commit(laptop, "second")
+    expected = laptop.files()
+    laptop.rename("project", "Smith/project")
+    desktop.rename("Smith/project", "project")
+    desktop.sync()
+    link(fixture, "Smith/")
+    converge(laptop, desktop, expected)
 
 
 def test_deleted_after_a_link(fixture: Fixture) -> None:
@@ -101,6 +148,11 @@ def rename_shared_folder(fixture: Fixture, renames_first: bool) -> None:
 
 test_rename_then_edit = partial(rename_shared_folder, renames_first=True)
 test_edit_then_rename = partial(rename_shared_folder, renames_first=False)
+
+
+def test_unversioned_rename_then_edit(fixture: Fixture) -> None:
+    fixture.s3("PUT", fixture.bucket)
+    rename_shared_folder(fixture, renames_first=True)
 
 
 def rename_project(fixture: Fixture, renames_first: bool) -> None:

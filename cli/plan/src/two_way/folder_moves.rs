@@ -174,7 +174,8 @@ impl View {
                 self.separate_late_changes(ledger, &from, &to);
                 unfinished.extend(paths.into_iter().chain([to]));
             } else if let Some(tasks) = self.moves_between(&from, &to) {
-                let origins = Vec::from_iter(tasks.iter().filter_map(|it| self.origin_after(it)));
+                let origins =
+                    Vec::from_iter(tasks.iter().filter_map(|it| self.origin_after(it, &from, &to)));
                 self.records.extend(origins);
                 self.pause_subtree(&from);
                 self.pause_subtree(&to);
@@ -185,10 +186,15 @@ impl View {
     }
 
     /// Returns the record that makes an unsent file a late edit under its new name.
-    fn origin_after(&self, task: &FileTask) -> Option<Record> {
+    fn origin_after(&self, task: &FileTask, from: &str, to: &str) -> Option<Record> {
         let old = task.paths().nth(1)?;
         let file = self.files.get(old).filter(|file| self.is_unsent(file))?;
-        let origin = match self.late_edits.get(old) {
+        // A new file does not keep the origin of a neighbour that has only moved with the folder.
+        let edit = self.late_edits.get(old).filter(|edit| {
+            let moved = edit.origin.path.strip_prefix(from).map(|rest| format!("{to}{rest}"));
+            file.base.is_some() || moved.is_none() || moved != edit.current_path
+        });
+        let origin = match edit {
             Some(edit) => Origin { is_approved: false, ..edit.origin.clone() },
             None => Origin::new(old, file.local_cid?, file.local?.id),
         };
@@ -218,9 +224,14 @@ impl View {
         let tasks = files.map(|(old, file)| {
             let path = format!("{to}{}", &old[from.len()..]);
             let state = self.files.get(&path).map(|it| **it).unwrap_or_default();
+            let has_base_content =
+                file.base.zip(state.remote).is_some_and(|(base, it)| base.remote_cid == it.cid);
             let base = match self.late_edits.get(old).and_then(|it| it.current_path.as_ref()) {
                 _ if file.is_paused || state.is_paused => return None,
                 Some(current) if *current == path => file.base_to_move(),
+                Some(_) if file.base.is_none() => None,
+                // An unversioned bucket has no record of the move.
+                None if takes_unsent && has_base_content => file.base_to_move(),
                 None if takes_unsent && self.is_unsent(file) => None,
                 None if state.remote.is_some() && !self.is_unsent(file) => file.base_to_move(),
                 Some(_) | None => return None,

@@ -4,12 +4,13 @@
 //! Only the cluster knows where the file went and who could read it. The engine asks it about each
 //! of the [`View::origins`], and the upload repeats the check atomically.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
+use super::groups::database_of;
 use super::ledger::{Ledger, Record};
 use super::{FileAction, FileState, Reason, Target, View};
 
@@ -56,8 +57,13 @@ impl View {
         )
     }
 
-    /// Returns the origin of each late edit, by its local path.
-    pub fn origins(&self, ledger: &Ledger) -> BTreeMap<String, Origin> {
+    /// Returns the origin of each late edit, by its local path. `is_listed` says that the round has
+    /// looked at a path.
+    pub fn origins(
+        &self,
+        ledger: &Ledger,
+        is_listed: impl Fn(&str) -> bool,
+    ) -> BTreeMap<String, Origin> {
         let overtaken = self.files.iter().filter_map(|(path, file)| {
             let base = file.base.filter(|_| file.is_overtaken())?;
             Some((path.as_str(), Origin::new(path, base.remote_cid, base.local.id)))
@@ -76,10 +82,24 @@ impl View {
             Some((names.last()?, *path))
         });
         let by_directory: BTreeMap<String, &str> = by_directory.collect();
+        // A save and a rename together leave neither the name nor the identity of a waiting file.
+        let ids = BTreeSet::from_iter(self.files.values().filter_map(|it| it.local?.id));
+        let missing = ledger.origins.iter().filter(|(path, origin)| {
+            let is_gone = match self.files.get(*path) {
+                Some(file) => file.local.is_none(),
+                None => is_listed(path) && ledger.base(path).is_none(),
+            };
+            is_gone && origin.id.is_none_or(|id| !ids.contains(&id))
+        });
+        let missing = BTreeMap::from_iter(missing.map(|(it, _)| (parents(it).last(), it.as_str())));
+        let departed = self.departed();
         let unsent = self.files.iter().filter(|(_, file)| self.is_unsent(file));
         let origins = unsent.filter_map(|(path, file)| {
             let id = file.local?.id;
             let old_name = id.and_then(|id| by_id.get(&id)).or(by_directory.get(path));
+            let places = parents(path).chain(database_of(path));
+            let neighbour = places.filter_map(|place| departed.get(place)).last();
+            let old_name = old_name.or(missing.get(&parents(path).last())).or(neighbour);
             let old_name = old_name.filter(|_| file.base.is_none());
             let (name, origin) =
                 known.get_key_value(path.as_str()).or_else(|| known.get_key_value(*old_name?))?;
@@ -87,6 +107,22 @@ impl View {
             Some((path.clone(), Origin { id, is_approved, ..origin.clone() }))
         });
         origins.collect()
+    }
+
+    /// Returns a synced file for each database and folder that has left the bucket. A new file there
+    /// has no history, so it is judged by who could read that one.
+    fn departed(&self) -> BTreeMap<&str, &str> {
+        let files = self.files.iter().filter(|(_, it)| it.remote.is_none() && it.is_overtaken());
+        let places = files.flat_map(|(path, _)| {
+            let folders = parents(path).filter(|it| self.has_vanished(it));
+            let database = self.groups.contains_key(path).then_some(path.as_str());
+            folders.chain(database).map(move |place| (place, path.as_str()))
+        });
+        places.collect()
+    }
+
+    fn has_vanished(&self, folder: &str) -> bool {
+        self.folders.get(folder).is_some_and(|it| it.has_base && !it.is_remote)
     }
 
     pub(super) fn directories_by_id(&self) -> BTreeMap<u64, &str> {
@@ -115,11 +151,9 @@ impl View {
     /// Returns a new file whose folder has left the bucket. It can follow a renamed folder only if
     /// the cluster judges late edits.
     pub fn new_file_in_vanished_folder(&self) -> Option<Origin> {
-        let has_vanished =
-            |path| self.folders.get(path).is_some_and(|it| it.has_base && !it.is_remote);
         let mut new =
             self.files.iter().filter(|(_, it)| it.base.is_none() && it.local_cid.is_some());
-        let (path, file) = new.find(|(path, _)| parents(path).any(has_vanished))?;
+        let (path, file) = new.find(|(path, _)| parents(path).any(|it| self.has_vanished(it)))?;
         Some(Origin::new(path, file.local_cid?, None))
     }
 
@@ -151,11 +185,13 @@ impl View {
         let mut held = Vec::new();
         let synced_folders = self.synced_folders();
         let new_names = BTreeMap::from_iter(self.followed.iter().map(|(from, (to, _))| (to, from)));
+        let moving = BTreeSet::from_iter(self.directory_moves.iter().map(|it| it.from.as_str()));
         for (path, edit) in &self.late_edits {
             let moved_from = new_names.get(path).copied();
             // An edit that moves locally is judged under its new name, in the next round.
             if edit.origin.is_approved
                 || self.followed.contains_key(path)
+                || parents(path).any(|folder| moving.contains(folder))
                 || moved_from.is_some_and(|it| !self.may_gain_readers(it, path, &synced_folders))
             {
                 continue;
@@ -165,6 +201,9 @@ impl View {
             // A file that has not been read is paused, and may turn out to be unchanged.
             if edit.gains_readers && file.local_cid.is_some() {
                 held.extend(moved_from.into_iter().chain([path]).cloned());
+                // The user is told to move the held files, and a log is useless without its database.
+                let database = database_of(path).filter(|it| self.files.contains_key(*it));
+                held.extend(database.map(str::to_owned));
             }
         }
         held.iter().for_each(|path| self.hold(path, Reason::NewReaders));

@@ -10,8 +10,12 @@ use super::Engine;
 use crate::two_way::sides::{LocalSide, RemoteSide};
 
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
-    pub(super) async fn find_late_edits(&self, view: &mut View) -> Result<(), Fault> {
-        let mut origins = view.origins(&self.ledger.borrow());
+    pub(super) async fn find_late_edits(
+        &self,
+        view: &mut View,
+        is_listed: impl Fn(&str) -> bool,
+    ) -> Result<(), Fault> {
+        let mut origins = view.origins(&self.ledger.borrow(), is_listed);
         origins.retain(|path, _| !self.agenda.borrow().in_flight.contains(path));
         let former = &view.former_paths(origins.keys());
         let lookups = stream::iter(&origins).map(|(path, origin)| async move {

@@ -54,7 +54,8 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.find_outdated(&view).await?;
         }
         if !is_preliminary && !self.remote.is_read_only() {
-            Box::pin(self.find_late_edits(&mut view)).await?;
+            let is_listed = |path: &str| scope.is_none_or(|scope| scope.contains(path));
+            Box::pin(self.find_late_edits(&mut view, is_listed)).await?;
         }
         self.find_restored(&mut view).await?;
         Box::pin(self.read_checkouts(&view)).await?;
@@ -140,9 +141,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if !is_read_only && !is_preliminary {
             view.follow_files(open);
             view.follow_directories(&ledger, is_listed);
-            view.hold_late_edits();
         }
         let mut related = view.find_directory_moves(&ledger);
+        view.hold_late_edits();
         view.resolve_groups(&ledger);
         let ended = ledger.claims.keys().filter(|root| {
             !view.groups.contains_key(*root)
