@@ -57,6 +57,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
         let query = match path.as_str() {
             "/api/v1/restore-plan/box" => &format!("?at={time}"),
             "/api/v1/renamed/box" => "?prefix=old/",
+            "/api/v1/whereabouts/box/a" => "?version=1",
             "/api/v1/room/box/a" => "?size=1",
             _ if path.ends_with("/search") => "?q=a",
             _ => "",

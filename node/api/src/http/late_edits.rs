@@ -19,7 +19,7 @@ use protocol_metadata::metadata::{
 use super::objects::{name_of, version_of};
 use super::{access, missing, named};
 use crate::common::Api;
-use crate::common::auth::Caller;
+use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 
@@ -50,7 +50,7 @@ pub(super) async fn whereabouts(
                 }
                 Ok(version_with(state, rights.bucket(), &key, root)?)
             };
-            access::in_bucket(&api, &caller, &bucket, Freshness::Latest, find).await?.unwrap_or(0)
+            access::in_bucket(&api, &caller, &bucket, GUARDED, find).await?.unwrap_or(0)
         }
         _ => return Err(Failure::invalid("exactly one of version and root is required")),
     };
@@ -74,11 +74,13 @@ pub(super) async fn guard(
 ) -> Result<Caller, Failure> {
     let Some(base) = params.parse::<EditBase>("edit_of", "VERSION/KEY")? else { return Ok(caller) };
     let ObjectName { bucket, key } = name.clone();
+    // This read also brings the local state up to date for the check.
+    let level = api.node.meta().read(Freshness::Latest, query::level).await?;
     if Box::pin(judge(api, &caller, bucket, base.clone(), Some(key))).await?.gains_readers {
         return Err(Fault::from(Refusal::from(TrashRefusal::NewReaders)).into());
     }
     let mut context = RequestContext::clone(caller.principal.context());
-    if api.node.meta().read(Freshness::Local, query::level).await? >= FeatureLevel::EVIDENCE {
+    if level >= FeatureLevel::EVIDENCE {
         context.set_edit_base(&base);
     }
     Ok(caller.with_context(Arc::new(context)))
@@ -98,7 +100,7 @@ async fn judge(
             return Ok(Err(missing::bucket(&bucket)));
         };
         for key in target.iter().chain([&base.key]) {
-            let write = Operation::on_object(Action::PutObject, key.as_str()).preliminary();
+            let write = Operation::on_object(Action::PutObject, key.as_str());
             if let Err(refusal) = rights.check(&write) {
                 return Ok(Err(Fault::from(refusal).into()));
             }
@@ -106,5 +108,5 @@ async fn judge(
         let user = &principal.user().name;
         late_edit::judge(state, user, &rights, &base, target.as_ref(), now).map(Ok)
     };
-    api.node.meta().read(Freshness::Latest, read).await?
+    api.node.meta().read(GUARDED, read).await?
 }

@@ -47,7 +47,7 @@ pub(super) async fn move_many(
     // Each commit checks its own rights. This keeps a user who has none from filling the log.
     let key = first.to.clone();
     let check = move |_: &dyn Source, rights: &Rights| {
-        access::check(rights, &Operation::on_object(Action::PutObject, &key).preliminary())
+        access::check(rights, &Operation::on_object(Action::PutObject, &key))
     };
     access::in_bucket(&api, &caller, &named(BucketName::new(&bucket))?, GUARDED, check).await?;
     let (meta, request) = (caller.meta(&api), request_id(&api, &headers)?);

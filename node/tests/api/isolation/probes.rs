@@ -18,7 +18,9 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
     match name {
         "bucket" | "X-Shoal-Bucket" => vec!["$bucket"],
         "prefix" if route.contains("/renamed") => vec!["$key/"],
-        "key" | "prefix" => vec!["$key"],
+        "edit_of" => vec!["$version/$key"],
+        "root" => vec!["$root"],
+        "key" | "prefix" | "target" => vec!["$key"],
         "cid" => vec!["$root", "$leaf", "$pin"],
         "below" => vec!["$root", "$own_root", "$own_root,$root"],
         "version" | "X-Shoal-Version" => vec!["$version"],
@@ -102,6 +104,9 @@ fn bodies(route: &str) -> Vec<Value> {
         "POST restore-check/{bucket}" => {
             let changes = bodies("POST trash/{bucket}").into_iter();
             changes.map(|change| json!({ "changes": [change] })).collect()
+        }
+        "POST moves/{bucket}" => {
+            vec![json!({ "moves": [{ "from": "$key", "version": "$version", "to": "moved" }] })]
         }
         "POST shares/end" => vec![json!({ "bucket": "$bucket", "key": "$key" })],
         "POST shares/restore" => {

@@ -260,7 +260,7 @@ fn native(row: &Row) -> Template {
         }
         "whereabouts" => Some(request.query("version={key.version}").shows("{key}")),
         "moves" => {
-            let moves = [json!({ "from": "{key}", "version": "{key.version}", "to": "{new}" })];
+            let moves = [json!({ "from": "{key}", "version": "{key.version}", "to": "{new}/a" })];
             Some(send(row.operation).json(&json!({ "moves": moves })).shows("\"error\":null"))
         }
         "room" => Some(request.query("size=1")),

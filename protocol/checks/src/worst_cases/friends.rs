@@ -108,6 +108,7 @@ pub(super) fn folders(world: &mut World) {
         FollowOp::Write { copy: Box::new(rewrite), metadata: Default::default(), is_adopted: true },
         FollowOp::ClaimEqual { name: name.clone(), version, record, origin_root: record.root },
         FollowOp::Approve { id },
+        FollowOp::ExpectPublication { id, from: folder('f', 0) },
     ];
     world.measure(Actor::System, ops.map(Op::from));
     record.is_published = true;
