@@ -9,6 +9,8 @@ pub mod address;
 pub mod chunk_hash;
 pub mod failure;
 mod hash_queue;
+pub mod human;
+pub mod layout;
 pub mod moment;
 pub mod output;
 pub mod pattern;

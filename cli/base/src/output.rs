@@ -2,6 +2,8 @@
 //!
 //! Results go to standard output, and progress and errors to standard error. Text from a peer is
 //! sanitised, so that it cannot control the terminal or disguise a name.
+//!
+//! On a terminal, lines, tables and errors are fitted to its width. A pipe receives them unchanged.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -9,9 +11,14 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol_base::Fault;
 use serde::Serialize;
-use unicode_width::UnicodeWidthStr;
 
 use crate::failure::{Failure, stdout_failure};
+use crate::{layout, platform};
+
+/// The width of a terminal that reports none.
+const COLUMNS_DEFAULT: usize = 80;
+/// Longer lines of prose are hard to read.
+const PROSE_COLUMNS_MAX: usize = 100;
 
 /// Streams a JSON array, alone or inside an object, without holding its rows in memory.
 #[derive(Debug)]
@@ -34,7 +41,7 @@ impl JsonRows {
 
     /// Ends a top-level array.
     pub fn close_array(mut self) -> Result<(), Failure> {
-        line(&format!("{}]", std::mem::take(&mut self.head)))
+        whole_line(&format!("{}]", std::mem::take(&mut self.head)))
     }
 
     /// Prints some rows.
@@ -52,16 +59,27 @@ impl JsonRows {
     pub fn close(mut self, rest: &[(&str, serde_json::Value)]) -> Result<(), Failure> {
         let rest = rest.iter().map(|(name, value)| format!(",\n\"{name}\":{}", json_text(value)));
         let head = std::mem::take(&mut self.head);
-        line(&format!("{head}]{}}}", rest.collect::<String>()))
+        whole_line(&format!("{head}]{}}}", rest.collect::<String>()))
     }
 }
 
-/// Prints one line to standard output.
+/// Prints one line to standard output. On a terminal, [`layout::fit`] wraps it.
 ///
 /// # Errors
 /// [`Failure::OutputClosed`] if the pipe is closed.
 pub fn line(line: &str) -> Result<(), Failure> {
+    if is_terminal() { whole_line(&layout::fit(line, columns())) } else { whole_line(line) }
+}
+
+/// Prints a line that is data or is meant to be copied. It is never wrapped.
+pub fn whole_line(line: &str) -> Result<(), Failure> {
     text(&format!("{line}\n"))
+}
+
+/// Prints a sentence, and below it a command that is ready to copy.
+pub fn suggestion(sentence: &str, command: &str) -> Result<(), Failure> {
+    line(&plain(sentence))?;
+    whole_line(&format!("  {}", plain(command)))
 }
 
 /// Prints `text` without adding a newline.
@@ -96,13 +114,13 @@ fn escaped(json: &str) -> String {
 
 /// Prints `value` as JSON on one line.
 pub fn json_line<T: Serialize>(value: &T) -> Result<(), Failure> {
-    line(&json_text(value))
+    whole_line(&json_text(value))
 }
 
 /// Prints `value` as JSON over several lines.
 pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {
     let text = serde_json::to_string_pretty(value).expect("keys are strings, numbers are finite");
-    line(&escaped(&text))
+    whole_line(&escaped(&text))
 }
 
 /// Prints a table with aligned columns.
@@ -116,9 +134,10 @@ pub fn variable_table(headings: &[&str], rows: &[impl AsRef<[String]>]) -> Resul
     for row in rows {
         lines.push(row.as_ref().iter().map(|cell| plain(cell)).collect());
     }
-    // Wide characters take two columns on a terminal.
-    let is_terminal = is_terminal();
-    let width_of = |cell: &str| if is_terminal { cell.width() } else { cell.chars().count() };
+    if is_terminal() {
+        return whole_line(&layout::table(&lines, columns()).join("\n"));
+    }
+    let width_of = |cell: &str| cell.chars().count();
     let widest = |column: usize| lines.iter().map(|row| width_of(&row[column])).max().unwrap_or(0);
     let widths: Vec<usize> = (0..headings.len()).map(widest).collect();
     for row in &lines {
@@ -129,10 +148,9 @@ pub fn variable_table(headings: &[&str], rows: &[impl AsRef<[String]>]) -> Resul
     Ok(())
 }
 
-/// Prints an error as one line on standard error.
+/// Prints an error on standard error, as [`warning`] does.
 pub fn fault(fault: &Fault) {
-    // If standard error is closed, the exit status still reports the failure.
-    drop(writeln!(io::stderr().lock(), "shoal: {}", plain(&fault.detail)));
+    warning(&fault.detail);
 }
 
 /// Prints a prompt on standard error, without a line break.
@@ -145,10 +163,31 @@ pub fn is_terminal() -> bool {
     io::stdout().is_terminal()
 }
 
+/// Returns the width of the terminal.
+pub fn columns() -> usize {
+    match platform::terminal_columns() {
+        0 => COLUMNS_DEFAULT,
+        columns => columns.into(),
+    }
+}
+
+/// Returns the line width for a report's prose.
+pub fn prose_width() -> usize {
+    if is_terminal() { columns().min(PROSE_COLUMNS_MAX) } else { PROSE_COLUMNS_MAX }
+}
+
 /// Prints one labelled value per line, with the values aligned.
 pub fn fields(fields: &[(&str, String)]) -> Result<(), Failure> {
     let width = fields.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
-    fields.iter().try_for_each(|(label, value)| line(&plain(&format!("{label:width$}  {value}"))))
+    let indent = format!("\n{}", " ".repeat(width + 2));
+    fields.iter().try_for_each(|(label, value)| {
+        let value = if is_terminal() {
+            layout::fit(&plain(value), columns().saturating_sub(width + 2)).replace('\n', &indent)
+        } else {
+            plain(value)
+        };
+        whole_line(&format!("{:width$}  {value}", plain(label)))
+    })
 }
 
 /// Formats a duration approximately: `3 minutes`.
@@ -156,9 +195,14 @@ pub fn duration_text(millis: u64) -> String {
     indicatif::HumanDuration(Duration::from_millis(millis)).to_string()
 }
 
-/// Prints a warning as one line on standard error.
+/// Prints a warning on standard error. It is one line, except where a terminal is too narrow.
 pub fn warning(text: &str) {
-    drop(writeln!(io::stderr().lock(), "shoal: {}", plain(text)));
+    let mut text = format!("shoal: {}", plain(text));
+    if io::stderr().is_terminal() {
+        text = layout::wrap(&text, columns().saturating_sub(2)).join("\n  ");
+    }
+    // If standard error is closed, the exit status still reports a failure.
+    drop(writeln!(io::stderr().lock(), "{text}"));
 }
 
 /// Replaces with spaces the characters that could control a terminal or disguise a name.

@@ -1,7 +1,6 @@
 //! The text and JSON layouts that several commands share.
 
 pub(crate) mod highlight;
-pub(crate) mod layout;
 pub(crate) mod status;
 pub(crate) mod visibility;
 

@@ -1,13 +1,12 @@
 //! The terminal layout of `shoal cluster status`, and the peer labels that other views share.
 
 use cli_base::failure::Failure;
-use cli_base::output;
+use cli_base::layout::{elide, wrap};
+use cli_base::output::{self, prose_width};
 use protocol_api::doctor::text::notable_disks;
 pub(crate) use protocol_api::doctor::text::{conversion, name};
 use protocol_api::{Peer, PeerStatus, Status};
 use protocol_base::byte_count;
-
-use super::layout::{elide, prose_width, wrap};
 
 /// Prints the safety and health sentences and tables of peers and disks, within 100 columns.
 pub(crate) fn print(status: &Status) -> Result<(), Failure> {

@@ -3,7 +3,8 @@
 mod older_peer;
 
 use cli_base::failure::Failure;
-use cli_base::output;
+use cli_base::layout::wrap;
+use cli_base::output::{self, prose_width};
 use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
@@ -11,8 +12,6 @@ use futures::future::join_all;
 use protocol_api::doctor::{Check, Finding, Severity};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
-
-use crate::render::layout::{prose_width, wrap};
 
 /// Exit status when the checks ran and found a problem.
 const CHECK_FAILED: u8 = 8;

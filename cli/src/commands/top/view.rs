@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
+use cli_base::layout::{elide, wrap};
 use cli_base::output::{duration_text, plain};
 use cli_client::status::Snapshot;
 use protocol_api::{HealthState, PeerStats, PeerStatus, Status};
@@ -18,7 +19,6 @@ use ratatui::widgets::{Block, RenderDirection, Row, Sparkline, Table, TableState
 use unicode_width::UnicodeWidthStr;
 
 use crate::commands::repair::scrub_state;
-use crate::render::layout::{elide, wrap};
 use crate::render::status::{name, role, state, zone};
 
 pub(super) const HEADINGS: [&str; 12] = [

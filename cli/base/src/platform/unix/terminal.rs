@@ -16,9 +16,9 @@ pub fn stdout_file() -> io::Result<File> {
     io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
-/// Returns the width of the terminal on standard output, or 0 if it is unknown.
+/// Returns the width of the terminal on standard output or standard error, or 0 if it is unknown.
 pub fn terminal_columns() -> u16 {
-    tcgetwinsize(io::stdout()).map_or(0, |size| size.ws_col)
+    tcgetwinsize(io::stdout()).or_else(|_| tcgetwinsize(io::stderr())).map_or(0, |size| size.ws_col)
 }
 
 /// Turns terminal echo off until dropped, which includes cancellation by Ctrl-C.
