@@ -29,7 +29,8 @@ import { devicesPage } from "./pages/devices.js";
 import { filesPage } from "./pages/files/buckets.js";
 import { folderPage } from "./pages/files/folder.js";
 import { pinsPage } from "./pages/files/pins.js";
-import { startingAtHome } from "./pages/files/start.js";
+import { recentPage } from "./pages/files/recent.js";
+import { startPage } from "./pages/files/start.js";
 import { friendsPage } from "./pages/friends/page.js";
 import { invitationPage } from "./pages/invitation.js";
 import { objectPage } from "./pages/object/page.js";
@@ -56,11 +57,12 @@ import { refuseStrayDrops } from "./uploads/sources.js";
 
 /** @type {Map<string, Route>} */
 const ROUTES = new Map([
-  ["files", { section: "Files", page: startingAtHome(folderPage, filesPage) }],
+  ["files", { section: "Files", page: startPage }],
+  ["recent", { section: "Files", page: recentPage }],
   ["places", { section: "Files", page: filesPage }],
   ["folder", { section: "Files", page: folderPage }],
   ["object", { section: "Files", page: objectPage }],
-  ["trash", { section: "Trash", page: startingAtHome(trashPage, trashListPage) }],
+  ["trash", { section: "Trash", page: trashPage }],
   ["trashes", { section: "Trash", page: trashListPage }],
   ["photos", { section: "Photos", page: photosPage }],
   ["shared", { section: "Shared", page: sharedPage }],

@@ -4,7 +4,7 @@ import { isAdmin, isTechnical, signOut } from "./api/session.js";
 import { count } from "./lib/format.js";
 import { html, nothing } from "./lib/lit.js";
 import { isDark, toggleTheme } from "./lib/theme.js";
-import { availableTools } from "./pages/tools.js";
+import { toolGroups } from "./pages/tools.js";
 import { clusterWarning } from "./ui/cluster-warning.js";
 import { connectionNotice } from "./ui/connection.js";
 import { formDialog } from "./ui/dialog.js";
@@ -49,8 +49,8 @@ async function confirmSignOut() {
  * @param {unknown} content
  */
 export function shell({ user, cluster }, section, content) {
-  const tools = availableTools();
-  const isInTool = tools.some(({ label }) => label === section);
+  const groups = toolGroups();
+  const isInTool = groups.flatMap(({ tools }) => tools).some(({ label }) => label === section);
   const showsTools = isInTool && isTechnical();
   const current = isInTool && !showsTools ? "Settings" : section;
   /** @param {MenuEntry} entry */
@@ -58,6 +58,12 @@ export function shell({ user, cluster }, section, content) {
     html`<a href="#/${entry.route}" aria-current=${entry.label === current ? "page" : nothing}
       >${icon(entry.icon)}${entry.label}</a
     >`;
+  const submenus = groups.map(
+    ({ title, tools }) =>
+      html`<div class="submenu" role="group" aria-label=${title}>
+        <small>${title}</small>${tools.map(link)}
+      </div>`,
+  );
   return html`<div class="shell">
     <header class="sidebar">
       <div class="brand">
@@ -70,7 +76,7 @@ export function shell({ user, cluster }, section, content) {
       <nav class="main-menu" aria-label="Main">${MENU.map(link)}</nav>
       <nav class="settings-menu" aria-label="More">
         ${link({ label: "Settings", route: "settings", icon: "settings" })}
-        ${showsTools ? html`<div class="submenu">${tools.map(link)}</div>` : nothing}
+        ${showsTools ? submenus : nothing}
       </nav>
       <div class="account">
         <div class="grow">

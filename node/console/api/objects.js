@@ -98,7 +98,7 @@ export function isTree({ content_type }) {
 
 /**
  * Whether a browser can save an object as a file. One with a customer key needs an S3 client.
- * @param {StoredObject} object
+ * @param {Pick<StoredObject, "content_type" | "customer_key">} object
  */
 export function isDownloadable(object) {
   return !isTree(object) && !object.customer_key;

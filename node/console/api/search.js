@@ -4,6 +4,8 @@ import { ApiError, apiUrl, request } from "./client.js";
 
 /** @import { Catalogs, SearchResults } from "./types.js" */
 
+const RECENT_FILES = 50;
+
 /**
  * @param {{ q: string, cluster: string, homes: string, contents: boolean, after?: string }} query
  *   `contents` sends the query to other clusters. This cluster's documents are searched either way.
@@ -12,6 +14,16 @@ import { ApiError, apiUrl, request } from "./client.js";
  */
 export function search(query, signal) {
   return request("GET", apiUrl(["search"], { ...query, mode: "best", fold: true }), { signal });
+}
+
+/**
+ * Returns the files that were saved last, newest first. Without words, only age ranks the hits.
+ * @param {AbortSignal} signal
+ * @returns {Promise<SearchResults>}
+ */
+export function listRecent(signal) {
+  const query = { q: "size:>0", mode: "best", local: true, limit: RECENT_FILES };
+  return request("GET", apiUrl(["search"], query), { signal });
 }
 
 /**

@@ -1,7 +1,7 @@
 // The Settings page: the one entry to the account, administration and developer tools.
 
 import { isAdmin, isTechnical } from "../api/session.js";
-import { html, nothing } from "../lib/lit.js";
+import { html } from "../lib/lit.js";
 import { pageHeader } from "../ui/elements.js";
 import { icon } from "../ui/icons.js";
 
@@ -32,8 +32,14 @@ const CLUSTER = {
 };
 
 /** @type {Tool[]} */
-const ADMINISTRATION = [
+const SYSTEM = [
   CLUSTER,
+  { label: "Alerts", route: "alerts", icon: "bell", hint: "Get a message when something fails" },
+  { label: "Audit", route: "audit", icon: "file", hint: "Who changed which setting" },
+];
+
+/** @type {Tool[]} */
+const PEOPLE = [
   { label: "Users", route: "users", icon: "user", hint: "Invite people and set quotas" },
   { label: "Groups", route: "groups", icon: "group", hint: "Give several people the same access" },
   {
@@ -48,10 +54,15 @@ const ADMINISTRATION = [
     icon: "lock",
     hint: "Use the accounts that you already have",
   },
-  { label: "Alerts", route: "alerts", icon: "bell", hint: "Get a message when something fails" },
-  { label: "Webhooks", route: "webhooks", icon: "link", hint: "Notify other programs of changes" },
-  { label: "Audit", route: "audit", icon: "file", hint: "Who changed which setting" },
 ];
+
+/** @type {Tool} */
+const WEBHOOKS = {
+  label: "Webhooks",
+  route: "webhooks",
+  icon: "link",
+  hint: "Notify other programs of changes",
+};
 
 /** @type {Tool[]} */
 const DEVELOPMENT = [
@@ -65,9 +76,19 @@ const DEVELOPMENT = [
   { label: "Pins", route: "pins", icon: "pin", hint: "Content that is kept by its CID" },
 ];
 
-/** Returns the pages behind Settings that the user may open. */
-export function availableTools() {
-  return [...PERSONAL, ...(isAdmin() ? ADMINISTRATION : [CLUSTER]), ...DEVELOPMENT];
+/**
+ * Returns the pages behind Settings that the user may open, in groups.
+ * @returns {{ title: string, tools: Tool[] }[]}
+ */
+export function toolGroups() {
+  const personal = { title: "Personal", tools: PERSONAL };
+  if (!isAdmin()) return [personal, { title: "Developer tools", tools: [...DEVELOPMENT, CLUSTER] }];
+  return [
+    personal,
+    { title: "System", tools: SYSTEM },
+    { title: "People", tools: PEOPLE },
+    { title: "Developer tools", tools: [...DEVELOPMENT, WEBHOOKS] },
+  ];
 }
 
 /** @param {Tool} tool */
@@ -78,12 +99,9 @@ function tile(tool) {
   </a>`;
 }
 
-/**
- * @param {string} title
- * @param {Tool[]} tools
- */
-function group(title, tools) {
-  return html`<details class="tools" ?open=${isTechnical()}>
+/** @param {{ title: string, tools: Tool[] }} group */
+function groupView({ title, tools }) {
+  return html`<details class="tools" ?open=${tools === PERSONAL || isTechnical()}>
     <summary>${title}</summary>
     <div class="tiles">${tools.map(tile)}</div>
   </details>`;
@@ -91,10 +109,5 @@ function group(title, tools) {
 
 /** @type {import("../lib/routes.js").Page} */
 export function toolsPage() {
-  return () => html`
-    ${pageHeader("Settings", "")}
-    <div class="tiles">${PERSONAL.map(tile)}</div>
-    ${isAdmin() ? group("Administration", ADMINISTRATION) : nothing}
-    ${group("Developer tools", isAdmin() ? DEVELOPMENT : [...DEVELOPMENT, CLUSTER])}
-  `;
+  return () => [pageHeader("Settings", ""), toolGroups().map(groupView)];
 }

@@ -1,18 +1,24 @@
-// The banner that every page shows while the cluster is degraded or full.
+// The banner that every page shows while the cluster is degraded or full, or has findings.
 
 import { apiUrl, request } from "../api/client.js";
-import { currentSession, isTechnical, sessionEvents } from "../api/session.js";
-import { visible } from "../lib/format.js";
+import { currentSession, isAdmin, isTechnical, sessionEvents } from "../api/session.js";
+import { count } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
-import { every } from "../lib/view.js";
+import { readStored, store } from "../lib/storage.js";
+import { every, redraw } from "../lib/view.js";
+import { daemonText, iconButton } from "./elements.js";
 import { icon } from "./icons.js";
 
 /** @import { Status } from "../api/types.js" */
-/** @typedef {{ tone: "warn" | "bad", title: string, detail: string }} Warning */
+/**
+ * @typedef {{ tone: "warn" | "bad", title: string, detail: string, ids?: string[] }} Warning
+ *   One with `ids` can be dismissed, and returns when it has a new one.
+ */
 
 /** It polls, because an event stream would take one of the six connections that all tabs share. */
 const POLL_MS = 15_000;
+const DISMISSED_KEY = "shoal.dismissed-findings";
 
 /** @type {Resource<Warning | undefined> | undefined} */
 let latest;
@@ -43,7 +49,7 @@ async function check(signal) {
  * @param {Status} status
  * @returns {Warning | undefined}
  */
-function warningOf({ health, capacity, safety }) {
+function warningOf({ health, capacity, safety, findings }) {
   const detail = isTechnical() ? health.summary : "Tell your administrator if this continues.";
   if (health.state === "unavailable") {
     return { tone: "bad", title: "Changes cannot be saved.", detail };
@@ -70,18 +76,47 @@ function warningOf({ health, capacity, safety }) {
   if (health.state === "degraded") {
     return { tone: "warn", title: "The cluster needs attention.", detail };
   }
-  return undefined;
+  // A check that could not run, as while a peer starts, has found nothing.
+  const found = findings?.filter(({ severity }) => severity !== "unknown") ?? [];
+  return isAdmin() ? warningOfFindings(found) : undefined;
+}
+
+/**
+ * @param {import("../api/types.js").Finding[]} findings The worst comes first.
+ * @returns {Warning | undefined}
+ */
+function warningOfFindings(findings) {
+  const [worst, ...others] = findings;
+  if (!worst) return undefined;
+  const isFailure = worst.severity === "failure";
+  const more = others.length ? ` (and ${count(others.length, "other finding")})` : "";
+  return {
+    tone: isFailure ? "bad" : "warn",
+    title: "Needs attention:",
+    detail: `${worst.message}${more}.`,
+    ids: isFailure
+      ? undefined
+      : findings.map(({ check, subject }) => encodeURI(`${check}/${subject}`)),
+  };
 }
 
 /** @param {string} section The Cluster section shows the same facts live. */
 export function clusterWarning(section) {
   const warning = latest?.value;
   if (!warning || section === "Cluster") return nothing;
+  const { ids } = warning;
+  const dismissed = readStored(DISMISSED_KEY).split(" ");
+  if (ids?.every((id) => dismissed.includes(id))) return nothing;
+  function dismiss() {
+    store(DISMISSED_KEY, ids?.join(" ") ?? "");
+    redraw();
+  }
   return html`<div class="notice ${warning.tone}" role="status" aria-label="Cluster warning">
     ${icon("warning")}
-    <p>
-      <strong>${warning.title}</strong> ${visible(warning.detail)}
-      ${isTechnical() ? html`<a href="#/cluster">See details</a>` : nothing}
+    <p class="grow">
+      <strong>${warning.title}</strong> ${daemonText(warning.detail)}
+      ${isTechnical() ? html`<a class="unbroken" href="#/cluster">See details</a>` : nothing}
     </p>
+    ${ids && iconButton("close", "Hide until something new is found", dismiss)}
   </div>`;
 }

@@ -18,6 +18,16 @@ export function userText(text) {
 }
 
 /**
+ * Shows a message of the daemon, which puts commands between backticks.
+ * @param {string} text
+ */
+export function daemonText(text) {
+  return visible(text)
+    .split("`")
+    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+}
+
+/**
  * @param {string} label
  * @param {() => unknown} onClick
  * @param {{ icon?: IconName, style?: "primary" | "danger" | "small", disabled?: boolean,

@@ -152,7 +152,7 @@ test(`memory while transferring ${FILE_MIB} MiB`, async ({ ui, page, browser, cl
   const copy = await watchMemory("download", groups, async () => {
     const [download] = await Promise.all([
       page.waitForEvent("download"),
-      ui.click("Download large.bin"),
+      ui.act("Download", "large.bin"),
     ]);
     return download.path();
   });

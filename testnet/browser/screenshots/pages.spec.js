@@ -7,7 +7,7 @@ import { photo, seededBytes } from "../support/samples.js";
 
 const test = testWithOwnCluster(3);
 
-const README_PICTURE = fileURLToPath(new URL("../../../docs/images/files.png", import.meta.url));
+const DOCS_IMAGES = fileURLToPath(new URL("../../../docs/images/", import.meta.url));
 const ALBUM = "Family Photos/";
 const NOTES = "Holiday plans.txt";
 const DOCUMENTS = [
@@ -57,6 +57,12 @@ async function save(ui, name) {
   await ui.inspect(name);
 }
 
+async function savePicture(page, name) {
+  await settle(page);
+  const path = process.env.SHOAL_UPDATE_DOCS ? DOCS_IMAGES + name : test.info().outputPath(name);
+  await page.screenshot({ path });
+}
+
 async function saveRoutes(ui, prefix, routes) {
   for (const [route, query, name = route] of routes) {
     await ui.open(route, query);
@@ -73,7 +79,7 @@ test("a user's pages", async ({ ui, page, cluster }) => {
     ["folder", { bucket: ben.home, prefix: "Projects/Garden/" }, "received"],
     ["object", { bucket, key: NOTES }],
     ["search", { q: "beach" }],
-    ..."unreadable places photos shared links trash trashes settings devices account files"
+    ..."unreadable recent places photos shared links trash trashes settings devices account files"
       .split(" ")
       .map((route) => [route]),
   ]);
@@ -98,6 +104,7 @@ test("an administrator's pages", async ({ ui, page, cluster }) => {
     ..."files friends settings cluster users groups single-sign-on webhooks audit buckets tokens pins"
       .split(" ")
       .map((route) => [route]),
+    ["cluster", { details: true }, "cluster-details"],
     ["replace", { peer: cluster.nodes[2].peer_id }],
     ["group", { name: "family" }],
     ["bucket", { name: "household" }],
@@ -122,15 +129,18 @@ test("a visitor's pages", async ({ ui, page, cluster }) => {
   }
 });
 
-test("the README's picture", async ({ ui, page, cluster }) => {
+test("the pictures of the README and the manual", async ({ ui, page, cluster }) => {
   const { anna } = await createHousehold(cluster, page);
   await page.setViewportSize({ width: 1200, height: 620 });
   await ui.signIn("files", {}, anna.token);
   await ui.click("Show as grid");
   await expect(page.locator(".grid img").first()).toBeVisible();
   await page.mouse.move(0, 0);
-  await settle(page);
-  await page.screenshot({
-    path: process.env.SHOAL_UPDATE_DOCS ? README_PICTURE : test.info().outputPath("files.png"),
-  });
+  await savePicture(page, "files.png");
+
+  await ui.click("Sign out");
+  await page.setViewportSize({ width: 1440, height: 900 });
+  await ui.signIn("cluster");
+  await expect(ui.health).toContainText("Healthy");
+  await savePicture(page, "console.png");
 });

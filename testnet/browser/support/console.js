@@ -6,6 +6,9 @@ import { findViolations } from "./accessibility.js";
 
 const FULL = process.env.SHOAL_FULL === "1";
 
+/** Tests may write a folder as `name/`. The console shows it without the slash. */
+const shown = (name) => name.replace(/\/$/, "");
+
 export class Console {
   constructor(page, cluster) {
     this.page = page;
@@ -71,7 +74,7 @@ export class Console {
 
   /** Opens the menu of a row or a tile, or without a name that of the page. Returns its items. */
   async openMenu(name) {
-    await this.click(name === undefined ? "More actions" : `Actions for ${name}`);
+    await this.click(name === undefined ? "More actions" : `Actions for ${shown(name)}`);
     return this.page.getByRole("menuitem");
   }
 
@@ -96,7 +99,9 @@ export class Console {
   }
 
   async select(...names) {
-    for (const name of names) await this.page.getByLabel(`Select ${name}`, { exact: true }).check();
+    for (const name of names) {
+      await this.page.getByLabel(`Select ${shown(name)}`, { exact: true }).check();
+    }
   }
 
   /** Opens folders in the picker of a Move or Copy dialog. */

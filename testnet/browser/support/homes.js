@@ -28,7 +28,7 @@ await runSteps({
   },
 
   async publishFolder(directory) {
-    const name = `${basename(directory)}/`;
+    const name = basename(directory);
     await ui.link("Files").click();
     await ui.choose("Upload folder", directory);
     await expect(ui.uploads).toContainText(/\b([\d,]+) of \1 files? uploaded/, TRANSFER);

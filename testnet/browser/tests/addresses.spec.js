@@ -14,7 +14,7 @@ test("share links and public links use the cluster's URL", async ({
 }) => {
   expectedErrors.push(/status of 400.*options/);
   await cluster.put("addressed", "a.txt", "addressed", { publish: true });
-  await ui.signIn("cluster");
+  await ui.signIn("cluster", { details: true });
   await ui.click("Edit", ui.region("Settings"));
   await ui.submit("Save", { "Cluster URL": "ftp://home.local" });
   await expect(ui.dialog.getByRole("alert")).toBeVisible();

@@ -86,7 +86,8 @@ test("a user sees only the controls they may use", async ({
 
   await ui.signIn("cluster", {}, token);
   await expect(ui.health).toBeVisible();
-  await expect(buttons).toHaveCount(0);
+  await ui.click("Show details");
+  await expect(buttons).toHaveText(["Hide details"]);
   await expect(ui.link("Users")).toBeHidden();
   await ui.open("folder", { bucket: "reference" });
   await expect(page.getByText("Read-only")).toBeVisible();

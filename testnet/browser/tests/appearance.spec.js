@@ -57,7 +57,13 @@ test("pages are accessible and fit the screen", async ({ ui, page, cluster, expe
   await ui.open("search", { q: "harbor" });
   await inspect("search", "2 results");
   await ui.open("cluster");
-  await inspect("cluster", "nightly-backup");
+  await inspect("cluster", "Machines online");
+  await expect(page.getByText("Stolen jobs")).toHaveCount(0);
+  await ui.click("Show details");
+  await expect(page.getByText("Stolen jobs")).toHaveCount(3);
+  await inspect("cluster-details", "nightly-backup");
+  await ui.open("settings");
+  await inspect("settings", "Developer tools");
   await ui.open("users");
   await inspect("users", "Role");
   await ui.open("tokens");

@@ -36,6 +36,7 @@ threePeers(
     }
     await ui.expectAccessible();
     await ui.screenshot("degraded");
+    await ui.click("Show details");
     await expect(ui.region("Repair")).toContainText("With 1 peer offline");
     await expect(ui.region("Repair")).toContainText(/Under-replicated\s*(Not counted|At least)/);
     await ui.screenshot("repair-at-risk", true);
@@ -49,6 +50,7 @@ threePeers(
     await ui.inspect("warning");
     await ui.link("See details").click();
     await expect(ui.health).toContainText("Degraded");
+    await ui.click("Show details");
 
     expectedErrors.push(/status of 50[34].*(locks|invites|indexing)/);
     await cluster.kill(victim === "a1" ? "a2" : "a1");
@@ -77,7 +79,7 @@ threePeers(
 
 fourPeers("an administrator invites, scrubs, drains and removes", async ({ ui, page, cluster }) => {
   await cluster.api("POST", "locks/backup", { op: "acquire", owner: "nightly", ttl_ms: 600_000 });
-  await ui.signIn("cluster");
+  await ui.signIn("cluster", { details: true });
   await expect(ui.row("backup")).toContainText("nightly");
 
   await ui.click("Add a machine");

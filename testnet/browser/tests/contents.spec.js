@@ -121,7 +121,7 @@ test("a backlog is shown until it is done", async ({ ui, page, cluster }) => {
   await page.route(searches, (route) =>
     route.fulfill({ json: { ...empty, contents: { ...empty.contents, pending: 1200 } } }),
   );
-  await ui.signIn("cluster");
+  await ui.signIn("cluster", { details: true });
   await expect(ui.region(CARD)).toContainText(/Waiting to be read\s*1,200 files/);
   await ui.open("search", { q: "pangolin" });
   await expect(ui.region("Results")).toContainText("still reading 1,200 files");

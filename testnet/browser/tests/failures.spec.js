@@ -10,6 +10,8 @@ const PAGES = [
   ["pins"],
   ["search", { q: "a" }],
   ["unreadable"],
+  ["recent"],
+  ["trash"],
   ["cluster"],
   ["replace", { peer: "a" }],
   ["buckets"],

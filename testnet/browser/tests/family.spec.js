@@ -77,9 +77,9 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await ui.complete("Delete");
     expect(await cluster.keys(home)).toEqual(others);
     await ui.act("Deleted files");
-    await expect(ui.button("Restore beach/")).toBeVisible();
+    await expect(ui.button("Restore beach")).toBeVisible();
     await ui.expectAccessible();
-    await ui.click("Restore beach/");
+    await ui.click("Restore beach");
     await ui.complete("Restore");
     expect(await cluster.keys(home)).toEqual(organised);
     await ui.click("Browse files");

@@ -65,7 +65,7 @@ test("uploads can be cancelled and retried, and never replace an unseen write", 
   release();
   expect(await cluster.keys("races")).toEqual([]);
   await ui.click("Retry");
-  await expect(ui.link("picked/")).toBeVisible();
+  await expect(ui.link("picked")).toBeVisible();
   expect(await cluster.text("races", "picked/slow.txt")).toBe("slow");
 
   expectedErrors.push(/status of 412/);
@@ -137,15 +137,15 @@ test("rename and delete ask first and touch only what was chosen", async ({
   await expect(ui.dialog).toContainText("dir2/1 already exists");
   await ui.complete("Rename", { "New name": "new" });
 
-  await ui.button("Actions for new/").press("Enter");
+  await ui.button("Actions for new").press("Enter");
   for (const key of ["End", "Enter"]) await page.keyboard.press(key);
   await expect(ui.button("Cancel")).toBeFocused();
   await page.keyboard.press("Escape");
-  await expect(ui.button("Actions for new/")).toBeFocused();
+  await expect(ui.button("Actions for new")).toBeFocused();
   expect(await cluster.keys("tidy")).toEqual(["b", "dir2/1", "new/1", "new/sub/2"]);
 
   await page.getByLabel("Select all").check();
-  await page.getByLabel("Select dir2/").uncheck();
+  await page.getByLabel("Select dir2").uncheck();
   await ui.click("Delete 2 selected");
   await ui.complete("Delete");
   expect(await cluster.keys("tidy")).toEqual(["dir2/1"]);

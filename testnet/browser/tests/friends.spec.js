@@ -76,17 +76,25 @@ testWithHomes(
       await owner.complete("Limit to friends");
       await owner.link("Files").click();
       expect(await publish(owner, "Recipes/")).toContain("all friends (town)");
-      await expect(owner.row("Published to friends").getByRole("link")).toHaveText("Recipes/");
+      await expect(owner.row("Published to friends").getByRole("link")).toHaveText("Recipes");
       await owner.open("object", { bucket, key: "Recipes/soup.txt" });
       await expect(owner.region("Sharing")).toContainText("Published to friends, like every file");
       await expect(owner.page.getByLabel("Public link")).toBeHidden();
     });
 
+    await test.step("search calls a friend by the user's name for it", async () => {
+      await cluster.put("notices", "fair.txt", "Sunday", { publish: true });
+      await expect.poll(() => remote.hitCount("fair")).toBe(1);
+      await owner.open("search", { q: "fair" });
+      await expect(owner.region("Results").getByRole("listitem")).toContainText("Friend town");
+      await expect(owner.region("Known clusters").getByRole("link")).toHaveText(["Friend town"]);
+    });
+
     await test.step("the file view shows it read-only", async () => {
-      await ui.link(`${bucket}/`).click();
-      await expect(page.getByRole("table").getByRole("link")).toHaveText(["Recipes/"]);
-      await ui.link("Recipes/").click();
-      await ui.link(`${MARKUP} #1?/`).click();
+      await ui.link(`${bucket}`).click();
+      await expect(page.getByRole("table").getByRole("link")).toHaveText(["Recipes"]);
+      await ui.link("Recipes").click();
+      await ui.link(`${MARKUP} #1?`).click();
       await ui.link("lake.svg").click();
       await expect(ui.dialog.locator("img").first()).toHaveJSProperty("naturalWidth", 640);
       await page.keyboard.press("Escape");

@@ -16,11 +16,11 @@ test("files and folders appear and disappear", async ({ ui, cluster }) => {
   await ui.signIn("folder", { bucket: "lively" });
   await expect(ui.link("old.txt")).toBeVisible();
   await cluster.put("lively", "new/inner.txt", "x");
-  await expect(ui.link("new/")).toBeVisible();
+  await expect(ui.link("new")).toBeVisible();
   await cluster.put("lively", "old.txt", "longer");
   await expect(ui.row("old.txt")).toContainText("6 B");
   await cluster.api("DELETE", "objects/lively/new/inner.txt");
-  await expect(ui.link("new/")).toBeHidden();
+  await expect(ui.link("new")).toBeHidden();
 });
 
 test("an update keeps the selection, focus and scroll position", async ({ ui, page, cluster }) => {
@@ -41,7 +41,7 @@ test("an update keeps the selection, focus and scroll position", async ({ ui, pa
 test("a write within a listed subfolder causes no listing", async ({ ui, page, cluster }) => {
   await cluster.put("nested", "sub/1", "x");
   await ui.signIn("folder", { bucket: "nested" });
-  await expect(ui.link("sub/")).toBeVisible();
+  await expect(ui.link("sub")).toBeVisible();
   const listings = [];
   page.on("request", (request) => request.url().includes("/objects/") && listings.push(request));
   const reported = page.waitForResponse((response) => isPoll(response.request()));

@@ -32,6 +32,7 @@ twoPeers(
     await expect(ui.dialog).toContainText("Degraded writes are on");
     await ui.complete("Done");
     await expect(ui.region("Peer small")).toContainText("Witness");
+    await ui.click("Show details");
     await expect(ui.region("Totals")).toContainText("3 of 3 voters");
 
     expectedErrors.push(/status of 50[34]/);
@@ -194,4 +195,32 @@ test("the cluster page lists the daemon's findings as text", async ({ ui, page, 
   await expect(items.last()).toContainText(`${message} (for 10 min)`);
   await expect(items.last().locator("code")).toHaveText("this");
   await ui.inspect("findings");
+});
+
+test("the banner shows findings, and only a warning can be hidden", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const status = await cluster.api("GET", "status");
+  const finding = (check, severity) => ({ check, severity, subject: "", message: `<b> ${check}` });
+  status.health.state = "healthy";
+  status.safety.single_copies = false;
+  status.findings = [finding("clock", "warning"), finding("relay", "unknown")];
+  await page.route("**/api/v1/status", (route) => route.fulfill({ json: status }));
+  const banner = page.getByRole("status", { name: "Cluster warning" });
+  await ui.signIn("settings");
+  await expect(banner).toContainText("Needs attention: <b> clock.");
+  await ui.inspect("finding-banner");
+  await banner.getByRole("button").click();
+  await expect(banner).toBeHidden();
+
+  status.findings.unshift(finding("certificate", "warning"));
+  await page.reload();
+  await expect(banner).toContainText("certificate (and 1 other finding)");
+  await banner.getByRole("button").click();
+  status.findings[0].severity = "failure";
+  await page.reload();
+  await expect(banner).toContainText("certificate");
+  await expect(banner.getByRole("button")).toHaveCount(0);
 });

@@ -210,3 +210,60 @@ test("a recipient starts at the share and is offered only what it allows", async
     await expect(ui.link("route.txt")).toBeVisible();
   });
 });
+
+test("Recent and Trash cover every place that a person uses", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  const ada = await createMember(cluster, "ada");
+  const ben = await createMember(cluster, "ben");
+  await ben.put(ben.home, "Private/Trip/his.txt", "his");
+  await shareFromHome(ben, "Private/Trip/", ada, "write");
+  const files = [
+    [ada.home, "Taxes/2030.ods"],
+    ["notes", "readme.md"],
+    [ben.home, "Private/Trip/map.pdf"],
+  ];
+  for (const [bucket, key] of files) await ada.put(bucket, key, key);
+  await ben.put(ben.home, "diary.txt", "private");
+  await expect.poll(() => ben.hitCount("diary")).toBe(1);
+  const rows = page.locator("tbody tr");
+
+  await ui.signIn("files", {}, ada.token);
+  await ui.link("Recent").click();
+  await expect(rows).toHaveText([
+    /map\.pdf\s*Trip/,
+    /readme\.md\s*notes/,
+    /2030\.ods\s*My files\/Taxes/,
+    /his\.txt/,
+  ]);
+  await expect(ui.row("2030.ods").locator(".icon-sheet")).toBeVisible();
+  await ui.inspect("recent");
+  await ui.link("Trash").click();
+  await expect(page.getByText("Your trash is empty")).toBeVisible();
+
+  await ben.api("DELETE", `objects/${ben.home}/Private/Trip/his.txt`);
+  for (const [bucket, key] of files) await ada.api("DELETE", `objects/${bucket}/${key}`);
+  await page.reload();
+  await expect(rows).toHaveText([
+    /map\.pdf\s*Trip.*29 days/s,
+    /readme\.md\s*notes.*minutes/s,
+    /2030\.ods\s*My files.*29 days/s,
+  ]);
+  await expect(page.getByRole("main")).not.toContainText("Private");
+  await expect(ui.button("Empty trash")).toBeHidden();
+  await ui.inspect("trash-overview");
+  await ui.click("Restore map.pdf");
+  await expect(rows).toHaveCount(2);
+  await ui.click("Restore Taxes/2030.ods");
+  await expect(rows).toHaveCount(1);
+
+  expectedErrors.push(/status of 503.*trash/);
+  await page.route("**/api/v1/trash/notes?*", (route) => route.fulfill({ status: 503, json: {} }));
+  await page.reload();
+  await expect(page.getByRole("alert")).toContainText(/not checked.*notes/s);
+  await expect(page.getByRole("main")).not.toContainText("empty");
+  await ui.inspect("trash-unchecked");
+});

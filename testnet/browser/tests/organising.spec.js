@@ -27,19 +27,19 @@ test("sorting covers the whole folder, or is refused", async ({ ui, page, cluste
 
   await expectFirst("n1", "n10", "n100");
   await ui.click("Size");
-  await expectFirst("z/", "y-large", "n1", "n2");
+  await expectFirst("z", "y-large", "n1", "n2");
   await ui.click("Size");
-  await expectFirst("z/", "x-small", "n1");
+  await expectFirst("z", "x-small", "n1");
   await expect(page.getByRole("columnheader", { name: "Size" })).toHaveAttribute(
     "aria-sort",
     "ascending",
   );
   await page.getByLabel("Sort by").selectOption("Name, Z to A");
-  await expectFirst("z/", "y-large", "x-small", "n1051");
+  await expectFirst("z", "y-large", "x-small", "n1051");
   await ui.click("Next");
   await expectFirst("n954");
   await page.getByLabel("Sort by").selectOption("Newest first");
-  await expectFirst("z/", "y-large");
+  await expectFirst("z", "y-large");
 
   // The folder now seems to have no end.
   await page.route(/objects\/ordered\?.*after=/, (route) =>
@@ -90,7 +90,7 @@ test("a selection moves and copies across buckets, and overwrites only on reques
 
   await start("Copy", "trip/");
   await ui.complete("Copy here");
-  await expect(ui.link("trip (2)/")).toBeVisible();
+  await expect(ui.link("trip (2)")).toBeVisible();
   await start("Move", "trip/");
   await ui.pickFolder("New folder");
   await ui.submit("Create", { Name: "trip/inner" });

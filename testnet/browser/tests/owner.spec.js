@@ -33,7 +33,7 @@ test("the first sign-in opens My files with a checklist", async ({ ui, page, clu
 
   await ui.click("Hide the checklist");
   await expect(steps).toHaveCount(0);
-  await ui.link("Trip/").click();
+  await ui.link("Trip").click();
   await expect(page.locator(".page-header")).toContainText("Shared by link");
 });
 

@@ -122,7 +122,7 @@ test("a restricted user works in granted buckets and sees no others", async ({
 
 test("the cluster page shows settings and resumes garbage collection", async ({ ui, cluster }) => {
   const { feature_level, members } = await cluster.api("PUT", "cluster/gc", { paused: true });
-  await ui.signIn("cluster");
+  await ui.signIn("cluster", { details: true });
   const settings = ui.region("Settings");
   await expect(settings).toContainText(new RegExp(`Feature level\\s*${feature_level}`));
   await expect(settings).toContainText("Paused");

@@ -26,6 +26,9 @@ function recordTransfers(page) {
 
 test("files take most of the screen, above the navigation", async ({ ui, page, cluster }) => {
   await cluster.put("pocket", "a.txt", "a");
+  // The test's peers share a machine, which is a finding for the banner.
+  const json = { ...(await cluster.api("GET", "status")), findings: [] };
+  await page.route("**/api/v1/status", (route) => route.fulfill({ json }));
   await ui.signIn("folder", { bucket: "pocket" });
   const firstRow = await ui.row("a.txt").boundingBox();
   const menu = await page.getByRole("navigation", { name: "Main" }).boundingBox();

@@ -45,7 +45,7 @@ test("the grid shows upright thumbnails, and icons for other files", async ({
   await expect(tileOf(ui, "broken.jpg").locator(".icon-image")).toBeVisible();
   await ui.inspect("grid");
 
-  await ui.link("older/").focus();
+  await ui.link("older").focus();
   for (const key of ["ArrowRight", "Space", "End", "Shift+Space"]) await page.keyboard.press(key);
   await expect(page.getByRole("group", { name: "Selection" })).toContainText("7 selected");
   await ui.link("notes.txt").click();

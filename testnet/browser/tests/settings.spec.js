@@ -156,10 +156,10 @@ test("a user works in the one folder that a policy allows", async ({
   expectedErrors.push(/status of 403.*objects\/homes\?.*prefix=home(%2Fines)?&metadata=true\)/);
   await ui.signIn("files", {}, token);
   await ui.page.getByRole("link", { name: "homes" }).click();
-  await ui.link("home/").click();
-  await expect(ui.link("ines/")).toBeVisible();
-  await expect(ui.link("other/")).toBeHidden();
-  await ui.link("ines/").click();
+  await ui.link("home").click();
+  await expect(ui.link("ines")).toBeVisible();
+  await expect(ui.link("other")).toBeHidden();
+  await ui.link("ines").click();
   await expect(ui.page.getByText("This folder is empty")).toBeVisible();
   await ui.upload("mine.txt", "my notes");
   await ui.link("mine.txt").click();
@@ -169,7 +169,7 @@ test("a user works in the one folder that a policy allows", async ({
   await ui.complete("Delete");
   await ui.act("Deleted files");
   await ui.click("Restore mine.txt");
-  await expect(ui.page.getByText("The trash is empty")).toBeVisible();
+  await expect(ui.page.getByText("This folder has no deleted files")).toBeVisible();
 
   // Without rights to versions, the user still works with the current one.
   const policy = await cluster.api("GET", "buckets/homes/policy");

@@ -26,6 +26,7 @@ test("a new bucket keeps deleted files for 30 days, and the owner can change tha
 }) => {
   await ui.signIn("places");
   await ui.click("New bucket");
+  await expect(ui.dialog).toContainText(/kept for 30 days.*every unrestricted user can\s+read/s);
   await ui.complete("Create", { Name: "trash-period" });
   await ui.open("bucket", { name: "trash-period" });
   await expect(ui.region("Trash")).toContainText("Kept for 30 days.");
@@ -64,11 +65,11 @@ test("files and folders are restored from the trash, or deleted permanently", as
 
   await ui.click("Restore notes.txt");
   await expect(ui.row("notes.txt")).toHaveCount(0);
-  await ui.click("Restore photos/");
+  await ui.click("Restore photos");
   await ui.complete("Restore");
   await ui.click("Delete old.txt permanently");
   await ui.complete("Delete permanently");
-  await expect(ui.page.getByText("The trash is empty")).toBeVisible();
+  await expect(ui.page.getByText("This folder has no deleted files")).toBeVisible();
   expect(await cluster.keys(bucket)).toEqual(keys.filter((key) => key !== "old.txt"));
   expect(await cluster.text(bucket, "photos/b.jpg")).toBe("content of photos/b.jpg");
 
@@ -99,20 +100,17 @@ test("each deletion is undone, restored or removed on its own", async ({ ui, pag
 
   await remove("", "Recipes/");
   await ui.act("Deleted files");
-  await expect(ui.row("Recipes/")).toHaveText([
-    /2 files.*60 B.*admin/s,
-    /burnt\.txt.*28 B.*admin/s,
-  ]);
+  await expect(ui.row("Recipes")).toHaveText([/2 files.*60 B.*admin/s, /burnt\.txt.*28 B.*admin/s]);
   await ui.capture("deletions");
-  await ui.click("Restore Recipes/");
+  await ui.click("Restore Recipes");
   await ui.complete("Restore");
   expect(await cluster.keys(bucket)).toEqual(kept);
 
   await remove("", "Recipes/");
   await ui.act("Deleted files");
-  await ui.click("Delete Recipes/ permanently");
+  await ui.click("Delete Recipes permanently");
   await ui.complete("Delete permanently");
-  await expect(ui.row("Recipes/")).toHaveText([/burnt/]);
+  await expect(ui.row("Recipes")).toHaveText([/burnt/]);
 });
 
 test("deletions are told apart by person and pause, up to a limit", async ({
@@ -133,11 +131,11 @@ test("deletions are told apart by person and pause, up to a limit", async ({
     route.fulfill({ json: { objects, prefixes: [], next: null } }),
   );
   await ui.signIn("trash", { bucket });
-  await expect(ui.row("a/")).toHaveText([/a\/b\/9/, /a\/b\/\s*3 files/, /bob/]);
+  await expect(ui.row("a/")).toHaveText([/a\/b\/9/, /a\/b\s*3 files/, /bob/]);
   objects = Array(20_001).fill(real);
   await ui.click("Refresh");
   await expect(page.getByRole("alert")).toContainText("listed by name");
-  await expect(ui.button("Restore a/")).toBeVisible();
+  await expect(ui.button("Restore a")).toBeVisible();
 });
 
 test("a folder returns to an earlier time after a preview", async ({ ui, cluster, page }) => {

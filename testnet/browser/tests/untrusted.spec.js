@@ -82,7 +82,8 @@ test("awkward keys address the right object", async ({ ui, page, cluster }) => {
     await ui.open("files");
     await ui.open("folder", { bucket: "awkward" });
     for (const part of key.split(/(?<=\/)/).concat(key.endsWith("/") ? "(no name)" : [])) {
-      const shown = part.replace("\n", "\\u000a").replace("\u202e", "\\u202e");
+      const name = part.replace(/\/$/, "") || "(no name)";
+      const shown = name.replace("\n", "\\u000a").replace("\u202e", "\\u202e");
       await page
         .getByRole("table")
         .getByRole("link", { name: shown, exact: true })

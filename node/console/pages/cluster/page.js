@@ -1,12 +1,14 @@
-// Cluster health and load. Locks and invitations need a quorum, or stale reads, to load. The
-// search backlog is hidden without a quorum.
+// Whether the files are safe, and the machines. Load, maintenance and settings are shown on request.
+// Locks and invitations need a quorum, or stale reads, to load. The search backlog is hidden without
+// a quorum.
 
 import { getOptions, getSettings, listInvites, listLocks } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
-import { every } from "../../lib/view.js";
+import { saveQuery } from "../../lib/routes.js";
+import { every, redraw } from "../../lib/view.js";
 import {
   button,
   card,
@@ -32,7 +34,8 @@ import { settingsCard, versionsCard } from "./settings.js";
 /** @import { Capacity, Lock, Peer, Status } from "../../api/types.js" */
 
 /** @type {import("../../lib/routes.js").Page} */
-export function clusterPage(_params, signal) {
+export function clusterPage(params, signal) {
+  let showsDetails = params.has("details");
   const feed = new StatusFeed(signal);
   const locks = new PagedResource(signal, listLocks);
   const invites = isAdmin() ? new Resource(signal, listInvites) : undefined;
@@ -51,6 +54,23 @@ export function clusterPage(_params, signal) {
 
   /** @param {Status} status */
   function content(status) {
+    const history = showsDetails ? feed.history : undefined;
+    return html`
+      ${feed.disconnected ? nothing : [safetyBanner(status), findingList(status)]}
+      ${isAdmin() ? replacementReminder() : nothing} ${totals(status, history)}
+      <div class="tiles">
+        ${repeat(
+          status.peers,
+          (peer) => peer.peer_id,
+          (peer) => peerCard(peer, status, history),
+        )}
+      </div>
+      ${showsDetails ? maintenance(status) : nothing}
+    `;
+  }
+
+  /** @param {Status} status */
+  function maintenance(status) {
     /** @type {(title: string, resource: { value: unknown, error: unknown }, body: unknown) => unknown} */
     const quorumCard = (title, resource, body) =>
       card(
@@ -60,15 +80,6 @@ export function clusterPage(_params, signal) {
           : html`<p class="padded muted">Unavailable until quorum is restored.</p>`,
       );
     return html`
-      ${feed.disconnected ? nothing : [safetyBanner(status), findingList(status)]}
-      ${isAdmin() ? replacementReminder() : nothing} ${totals(status, feed.history)}
-      <div class="tiles">
-        ${repeat(
-          status.peers,
-          (peer) => peer.peer_id,
-          (peer) => peerCard(peer, status, feed.history),
-        )}
-      </div>
       <div class="halves">
         ${repairCard(status)} ${scrubCard(status)}
         ${settingsCard(settings, options, status.health.quorum)} ${versionsCard(settings)}
@@ -86,7 +97,16 @@ export function clusterPage(_params, signal) {
     `;
   }
 
+  function toggleDetails() {
+    showsDetails = !showsDetails;
+    saveQuery({ details: showsDetails });
+    redraw();
+  }
+
   return () => {
+    const details = button(showsDetails ? "Hide details" : "Show details", toggleDetails, {
+      icon: "gauge",
+    });
     const invite =
       invites &&
       button("Add a machine", () => addMachineDialog({ feed, invites, options }), {
@@ -94,7 +114,7 @@ export function clusterPage(_params, signal) {
         style: "primary",
         disabled: !hasQuorum(),
       });
-    const parts = [pageHeader("Cluster", "Live health and load, as this peer sees them.", invite)];
+    const parts = [pageHeader("Cluster", "The machines that keep your files.", [details, invite])];
     if (feed.disconnected) {
       parts.push(
         notice(
@@ -118,19 +138,21 @@ function sum(peers, valueOf) {
 
 /**
  * @param {Status} status
- * @param {Status[]} history
+ * @param {Status[]} [history] Adds the load and the voters.
  */
 function totals({ health, capacity, peers, replicas }, history) {
   const used = sum(peers, (peer) => peer.used);
-  const charts = [METRICS.clientRequests, METRICS.throughput].map((metric) =>
-    chart(
-      metric,
-      history.map((status) => sum(status.peers, ({ stats }) => stats && metric.of(stats))),
-    ),
-  );
+  const charts =
+    history &&
+    [METRICS.clientRequests, METRICS.throughput].map((metric) =>
+      chart(
+        metric,
+        history.map((status) => sum(status.peers, ({ stats }) => stats && metric.of(stats))),
+      ),
+    );
   const voters = `${health.voters_online} of ${count(health.voters, "voter")}`;
   return html`<section class="totals" aria-label="Totals">
-    ${figure("Peers online", `${health.peers_online} of ${health.peers}`, html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`)}
+    ${figure("Machines online", `${health.peers_online} of ${health.peers}`, history && html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`)}
     ${capacity ? freeSpace(capacity) : figure("Storage used", bytes(used), nothing)} ${charts}
   </section>`;
 }

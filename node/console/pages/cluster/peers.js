@@ -24,26 +24,17 @@ function stateBadge({ state, drained, reachable }) {
 /**
  * @param {Peer} peer
  * @param {Status} status
- * @param {Status[]} history
+ * @param {Status[]} [history] Adds the load, the links and the role.
  */
 export function peerCard(peer, status, history) {
   const { peer_id: id, stats } = peer;
   const name = distinctName(peer, status);
   const witness = isWitness(peer, status);
-  const samples = history.map(
-    ({ peers }) => peers.find((other) => other.peer_id === id)?.stats ?? null,
-  );
-  const charts = Object.values(METRICS).map((metric) =>
-    chart(
-      metric,
-      samples.map((sample) => sample && metric.of(sample)),
-    ),
-  );
   const traits = [
-    peer.zone ? `Zone ${visible(peer.zone)}` : "No zone",
-    id === status.leader ? "leader" : peer.raft,
-  ];
-  if (id === status.peer_id) traits.push("this peer");
+    peer.zone && `Zone ${visible(peer.zone)}`,
+    history && (id === status.leader ? "leader" : peer.raft),
+    id === status.peer_id && "serves this page",
+  ].filter(Boolean);
   return html`<section class="card peer ${stats ? "" : "silent"}" aria-label="Peer ${name}">
     <header>
       <div class="grow">
@@ -55,8 +46,7 @@ export function peerCard(peer, status, history) {
     </header>
     <div class="padded stack">
       ${witness ? html`<small>Stores no files. It votes, to keep the cluster available.</small>` : usage(peer)}
-      <div class="figures">${charts}</div>
-      ${links(stats?.links ?? [], status)}
+      ${history && [load(peer, history), links(stats?.links ?? [], status)]}
       <div class="actions">
         <small class="grow"
           >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
@@ -65,6 +55,23 @@ export function peerCard(peer, status, history) {
       </div>
     </div>
   </section>`;
+}
+
+/**
+ * @param {Peer} peer
+ * @param {Status[]} history
+ */
+function load({ peer_id }, history) {
+  const samples = history.map(
+    ({ peers }) => peers.find((other) => other.peer_id === peer_id)?.stats ?? null,
+  );
+  const charts = Object.values(METRICS).map((metric) =>
+    chart(
+      metric,
+      samples.map((sample) => sample && metric.of(sample)),
+    ),
+  );
+  return html`<div class="figures">${charts}</div>`;
 }
 
 /** @param {Peer} peer */

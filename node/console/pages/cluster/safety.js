@@ -1,8 +1,8 @@
 // Whether the files are safe, and what needs attention.
 
-import { duration, visible } from "../../lib/format.js";
+import { duration } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { badge, card } from "../../ui/elements.js";
+import { badge, card, daemonText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 
 /** @import { Finding, Status } from "../../api/types.js" */
@@ -19,16 +19,6 @@ const TONES = {
 /** @type {Record<string, [string, "bad" | "warn"]>} */
 const SEVERITIES = { failure: ["Failure", "bad"], warning: ["Warning", "warn"] };
 
-/**
- * Shows a message of the daemon, which puts commands between backticks.
- * @param {string} text
- */
-function message(text) {
-  return visible(text)
-    .split("`")
-    .map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
-}
-
 /** @param {Status} status */
 export function safetyBanner({ safety, health, findings }) {
   const { state, summary } = safety ?? health;
@@ -37,8 +27,8 @@ export function safetyBanner({ safety, health, findings }) {
   return html`<div class="notice health ${tone}" role="status" aria-label="Health">
     ${icon(tone === "good" ? "check" : "warning")}
     <div>
-      <p>${message(summary)}</p>
-      ${safety ? html`<small>${message(health.summary)}</small>` : nothing}
+      <p>${daemonText(summary)}</p>
+      ${safety ? html`<small>${daemonText(health.summary)}</small>` : nothing}
     </div>
   </div>`;
 }
@@ -57,8 +47,8 @@ export function findingList({ findings, time_ms }) {
     return html`<li>
       ${badge(label, tone)}
       <div>
-        <p>${message(text)}${age}</p>
-        <small>${message(remedy ?? "")}</small>
+        <p>${daemonText(text)}${age}</p>
+        <small>${daemonText(remedy ?? "")}</small>
       </div>
     </li>`;
   };

@@ -17,7 +17,7 @@ import { renameFolderDialog, transferDialog } from "./transfer.js";
 /** @import { Entry } from "./listing.js" */
 
 /** @param {Entry} entry */
-export function canDownload(entry) {
+function canDownload(entry) {
   return "key" in entry ? isDownloadable(entry) : !entry.origin;
 }
 

@@ -7,7 +7,8 @@ import { canWrite, isAdmin, isTechnical } from "../../api/session.js";
 import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { PagedResource } from "../../lib/resource.js";
+import { roundedDown } from "../../lib/modes.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements.js";
@@ -23,6 +24,7 @@ import { newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
 const TRASH_LEVEL = 3;
 /** From this feature level, search can look inside a bucket's documents. */
 const CONTENTS_LEVEL = 4;
+const TRASH_PERIOD_MS = 30 * DAY_MS;
 
 /** @type {import("../../lib/routes.js").Page} */
 export function filesPage(_params, signal) {
@@ -42,6 +44,7 @@ export function filesPage(_params, signal) {
           isTechnical() ? create : nothing,
         )
       : pageHeader("Files", "Choose a bucket to browse or upload files.", [
+          button("Recent", () => location.assign("#/recent")),
           button("Set up My files", newHomeDialog),
           create,
         ]);
@@ -81,21 +84,32 @@ export function noBuckets() {
 async function newBucketDefaults() {
   const { feature_level } = await getSettings(new AbortController().signal);
   return {
-    ...(feature_level >= TRASH_LEVEL && { keep_deleted_ms: 30 * DAY_MS }),
+    ...(feature_level >= TRASH_LEVEL && { keep_deleted_ms: TRASH_PERIOD_MS }),
     ...(feature_level >= CONTENTS_LEVEL && { index_contents: true }),
   };
+}
+
+/** @param {import("../../api/types.js").ClusterSettings} settings */
+function newBucketTerms({ feature_level, grace_ms }) {
+  const period = roundedDown(feature_level >= TRASH_LEVEL ? TRASH_PERIOD_MS : grace_ms);
+  return html`<p>
+    Deleted files are kept for ${period}. You, the administrators and every unrestricted user can
+    read this bucket. For private files, use a folder in My files.
+  </p>`;
 }
 
 /** @param {(name: string) => void} onCreated */
 export function newBucketButton(onCreated) {
   function open() {
     const storageClass = classField();
+    const settings = new Resource(new AbortController().signal, getSettings);
     return formDialog({
       title: "New bucket",
       action: "Create",
       body: () => [
         field("Name", "name", { hint: "3 to 63 lower-case letters, digits, dots and hyphens." }),
         storageClass(),
+        loaded(settings, "the trash period", newBucketTerms),
       ],
       async submit(value) {
         const name = value("name").trim();

@@ -6,11 +6,11 @@ import { homeBucket } from "../../api/places.js";
 import { bytes, date, visible } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { redrawNow } from "../../lib/view.js";
-import { iconButton, userText } from "../../ui/elements.js";
+import { userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
 import { table } from "../../ui/table.js";
-import { canDownload, downloadEntries, entryActions, shareEntry } from "./actions.js";
+import { entryActions, shareEntry } from "./actions.js";
 import { folderBadge, objectBadges } from "./badges.js";
 import { entryLink, nameOf, pathOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
@@ -27,7 +27,7 @@ import { viewOnClick } from "./viewer.js";
 
 /** @param {Entry} entry */
 function labelOf(entry) {
-  return nameOf(entry) || "(no name)";
+  return nameOf(entry).replace(/\/$/, "") || "(no name)";
 }
 
 /** @param {Bucket | undefined} bucket */
@@ -99,24 +99,15 @@ export function entryTable(entries, { bucket, all, selection, marks, reload, ord
     return html`<div class="entry">
       ${thumbnail(entry)}
       <div class="tags">
-        <a href=${entryLink(entry)} @click=${onClick}>${userText(labelOf(entry))}</a>
+        <a
+          href=${entryLink(entry)}
+          aria-description=${"key" in entry ? nothing : "Folder"}
+          @click=${onClick}
+          >${userText(labelOf(entry))}</a
+        >
         ${entryBadges(entry, bucket)} ${marks?.(pathOf(entry))}
       </div>
     </div>`;
-  }
-
-  /** @param {Entry} entry */
-  function controls(entry) {
-    const name = labelOf(entry);
-    const shortcuts = html`<span class="shortcuts"
-      >${[
-        iconButton("download", `Download ${name}`, () => downloadEntries([entry])),
-        !bucket || bucket.share
-          ? nothing
-          : iconButton("share", `Share ${name}`, () => shareEntry(entry)),
-      ]}</span
-    >`;
-    return [canDownload(entry) ? shortcuts : nothing, entryMenu(entry, bucket, reload)];
   }
 
   /**
@@ -168,7 +159,7 @@ export function entryTable(entries, { bucket, all, selection, marks, reload, ord
       ...sortable("Modified", "-modified", "modified"),
       cell: ofFile((file) => date(fileDate(file))),
     },
-    { title: "Actions", kind: "controls", cell: controls },
+    { title: "Actions", kind: "controls", cell: (entry) => entryMenu(entry, bucket, reload) },
   ]);
 }
 

@@ -190,7 +190,10 @@ export function folderPage(params, signal) {
 
   function homeLinks() {
     const hasOthers = places?.error || places?.value?.buckets.some(({ name }) => name !== bucket);
-    return hasOthers || isAdmin() ? html`<a href="#/places">Other folders</a>` : nothing;
+    return html`<nav class="views" aria-label="Views">
+      <a href="#/recent">Recent</a>
+      ${hasOthers || isAdmin() ? html`<a href="#/places">Other folders</a>` : nothing}
+    </nav>`;
   }
 
   function description() {

@@ -30,7 +30,10 @@ export function newHomeDialog() {
     title: "Set up My files",
     action: "Set up",
     body: () =>
-      html`<p>My files is a new folder that only you and the administrators can open.</p>
+      html`<p>
+          My files is a new folder that only you and the administrators can open. It keeps deleted
+          files for 30 days.
+        </p>
         ${HOME_EFFECT}`,
     async submit() {
       const home = await createHome();

@@ -9,12 +9,11 @@ import { objectLink } from "../../lib/routes.js";
 import { download } from "../../ui/download.js";
 import { IMAGE_BYTES_MAX, mediaSources, previewType } from "./media.js";
 
-/** @import { StoredObject } from "../../api/types.js" */
 /** @import { MediaFile, MediaSources, Slide } from "../../gallery/types.js" */
 /** @import { Entry } from "./listing.js" */
 /** @typedef {MediaFile & { origin?: string, bucket: string, cid: string | null, version?: string }} StoredMedia */
 
-/** @param {StoredObject} object */
+/** @param {MediaFile} object */
 export function isViewable(object) {
   return /^(image|video)\//.test(previewType(object)) && object.size > 0 && isDownloadable(object);
 }

@@ -7,7 +7,7 @@ import { badge, emptyState, notice, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { table } from "../../ui/table.js";
 
-/** @import { Catalogs, CatalogState, SearchedCluster } from "../../api/types.js" */
+/** @import { Catalogs, CatalogState, Friend, SearchedCluster } from "../../api/types.js" */
 
 /** @type {Record<CatalogState, [label: string, tone: "good" | "warn" | "bad"]>} */
 const STATES = {
@@ -31,8 +31,11 @@ export function incompleteNotice(clusters) {
   );
 }
 
-/** @param {Catalogs} catalogs */
-export function catalogTable({ clusters }) {
+/**
+ * @param {Catalogs} catalogs
+ * @param {Friend[]} friends
+ */
+export function catalogTable({ clusters }, friends) {
   if (!clusters.length) {
     return emptyState(
       "globe",
@@ -41,7 +44,7 @@ export function catalogTable({ clusters }) {
     );
   }
   return table(clusters, (cluster) => cluster.id, [
-    { title: "Cluster", kind: "name", cell: link },
+    { title: "Cluster", kind: "name", cell: (cluster) => link(cluster, friends) },
     { title: "State", cell: (cluster) => badge(...STATES[cluster.state]) },
     { title: "Peers", kind: "number", cell: (cluster) => number(cluster.peers) },
     { title: "Public files", kind: "number", cell: (cluster) => number(cluster.entries) },
@@ -54,13 +57,27 @@ export function catalogTable({ clusters }) {
 }
 
 /**
+ * Returns the user's name for a friend, and otherwise what the cluster calls itself.
+ * @param {import("../../api/types.js").ClusterName} cluster
+ * @param {Friend[]} friends
+ */
+export function clusterLabel({ id, name }, friends) {
+  const friend = friends.find((friend) => friend.id === id);
+  return friend ? `Friend ${friend.name}` : name || "(no name)";
+}
+
+/**
  * Cluster names are not unique, so part of the id is shown too.
  * @param {SearchedCluster} cluster
+ * @param {Friend[]} friends
  */
-function link({ id, name }) {
+function link(cluster, friends) {
+  const { id } = cluster;
   return html`<div class="entry">
     ${icon("globe")}
-    <a href=${withQuery("#/search", { cluster: id })}>${userText(name || "(no name)")}</a>
+    <a href=${withQuery("#/search", { cluster: id })}
+      >${userText(clusterLabel(cluster, friends))}</a
+    >
     <code class="muted" title=${id}>…${id.slice(-10)}</code>
   </div>`;
 }

@@ -144,7 +144,7 @@ export function hitView(hit) {
     ${isLocal ? nothing : remoteActions} ${isTree(hit) ? nothing : downloads}
   </div>`;
   return html`<li>
-    ${hit.folder ? icon("folder") : fileIcon(hit.content_type)}
+    ${hit.folder ? icon("folder") : fileIcon(hit)}
     <div class="grow">
       <strong><a href=${href}>${path}</a></strong>
       <small>${details}</small>

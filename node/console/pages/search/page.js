@@ -13,7 +13,7 @@ import { debounce, every, withInput } from "../../lib/view.js";
 import { card, emptyState, loaded, notice, pageHeader, userText } from "../../ui/elements.js";
 import { pager } from "../../ui/table.js";
 import { BACKLOG_POLL_MS } from "./backlog.js";
-import { catalogTable, incompleteNotice } from "./catalogs.js";
+import { catalogTable, clusterLabel, incompleteNotice } from "./catalogs.js";
 import {
   isReading,
   otherClustersNote,
@@ -102,8 +102,7 @@ export function searchPage(params, signal) {
   function clusterOptions() {
     const known = catalogs.value?.own ? [catalogs.value.own, ...catalogs.value.clusters] : [];
     return known.map(({ id, name }) => {
-      const friend = friends.value?.friends.find((friend) => friend.id === id);
-      const label = visible(friend ? `Friend ${friend.name}` : name);
+      const label = visible(clusterLabel({ id, name }, friends.value?.friends ?? []));
       return html`<option value=${id} .selected=${id === query.cluster}>${label}</option>`;
     });
   }
@@ -134,7 +133,16 @@ export function searchPage(params, signal) {
       ${isMissingIndex(pages.error) ? searchElsewhere() : loaded(pages, "results", resultsWithNotes)}
       ${pager(pages)}
     </section>
-    ${isTechnical() ? card("Known clusters", loaded(catalogs, "clusters", catalogTable)) : nothing}
+    ${
+      isTechnical()
+        ? card(
+            "Known clusters",
+            loaded(catalogs, "clusters", (known) =>
+              catalogTable(known, friends.value?.friends ?? []),
+            ),
+          )
+        : nothing
+    }
   `;
 }
 

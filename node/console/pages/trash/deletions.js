@@ -33,7 +33,7 @@ export async function asOneDeletion(deleteFiles) {
  * @param {TrashEntry[]} entries
  * @param {string} prefix
  */
-function group(entries, prefix) {
+export function groupDeletions(entries, prefix) {
   /** @type {Deletion[]} */
   const deletions = [];
   /** @type {Map<string, { deletion: Deletion, startMs: number }>} */
@@ -79,7 +79,7 @@ export async function listDeletions({ bucket, prefix }, cursor, signal) {
     ? undefined
     : await readTrash(bucket, prefix, signal, GROUPED_FILES_MAX).catch(ifDenied(undefined));
   if (all && all.length <= GROUPED_FILES_MAX) {
-    const rows = group(all, prefix);
+    const rows = groupDeletions(all, prefix);
     const end = parseInt(cursor, 10) + PAGE_ROWS;
     return { rows: rows.slice(end - PAGE_ROWS, end), next: end < rows.length ? `${end}/` : null };
   }

@@ -3,13 +3,12 @@
 import { folderEvents, listBuckets } from "../../api/objects.js";
 import { foldersTo, openPlace, placeName } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
-import { bytes, count, date, number } from "../../lib/format.js";
+import { number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { roundedDown, trashPeriod } from "../../lib/modes.js";
+import { trashPeriod } from "../../lib/modes.js";
 import { PagedResource } from "../../lib/resource.js";
-import { folderLink, objectLink } from "../../lib/routes.js";
+import { folderLink } from "../../lib/routes.js";
 import {
-  badge,
   button,
   emptyState,
   iconButton,
@@ -18,20 +17,22 @@ import {
   pageHeader,
   userText,
 } from "../../ui/elements.js";
-import { fileIcon, icon } from "../../ui/icons.js";
-import { pager, table } from "../../ui/table.js";
+import { icon } from "../../ui/icons.js";
+import { pager } from "../../ui/table.js";
 import { noBuckets } from "../files/buckets.js";
 import { GROUPED_FILES_MAX, listDeletions } from "./deletions.js";
-import { purgeDialog, restoreFile, restoreFolderDialog } from "./dialogs.js";
+import { purgeDialog, restoreFolderDialog } from "./dialogs.js";
 import { rewindButton, trashLink } from "./links.js";
+import { trashOverviewPage } from "./overview.js";
+import { deletionTable } from "./rows.js";
 
-/** @import { TrashEntry } from "../../api/trash.js" */
 /** @import { Bucket } from "../../api/types.js" */
-/** @import { Deletion } from "./deletions.js" */
 
 /** @type {import("../../lib/routes.js").Page} */
 export function trashPage(params, signal) {
-  return folderView(params.get("bucket") ?? "", params.get("prefix") ?? "", signal);
+  const bucket = params.get("bucket");
+  if (!bucket) return trashOverviewPage(params, signal);
+  return folderView(bucket, params.get("prefix") ?? "", signal);
 }
 
 /** @param {Bucket} bucket */
@@ -109,9 +110,10 @@ function folderView(bucket, prefix, signal) {
 
   /** @param {NonNullable<typeof pages.value>} page */
   function content({ rows, settings }) {
-    if (rows.length) return rowTable(rows, settings, prefix, pages.reload);
-    const title = pages.page > 1 ? "No more files" : "The trash is empty";
-    return emptyState("trash", title, "Files that are deleted from this folder appear here.");
+    const placed = rows.map((row) => ({ ...row, settings, prefix }));
+    if (rows.length) return deletionTable(placed, pages.reload);
+    const title = pages.page > 1 ? "No more files" : "This folder has no deleted files";
+    return emptyState("trash", title, html`<a href="#/trash">See all that you deleted</a>`);
   }
 
   return () => html`
@@ -128,71 +130,4 @@ function folderView(bucket, prefix, signal) {
       ${loaded(pages, "the trash", content)} ${pager(pages)}
     </div>
   `;
-}
-
-/**
- * @param {Deletion[]} rows
- * @param {Bucket} settings
- * @param {string} prefix
- * @param {() => unknown} reload
- */
-function rowTable(rows, settings, prefix, reload) {
-  const bucket = settings.name;
-  /** @param {Deletion} row */
-  const nameOf = ({ path }) => path.slice(prefix.length) || "(this folder)";
-  /** @param {Deletion} row */
-  const singleFile = ({ path, files }) => (path.endsWith("/") ? undefined : files[0]);
-  /** @type {(cell: (newest: TrashEntry, files: TrashEntry[]) => unknown) => (row: Deletion) => unknown} */
-  const ofFiles =
-    (cell) =>
-    ({ files }) =>
-      files[0] ? cell(files[0], files) : nothing;
-
-  /** @param {Deletion} row */
-  function entry(row) {
-    const file = singleFile(row);
-    const link = file ? objectLink({ bucket, key: file.key }) : trashLink(bucket, row.path);
-    const held = row.files.filter(({ key }) => !key.endsWith("/")).length;
-    return html`<div class="entry">
-      ${file ? fileIcon(file.content_type) : icon("folder")}
-      <div class="tags">
-        <a href=${link}>${userText(nameOf(row))}</a>
-        ${!file && held ? badge(count(held, "file")) : nothing}
-      </div>
-    </div>`;
-  }
-
-  /** @param {Deletion} row */
-  function controls(row) {
-    if (!canWrite(settings)) return nothing;
-    const file = singleFile(row);
-    const restore = () =>
-      (file ? restoreFile(bucket, file) : restoreFolderDialog(bucket, row)).then(reload);
-    const purge = () => purgeDialog(bucket, row).then(reload);
-    return [
-      !file || file.version ? iconButton("restore", `Restore ${nameOf(row)}`, restore) : nothing,
-      settings.share ? nothing : iconButton("trash", `Delete ${nameOf(row)} permanently`, purge),
-    ];
-  }
-
-  return table(rows, ({ path, files }) => files[0]?.key ?? path, [
-    { title: "Name", kind: "name", cell: entry },
-    { title: "Size", kind: "number", cell: ofFiles((_, files) => totalSize(files)) },
-    { title: "Deleted", cell: ofFiles(({ deleted }) => date(deleted)) },
-    { title: "Deleted by", cell: ofFiles(({ deleted_by }) => deleted_by) },
-    { title: "Time left", cell: ofFiles((_, files) => timeLeft(files)) },
-    { title: "Actions", kind: "controls", cell: controls },
-  ]);
-}
-
-/** @param {TrashEntry[]} files */
-function totalSize(files) {
-  if (!files.some(({ version }) => version)) return "No content";
-  return bytes(files.reduce((sum, { size }) => sum + size, 0));
-}
-
-/** @param {TrashEntry[]} files */
-function timeLeft(files) {
-  const ms = files.reduce((least, { left_ms }) => Math.min(least, left_ms ?? Infinity), Infinity);
-  return ms === Infinity ? "No limit" : roundedDown(ms);
 }
