@@ -75,8 +75,7 @@ fn words(text: &str) -> Vec<(usize, &str)> {
 pub fn fit(text: &str, width: usize) -> String {
     let fit_line = |line: &str| {
         let content = line.trim_start_matches(' ');
-        let is_command = PROGRAMS.iter().any(|program| content.starts_with(program));
-        if line.width() <= width || is_command || line.contains('\x1b') {
+        if line.width() <= width || is_command(line) || line.contains('\x1b') {
             return line.to_owned();
         }
         let indent = &line[..line.len() - content.len()];
@@ -84,6 +83,18 @@ pub fn fit(text: &str, width: usize) -> String {
         format!("{indent}{}", lines.join(&format!("\n{indent}")))
     };
     text.split('\n').map(fit_line).collect::<Vec<_>>().join("\n")
+}
+
+pub(crate) fn is_command(line: &str) -> bool {
+    PROGRAMS.iter().any(|program| line.trim_start_matches(' ').starts_with(program))
+}
+
+/// Returns the width in which a table keeps each cell on one line.
+pub(crate) fn table_width(headings: &[&str], rows: &[Vec<String>]) -> usize {
+    let widths = headings.iter().enumerate().map(|(column, heading)| {
+        rows.iter().map(|row| row[column].width()).fold(heading.width(), usize::max) + GAP.len()
+    });
+    widths.sum::<usize>().saturating_sub(GAP.len())
 }
 
 /// Aligns sanitised rows of equal length within `width`. The widest columns give up space first,
@@ -115,12 +126,17 @@ pub fn table(rows: &[Vec<String>], width: usize) -> Vec<String> {
     lines
 }
 
-/// Splits a cell into lines of `width`, after a space or a slash if there is one.
-fn cell_lines(mut cell: &str, width: usize) -> Vec<&str> {
+/// Splits a cell into lines of `width`, after a space or a slash if there is one. The escape
+/// sequences of highlighting take no space.
+pub fn cell_lines(mut cell: &str, width: usize) -> Vec<&str> {
     let mut lines = Vec::new();
     loop {
-        let mut used = 0;
+        let (mut used, mut is_in_escape) = (0, false);
         let overflow = cell.char_indices().find(|(at, c)| {
+            if is_in_escape || *c == '\x1b' {
+                is_in_escape = *c != 'm';
+                return false;
+            }
             used += c.width().unwrap_or(0);
             *at > 0 && used > width
         });

@@ -15,6 +15,7 @@ pub mod moment;
 pub mod output;
 pub mod pattern;
 pub mod platform;
+mod progress;
 pub mod reach;
 pub mod target;
 pub mod value;

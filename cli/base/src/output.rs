@@ -1,4 +1,4 @@
-//! Prints lines, JSON, tables and progress bars.
+//! Prints lines, JSON and tables.
 //!
 //! Results go to standard output, and progress and errors to standard error. Text from a peer is
 //! sanitised, so that it cannot control the terminal or disguise a name.
@@ -6,19 +6,22 @@
 //! On a terminal, lines, tables and errors are fitted to its width. A pipe receives them unchanged.
 
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol_base::Fault;
 use serde::Serialize;
 
 use crate::failure::{Failure, stdout_failure};
-use crate::{layout, platform};
+pub use crate::progress::Progress;
+use crate::{human, layout, platform, progress};
 
 /// The width of a terminal that reports none.
 const COLUMNS_DEFAULT: usize = 80;
 /// Longer lines of prose are hard to read.
 const PROSE_COLUMNS_MAX: usize = 100;
+
+static SHOWS_IDS: AtomicBool = AtomicBool::new(false);
 
 /// Streams a JSON array, alone or inside an object, without holding its rows in memory.
 #[derive(Debug)]
@@ -84,8 +87,12 @@ pub fn suggestion(sentence: &str, command: &str) -> Result<(), Failure> {
 
 /// Prints `text` without adding a newline.
 pub fn text(text: &str) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
-    let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    let write = || {
+        let mut out = io::stdout().lock();
+        out.write_all(text.as_bytes()).and_then(|()| out.flush())
+    };
+    // A pipe can block, and must not hold up warnings meanwhile.
+    let written = if is_terminal() { progress::above(text, write) } else { write() };
     written.map_err(|error| stdout_failure(&error))
 }
 
@@ -135,7 +142,9 @@ pub fn variable_table(headings: &[&str], rows: &[impl AsRef<[String]>]) -> Resul
         lines.push(row.as_ref().iter().map(|cell| plain(cell)).collect());
     }
     if is_terminal() {
-        return whole_line(&layout::table(&lines, columns()).join("\n"));
+        // An id that was asked for is meant to be copied, so it must stay on one line.
+        let width = if shows_ids() { usize::MAX } else { columns() };
+        return whole_line(&layout::table(&lines, width).join("\n"));
     }
     let width_of = |cell: &str| cell.chars().count();
     let widest = |column: usize| lines.iter().map(|row| width_of(&row[column])).max().unwrap_or(0);
@@ -146,6 +155,27 @@ pub fn variable_table(headings: &[&str], rows: &[impl AsRef<[String]>]) -> Resul
         line(cells.collect::<Vec<_>>().join("  ").trim_end())?;
     }
     Ok(())
+}
+
+/// Like [`variable_table`], but leaves out the `optional` columns, in that order, while a terminal
+/// is too narrow for whole cells.
+pub fn narrowing_table(
+    headings: &[&str],
+    rows: &[impl AsRef<[String]>],
+    optional: &[&str],
+) -> Result<(), Failure> {
+    let mut headings = headings.to_vec();
+    let mut rows: Vec<_> = rows.iter().map(|row| row.as_ref().to_vec()).collect();
+    for heading in optional {
+        if let Some(column) = headings.iter().position(|it| it == heading)
+            && is_terminal()
+            && layout::table_width(&headings, &rows) > columns()
+        {
+            headings.remove(column);
+            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+        }
+    }
+    variable_table(&headings, &rows)
 }
 
 /// Prints an error on standard error, as [`warning`] does.
@@ -161,6 +191,16 @@ pub fn prompt(text: &str) {
 /// Returns whether standard output is a terminal. Piped output has a stable format for scripts.
 pub fn is_terminal() -> bool {
     io::stdout().is_terminal()
+}
+
+/// Returns whether to print ids that the next command does not need: in a pipe, or with `--ids`.
+pub fn shows_ids() -> bool {
+    SHOWS_IDS.load(Ordering::Relaxed) || !is_terminal()
+}
+
+/// Applies `--ids` to the rest of the process.
+pub fn set_shows_ids(shows_ids: bool) {
+    SHOWS_IDS.store(shows_ids, Ordering::Relaxed);
 }
 
 /// Returns the width of the terminal.
@@ -197,12 +237,13 @@ pub fn duration_text(millis: u64) -> String {
 
 /// Prints a warning on standard error. It is one line, except where a terminal is too narrow.
 pub fn warning(text: &str) {
-    let mut text = format!("shoal: {}", plain(text));
-    if io::stderr().is_terminal() {
-        text = layout::wrap(&text, columns().saturating_sub(2)).join("\n  ");
+    let mut line = format!("shoal: {}", plain(text));
+    if io::stderr().is_terminal() && !layout::is_command(text) {
+        line = layout::wrap(&line, columns().saturating_sub(2)).join("\n  ");
     }
+    line.push('\n');
     // If standard error is closed, the exit status still reports a failure.
-    drop(writeln!(io::stderr().lock(), "{text}"));
+    drop(progress::above(&line, || io::stderr().write_all(line.as_bytes())));
 }
 
 /// Replaces with spaces the characters that could control a terminal or disguise a name.
@@ -236,62 +277,9 @@ pub fn bytes_text(bytes: u64) -> String {
     indicatif::BinaryBytes(bytes).to_string()
 }
 
-/// A progress bar, which is hidden unless standard error is a terminal.
-#[derive(Clone, Debug)]
-pub struct Progress(ProgressBar);
-
-impl Progress {
-    /// Starts a bar for `bytes_total` bytes, or a spinner if the total is unknown.
-    pub fn start(label: &str, bytes_total: Option<u64>) -> Self {
-        let bar = ProgressBar::with_draw_target(bytes_total, ProgressDrawTarget::stderr());
-        let template = if bytes_total.is_some() {
-            "{msg} [{bar:24}] {binary_bytes}/{binary_total_bytes} {binary_bytes_per_sec} {eta} left"
-        } else {
-            "{msg} {spinner} {binary_bytes} {binary_bytes_per_sec} {elapsed}"
-        };
-        if let Ok(style) = ProgressStyle::with_template(template) {
-            bar.set_style(style.progress_chars("=> "));
-        }
-        bar.set_message(plain(label));
-        if !bar.is_hidden() {
-            bar.enable_steady_tick(Duration::from_millis(200));
-        }
-        Self(bar)
-    }
-
-    /// Returns a bar that is never drawn.
-    pub fn hidden() -> Self {
-        Self(ProgressBar::hidden())
-    }
-
-    pub fn add(&self, bytes: u64) {
-        self.0.inc(bytes);
-    }
-
-    pub fn position(&self) -> u64 {
-        self.0.position()
-    }
-
-    /// Sets the position of a bar whose total can change.
-    pub fn set(&self, bytes: u64, bytes_total: u64) {
-        self.0.set_length(bytes_total);
-        self.0.set_position(bytes);
-    }
-
-    /// Subtracts bytes that must be transferred again.
-    pub fn subtract(&self, bytes: u64) {
-        self.0.dec(bytes);
-    }
-
-    /// Hides the bar while `print` runs.
-    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
-        self.0.suspend(print)
-    }
-
-    /// Removes the bar.
-    pub fn finish(&self) {
-        self.0.finish_and_clear();
-    }
+/// Shows an RFC 3339 time: in the local zone on a terminal, and unchanged in a pipe.
+pub fn time_text(rfc3339: &str) -> String {
+    if is_terminal() { human::time(rfc3339) } else { rfc3339.to_owned() }
 }
 
 #[cfg(test)]

@@ -98,7 +98,7 @@ pub(crate) async fn wait(
         if conversion.waiting_for != reported {
             reported.clone_from(&conversion.waiting_for);
             if let Some(reason) = &reported {
-                progress.suspend(|| output::warning(&format!("waiting for {reason}")));
+                output::warning(&format!("waiting for {reason}"));
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -107,23 +107,16 @@ impl Report {
         }
     }
 
-    fn print<T>(&self, print: impl FnOnce() -> T) -> T {
-        match &*self.progress.borrow() {
-            Some(progress) => progress.suspend(print),
-            None => print(),
-        }
-    }
-
     /// Prints a result. A closed stdout pipe does not stop the command, because it would then exit
     /// with status 0 without having finished its work.
     pub fn line(&self, line: &str) {
-        if let Err(Failure::Error(fault)) = self.print(|| output::line(&output::plain(line))) {
+        if let Err(Failure::Error(fault)) = output::line(&output::plain(line)) {
             self.fail(fault);
         }
     }
 
     pub fn warn(&self, text: &str) {
-        self.print(|| output::warning(&self.summary.borrow().labelled(text)));
+        output::warning(&self.summary.borrow().labelled(text));
     }
 
     pub fn warn_once(&self, text: &'static str) {
@@ -156,7 +149,7 @@ impl Report {
     }
 
     pub fn fail(&self, fault: Fault) {
-        self.print(|| output::fault(&fault));
+        output::fault(&fault);
         self.first_failure.get_or_init(|| fault.clone());
         self.is_stopped.update(|is_stopped| is_stopped || !self.keep_going);
         let mut summary = self.summary.borrow_mut();
@@ -183,6 +176,12 @@ impl Report {
     pub fn has_synced_files(&self) -> bool {
         let summary = self.summary.borrow();
         summary.transferred + summary.unchanged > 0
+    }
+
+    /// Returns the number of transferred files, their size, and the number of unchanged files.
+    pub fn transfer_totals(&self) -> (u64, u64, u64) {
+        let summary = self.summary.borrow();
+        (summary.transferred, summary.bytes, summary.unchanged)
     }
 
     pub fn unchanged(&self) {
@@ -311,6 +310,15 @@ impl Summary {
             output::line(&output::plain(&format!("would {action} {from}{path}")))?;
         }
         let Self { transferred, unchanged, skipped, failed, deleted, .. } = self;
+        let counts = [
+            (unchanged, "unchanged"),
+            (skipped, "skipped"),
+            (failed, "failed"),
+            (deleted, "deleted"),
+        ];
+        let counts = counts.iter().filter(|(count, _)| **count > 0 || !output::is_terminal());
+        let counts: String =
+            counts.map(|(count, outcome)| format!(", {count} {outcome}")).collect();
         let moved = self.moved.map(|count| format!(", {count} moved")).unwrap_or_default();
         let conflicts = match self.conflicts.len() {
             0 => String::new(),
@@ -319,7 +327,7 @@ impl Summary {
         let sites =
             if self.one_site_only { "; some files are at one site only for now" } else { "" };
         output::line(&self.labelled(&format!(
-            "{}{transferred} transferred ({}), {unchanged} unchanged, {skipped} skipped, {failed} failed, {deleted} deleted{moved}{conflicts}{sites}",
+            "{}{transferred} transferred ({}){counts}{moved}{conflicts}{sites}",
             if self.dry_run { "dry run: " } else { "" },
             output::bytes_text(self.bytes)
         )))

@@ -34,7 +34,8 @@ pub struct CarExport<'a> {
 impl CarExport<'_> {
     pub async fn write_to_stdout(self) -> Result<(), Failure> {
         let stdout = platform::stdout_file().map_err(|error| stdout_failure(&error))?;
-        match self.write(stdout.into()).await {
+        let progress = Progress::start_for(&stdout, "export", None);
+        match self.write(stdout.into(), progress).await {
             Ok(_) => Ok(()),
             Err(FetchError::Write(error)) => Err(stdout_failure(&error)),
             Err(FetchError::Fetch(fault)) => Err(fault.into()),
@@ -47,17 +48,18 @@ impl CarExport<'_> {
             FetchError::Write(error) => io_fault("cannot write", path, &error),
             FetchError::Fetch(fault) => fault,
         };
+        let progress = Progress::start("export", None);
         let FileTarget::Regular(resolved) = target else {
             let file = File::options().write(true).open(path).await;
             return self
-                .write(file.map_err(FetchError::Write).map_err(failed)?)
+                .write(file.map_err(FetchError::Write).map_err(failed)?, progress)
                 .await
                 .map_err(failed);
         };
         let content = format!("car.{}", self.root.cid());
         let part = PartialFile::open(&resolved, &content, FileAttributes::default())?;
         part.clear()?;
-        match self.write(part.handle()?.into()).await {
+        match self.write(part.handle()?.into(), progress).await {
             Ok(bytes) => blocking(move || part.commit(replace)).await.map(|()| bytes),
             Err(error) => {
                 part.discard();
@@ -66,8 +68,7 @@ impl CarExport<'_> {
         }
     }
 
-    async fn write(self, file: File) -> Result<u64, FetchError> {
-        let progress = Progress::start("export", None);
+    async fn write(self, file: File, progress: Progress) -> Result<u64, FetchError> {
         let mut output = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
         let written = self.write_blocks(&mut output, &progress).await;
         progress.finish();
