@@ -22,7 +22,7 @@ use crate::error::EndpointError;
 /// The largest response other than a block. It fits a list of 10,000 peers with their addresses.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// The longest error detail to show from a peer.
-const DETAIL_CHARS_MAX: usize = 500;
+const DETAIL_CHARS_MAX: usize = 800;
 
 /// The limit for a detail that ends with the reply to a friend's ticket, which must stay whole.
 const DETAIL_WITH_REPLY_CHARS_MAX: usize = 5_000;
@@ -100,6 +100,7 @@ pub async fn check_status(
             "warning: some new files are at one site only; keep the originals until `shoal cluster status` says that they are safe",
         );
     }
+    crate::new_bucket::notice_in(response.headers());
     let status = response.status();
     if status.is_success() {
         return Ok(response);
@@ -114,7 +115,11 @@ pub async fn check_status(
     let document = body(peer, response, RESPONSE_BYTES_MAX).await.unwrap_or_default();
     let mut fault = fault_of(status, &document);
     fault.retry_after = fault.retry_after.or(seconds.map(Duration::from_secs));
-    fault.detail = format!("cannot {operation}: {peer}: {}", fault.detail);
+    fault.detail = if is_about_endpoint(status, &document, &fault) {
+        format!("cannot {operation}: {peer}: {}", fault.detail)
+    } else {
+        in_context(operation, fault.detail)
+    };
     fault.detail.extend(redirect);
     if status == StatusCode::UNAUTHORIZED {
         fault.detail = format!("{}; {}", fault.detail, peer.rejection);
@@ -122,6 +127,25 @@ pub async fn check_status(
         return Err(EndpointError::Response(fault));
     }
     Err(EndpointError::from_response(fault))
+}
+
+/// Returns whether another endpoint might have responded differently, so that the error must say
+/// which one was asked. A response without a problem document may come from a proxy.
+fn is_about_endpoint(status: StatusCode, document: &[u8], fault: &Fault) -> bool {
+    status == StatusCode::UNAUTHORIZED
+        || matches!(fault.kind, Kind::Busy | Kind::Unavailable | Kind::Internal)
+        || fault.detail.contains("this peer")
+        || !serde_json::from_slice(document).is_ok_and(|problem: Problem| problem.kind.is_some())
+}
+
+/// Says which operation failed, unless the peer's `detail` starts with the operation's subject.
+fn in_context(operation: &str, detail: String) -> String {
+    let subject = operation.split_once(' ').map_or(operation, |(_verb, subject)| subject);
+    let nouns = ["", "object ", "bucket ", "peer "];
+    if nouns.iter().any(|noun| detail.starts_with(&format!("{noun}{subject} "))) {
+        return detail;
+    }
+    format!("cannot {operation}: {detail}")
 }
 
 /// The fields of a problem document that the client uses.
@@ -258,6 +282,6 @@ mod tests {
         }
         assert_eq!(fault_of(StatusCode::RANGE_NOT_SATISFIABLE, b"").kind, Kind::Invalid);
         let long = format!(r#"{{"detail":"{}"}}"#, "x".repeat(10_000));
-        assert_eq!(fault_of(StatusCode::NOT_FOUND, long.as_bytes()).detail.len(), 500);
+        assert_eq!(fault_of(StatusCode::NOT_FOUND, long.as_bytes()).detail.len(), 800);
     }
 }

@@ -20,7 +20,7 @@ pub(super) async fn remove(
     let file = admin_token_file(endpoints).await;
     let has_ca = !endpoints.root().await.is_err_and(|fault| fault.kind == Kind::NotFound);
     let path = format!("cluster/peers/{}", segment(peer_id));
-    let request = ApiRequest::write(Method::DELETE, path, format!("remove peer {peer_id}"));
+    let request = ApiRequest::write(Method::DELETE, path, format!("remove {name}"));
     match request.parameter("force", force).execute(endpoints).await {
         Err(fault) if fault.kind == Kind::Unavailable && is_removed(endpoints, peer_id).await => {}
         result => result?,

@@ -116,6 +116,24 @@ fn peers_are_drained_removed_and_changed_by_name() {
 }
 
 #[test]
+fn an_error_names_its_subject_once_and_the_endpoint_only_if_that_matters() {
+    let (peer, home) = (FakePeer::start(), home());
+    let online = refused(409, "conflict", "a0 is online; run `shoal cluster drain 12D3KooX`");
+    for ((status, document), expected) in [
+        (online, "a0 is online; run `shoal cluster drain a0`"),
+        (refused(403, "denied", "ask an administrator"), "cannot remove a0: ask an administrator"),
+        (refused(500, "internal", "disk error"), "cannot remove a0: URL: disk error"),
+        (refused(409, "conflict", "this peer stops"), "cannot remove a0: URL: this peer stops"),
+        ((403, "<html>".to_owned()), "cannot remove a0: URL: 403 Forbidden"),
+    ] {
+        peer.script("DELETE /api/v1/cluster/peers/12D3KooX", &[(status, &document)]);
+        let failed = shoal(&[&peer.url], &["cluster", "remove", "a0"], home.path());
+        let shown = String::from_utf8(failed.stderr).unwrap().replace(&peer.url, "URL");
+        assert_eq!(shown, format!("shoal: {expected}\n"));
+    }
+}
+
+#[test]
 fn creates_and_removes_buckets_users_and_tokens() {
     let (peer, home) = (FakePeer::start(), home());
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());

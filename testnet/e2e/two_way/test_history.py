@@ -55,6 +55,6 @@ def test_a_restore_fits_and_the_refusal_names_the_setting(fixture: Fixture) -> N
     laptop.shoal("restore", "-r", fixture.remote, "--at", before)
     assert {name: fixture.get(name) for name in files} == files
     laptop.write({"new": bytes(5000)})
-    assert "shoal bucket set BUCKET --thin-history true" in laptop.sync(status=5).stderr
+    assert f"shoal bucket set {fixture.bucket} --thin-history true" in laptop.sync(status=5).stderr
     laptop.shoal("bucket", "set", fixture.bucket, "--thin-history", "true")
     laptop.sync()

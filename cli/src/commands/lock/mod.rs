@@ -58,8 +58,10 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Lock, json: bool) -> Resul
         return show(endpoints, &args.name, json).await;
     }
     if json {
-        let detail =
-            "--json cannot be combined with a command; `shoal lock NAME --json` shows the lock";
+        let detail = format!(
+            "--json cannot be combined with a command; `shoal lock {} --json` shows the lock",
+            protocol_api::doctor::text::shell_word(&args.name)
+        );
         return Err(Fault::new(Kind::Invalid, detail).into());
     }
     let mut signals = Signals::listen()?;

@@ -219,8 +219,8 @@ async fn check_room(services: &Services, leaving: PeerId) -> Result<(), Fault> {
         return Ok(());
     };
     let detail = format!(
-        "{shortage}; the drain was not started. Add a disk or delete files first, or start it all \
-         the same with force=true (`shoal cluster drain --force`)"
+        "{shortage}; the drain was not started. Add a disk or delete files first, or start it \
+         anyway with `shoal cluster drain {leaving} --force`"
     );
     Err(Fault::new(Kind::Conflict, detail))
 }

@@ -38,9 +38,11 @@ pub async fn removal<E: Env>(
     let is_online = live(context, std::slice::from_ref(member)).contains(&member.raft_id);
     if is_online && !force && member.state != MemberState::Drained {
         let detail = format!(
-            "peer {} is online and may hold the only replica of some blocks: drain it first \
-             (`shoal cluster drain`), or accept the loss with force=true (`--force`)",
-            member.peer
+            "{} is online and may hold the only copy of some files; move them off first with \
+             `shoal cluster drain {peer}`, or accept their loss with \
+             `shoal cluster remove {peer} --force`",
+            member.name,
+            peer = member.peer
         );
         return Err(Fault::new(Kind::Conflict, detail));
     }
@@ -58,9 +60,9 @@ pub async fn removal<E: Env>(
         if context.env.now() >= end {
             let left = voters.iter().filter(|id| live.contains(id) && **id != member.raft_id);
             let detail = format!(
-                "removing peer {} would lose the quorum (only {} of {} voters would be online): \
-             drain it first, and restart or remove the offline voters",
-                member.peer,
+                "{} is needed for the quorum, as only {} of {} voters would be online without it; \
+                 drain it first, and restart or remove the offline voters",
+                member.name,
                 left.count(),
                 voters.len()
             );
@@ -79,9 +81,9 @@ async fn check_no_single_copies<E: Env>(
         return Ok(());
     }
     let detail = format!(
-        "peer {} holds the only copy of files that were written while another peer was offline: \
-         start it and wait for repair, or accept their loss with force=true (`--force`)",
-        member.name
+        "{} holds the only copy of files that were written while another peer was offline; start \
+         it and wait for repair, or accept their loss with `shoal cluster remove {} --force`",
+        member.name, member.peer
     );
     Err(Fault::new(Kind::Conflict, detail))
 }

@@ -180,7 +180,7 @@ pub enum Refusal {
         versions: u64,
     },
     /// A bucket quota would be exceeded.
-    #[error("bucket {bucket} would exceed its quota of {limit} {}", quota_advice(*quota))]
+    #[error("bucket {bucket} would exceed its quota of {limit} {}", quota_advice(*quota, bucket))]
     QuotaExceeded {
         /// The bucket.
         bucket: BucketName,
@@ -447,17 +447,18 @@ const fn bounded(what: Bounded) -> &'static str {
     }
 }
 
-const fn quota_advice(quota: Quota) -> &'static str {
+fn quota_advice(quota: Quota, bucket: &BucketName) -> String {
     match quota {
-        Quota::Bytes => {
+        Quota::Bytes => format!(
             "bytes, which also counts unfinished multipart uploads, and old versions and deleted \
-             objects unless the owner has run `shoal bucket set BUCKET --thin-history true`; raise \
-             the quota with `shoal bucket set --quota`, or remove data permanently with \
-             `shoal rm --deleted` or `shoal rm --version`"
-        }
-        Quota::Objects => {
-            "objects; remove objects, or raise the quota with `shoal bucket set --quota-objects`"
-        }
+             objects unless the owner has run `shoal bucket set {bucket} --thin-history true`; \
+             raise the quota with `shoal bucket set {bucket} --quota SIZE`, or remove data \
+             permanently with `shoal rm --deleted -r {bucket}` or `shoal rm --version`"
+        ),
+        Quota::Objects => format!(
+            "objects; remove objects, or raise the quota with \
+             `shoal bucket set {bucket} --quota-objects COUNT`"
+        ),
     }
 }
 
