@@ -24,6 +24,7 @@ ID = r"\b(?:12D3KooW\w+|[a-zA-Z0-9_]{24,}|[0-9a-f]{16,})…?|\w+…"
 VARYING = [
     (ID, "<id>"),
     (r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::[\d.]*\d)?Z?)?", "<time>"),
+    (r"\b(?:yesterday|today|tomorrow|\d\d? [A-Z][a-z]{2}) (?:\d\d:\d\d|\d{4})\b", "<time>"),
     (r"\b\d+d(?: \d+h)? left", "<time> left"),
     (r"\b(version|index:|share|receiver|alert test) \d+", r"\1 <id>"),
     (r"^\s*\d+(?=  )", "<id>"),

@@ -28,6 +28,13 @@ pub(crate) async fn users(
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
             show_changed(&request.json(&body).send(endpoints).await?, json)
         }
+        UserCommand::Add { name, admin } => {
+            let body = NewUser { name: name.clone(), admin: *admin, restricted: !admin };
+            let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
+            request.json(&body).execute(endpoints).await?;
+            output::warning(&format!("created user {name}, who chooses a password at this link"));
+            Box::pin(super::account::invite(endpoints, name, None, json)).await
+        }
         UserCommand::Set { name, display_name: Some(display_name), .. } => {
             let path = format!("users/{}/display-name", segment(name));
             let request = ApiRequest::write(Method::PUT, path, format!("change user {name}"));
@@ -86,7 +93,8 @@ fn user_table(users: &Users) -> Result<(), Failure> {
     let row = |user: &User| {
         let state = if user.disabled_by.is_some() { "disabled" } else { "active" };
         let display_name = user.display_name.as_deref().unwrap_or("-");
-        let cells = [&user.name, role(user), &user.created, state, display_name];
+        let created = output::time_text(&user.created);
+        let cells = [&user.name, role(user), &created, state, display_name];
         cells.map(str::to_owned)[..columns].to_vec()
     };
     let headings = ["USER", "ROLE", "CREATED", "STATE", "NAME"];
@@ -144,7 +152,7 @@ pub(crate) async fn keys(
                 return output::json(&secret);
             }
             // Print only the token, so that a script can capture it.
-            output::line(&output::plain(&secret.token))
+            output::whole_line(&output::plain(&secret.token))
         }
         KeyCommand::Ls => {
             let request = ApiRequest::get("tokens", "list tokens");
@@ -177,13 +185,15 @@ pub(super) fn token_table(tokens: Vec<Token>) -> Result<(), Failure> {
     let has_s3_key = tokens.iter().any(|token| token.access_key.is_some());
     let rows = tokens.into_iter().map(|token| {
         let Token { id, user, created, label, expires, expired, access_key, .. } = token;
+        let (created, expires) =
+            (output::time_text(&created), expires.as_deref().map(output::time_text));
         let expires = if expired { Some("expired".to_owned()) } else { expires };
         let access_key = access_key.unwrap_or_else(|| "-".to_owned());
         [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), access_key, label]
     });
     if has_s3_key {
         let header = ["ID", "USER", "CREATED", "EXPIRES", "ACCESS-KEY", "LABEL"];
-        output::table(header, &rows.collect::<Vec<_>>())
+        output::narrowing_table(&header, &rows.collect::<Vec<_>>(), &["CREATED"])
     } else if has_expiry {
         let rows =
             rows.map(|[id, user, created, expires, _, label]| [id, user, created, expires, label]);

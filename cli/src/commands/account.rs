@@ -62,7 +62,7 @@ pub(super) async fn run(
     }
 }
 
-async fn whoami(endpoints: &Endpoints) -> Result<User, Fault> {
+pub(super) async fn whoami(endpoints: &Endpoints) -> Result<User, Fault> {
     ApiRequest::get("whoami", "identify the current user").send(endpoints).await
 }
 
@@ -85,13 +85,14 @@ fn show(account: &Account, json: bool) -> Result<(), Failure> {
     let or_none = |prefix: &str, text: Option<&String>| {
         text.map_or("none".to_owned(), |text| format!("{prefix}{text}"))
     };
+    let time = |time: &Option<String>| time.as_deref().map(output::time_text);
     let groups = account.groups.join(", ");
     output::fields(&[
         ("user", account.user.name.clone()),
         ("role", role(&account.user).to_owned()),
-        ("created", account.user.created.clone()),
-        ("password", or_none("set ", account.password_changed.as_ref())),
-        ("invitation", or_none("expires ", account.invitation_expires.as_ref())),
+        ("created", output::time_text(&account.user.created)),
+        ("password", or_none("set ", time(&account.password_changed).as_ref())),
+        ("invitation", or_none("expires ", time(&account.invitation_expires).as_ref())),
         ("groups", or_none("", Some(&groups).filter(|groups| !groups.is_empty()))),
         ("name", or_none("", account.user.display_name.as_ref())),
         ("state", account_state::describe(&account.user).to_owned()),
@@ -123,7 +124,7 @@ async fn set_password(
     Ok(account_state::after_password_change(endpoints, name, revoke_keys).await?)
 }
 
-async fn invite(
+pub(super) async fn invite(
     endpoints: &Endpoints,
     name: &str,
     expires: Option<Duration>,
@@ -144,7 +145,7 @@ async fn invite(
         return output::json(&json!({ "user": user, "expires": expires, "url": url }));
     }
     // Print only the link, so that a script can capture it.
-    output::line(&output::plain(&url))
+    output::whole_line(&output::plain(&url))
 }
 
 /// Runs a `shoal session` subcommand.
@@ -196,8 +197,10 @@ async fn list_sessions(
             session;
         let without_token = if oidc { "oidc" } else { "password" };
         let method = token.map_or(without_token.to_owned(), |id| format!("token:{id}"));
+        let [created, expires] = [created, expires].map(|time| output::time_text(&time));
         [id, user, method, created, expires, address.unwrap_or_else(|| "-".to_owned()), client]
     };
     let rows: Vec<_> = all.sessions.into_iter().map(row).collect();
-    output::table(["ID", "USER", "METHOD", "CREATED", "EXPIRES", "ADDRESS", "CLIENT"], &rows)
+    let headings = ["ID", "USER", "METHOD", "CREATED", "EXPIRES", "ADDRESS", "CLIENT"];
+    output::narrowing_table(&headings, &rows, &["EXPIRES"])
 }

@@ -28,9 +28,10 @@ pub(super) async fn change(
     if state.user.disabled_by.is_none() || state.issued_keys.is_empty() {
         return Ok(());
     }
-    output::line(
-        "the keys that they issued to others still work; end one with `shoal key revoke ID`",
-    )?;
+    let id = if output::is_terminal() { state.issued_keys[0].id.as_str() } else { "ID" };
+    output::line(&output::plain(&format!(
+        "the keys that they issued to others still work; end one with `shoal key revoke {id}`"
+    )))?;
     token_table(state.issued_keys)
 }
 

@@ -8,6 +8,7 @@ use cli_client::request::ApiRequest;
 use protocol_api::{AuditLog, AuditRecord};
 
 use crate::args::AuditArgs;
+use crate::render::peers::MachineNames;
 
 pub(crate) async fn run(
     endpoints: &Endpoints,
@@ -24,11 +25,17 @@ pub(crate) async fn run(
     if json {
         return output::json(&log);
     }
-    let row = |AuditRecord { id, time, user, token, detail, .. }| {
-        let dash = || "-".to_owned();
-        [id, time, user.unwrap_or_else(dash), token.unwrap_or_else(dash), detail]
-    };
-    let rows: Vec<_> = log.entries.into_iter().map(row).collect();
-    output::table(["ID", "TIME", "USER", "TOKEN", "ACTION"], &rows)?;
+    let names = MachineNames::fetch(endpoints).await;
+    let rows =
+        log.entries.into_iter().map(|AuditRecord { id, time, user, token, detail, .. }| {
+            let [user, token] = [user, token].map(|it| it.unwrap_or_else(|| "-".to_owned()));
+            [id, output::time_text(&time), user, token, names.apply(&detail)]
+        });
+    if output::shows_ids() {
+        output::table(["ID", "TIME", "USER", "TOKEN", "ACTION"], &rows.collect::<Vec<_>>())?;
+    } else {
+        let rows = rows.map(|[_, time, user, _, action]| [time, user, action]);
+        output::table(["TIME", "USER", "ACTION"], &rows.collect::<Vec<_>>())?;
+    }
     pages.print_cursor()
 }

@@ -70,8 +70,9 @@ pub(crate) async fn run(
             "encrypted": secret.is_some(),
         }));
     }
+    let index = if output::shows_ids() { format!(" at log index {index}") } else { String::new() };
     output::line(&output::plain(&format!(
-        "saved the metadata of cluster {name} at log index {index} to {} ({}{})",
+        "saved the metadata of cluster {name}{index} to {} ({}{})",
         path.display(),
         output::bytes_text(bytes),
         if secret.is_some() { ", encrypted" } else { "" }

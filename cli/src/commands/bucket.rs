@@ -104,22 +104,25 @@ fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Fai
     if json {
         return output::json(bucket);
     }
-    let mut line = format!(
-        "bucket {}  owner {}  keep-versions {}  quota {}  quota-objects {}",
-        bucket.name,
-        bucket.owner,
-        versions_kept(bucket),
-        or_none(bucket.quota_bytes.map(output::bytes_text)),
-        or_none(bucket.quota_objects.map(|count| count.to_string())),
-    );
-    line.extend(bucket.keep_deleted_ms.map(|millis| format!("  keep-deleted {}", period(millis))));
+    let mut fields = vec![
+        ("bucket", bucket.name.clone()),
+        ("owner", bucket.owner.clone()),
+        ("keep-versions", versions_kept(bucket)),
+        ("quota", or_none(bucket.quota_bytes.map(output::bytes_text))),
+        ("quota-objects", or_none(bucket.quota_objects.map(|count| count.to_string()))),
+    ];
+    fields.extend(bucket.keep_deleted_ms.map(|millis| ("keep-deleted", period(millis))));
     if changed.thin_history.is_some() {
-        line += &format!("  thin-history {}", bucket.thin_history);
+        fields.push(("thin-history", bucket.thin_history.to_string()));
     }
     if changed.index_contents.is_some() {
-        line += &format!("  index-contents {}", bucket.index_contents);
+        fields.push(("index-contents", bucket.index_contents.to_string()));
     }
-    output::line(&output::plain(&line))
+    if output::is_terminal() {
+        return output::fields(&fields);
+    }
+    let pairs: Vec<_> = fields.iter().map(|(label, value)| format!("{label} {value}")).collect();
+    output::line(&output::plain(&pairs.join("  ")))
 }
 
 async fn show_details(endpoints: &Endpoints, name: &str, json: bool) -> Result<(), Failure> {
@@ -170,7 +173,7 @@ fn describe(
     let mut fields = vec![
         ("name", bucket.name.clone()),
         ("owner", bucket.owner.clone()),
-        ("created", bucket.created.clone()),
+        ("created", output::time_text(&bucket.created)),
         ("objects", bucket.objects.to_string()),
         ("versions", bucket.versions.to_string()),
         ("size", output::bytes_text(bucket.bytes)),

@@ -37,12 +37,14 @@ pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Res
         output::json(&json!({ "pem": root.pem(), "fingerprint": fingerprint, "link": link }))
     } else if args.replace {
         output::line(&format!("replaced the CA; peers switch to {fingerprint} within seconds"))?;
-        link.map_or(Ok(()), |link| output::line(&format!("for a new login: shoal login '{link}'")))
+        link.map_or(Ok(()), |link| {
+            output::whole_line(&format!("for a new login: shoal login '{link}'"))
+        })
     } else if args.link {
         let detail = "no peer reports an https:// endpoint; start one with --tls auto";
-        output::line(&link.ok_or_else(|| Fault::new(Kind::NotFound, detail))?)
+        output::whole_line(&link.ok_or_else(|| Fault::new(Kind::NotFound, detail))?)
     } else if args.fingerprint {
-        output::line(&fingerprint)
+        output::whole_line(&fingerprint)
     } else {
         output::text(&root.pem())
     }

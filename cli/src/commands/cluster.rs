@@ -7,11 +7,13 @@
 use std::time::Duration;
 
 use cli_base::failure::Failure;
+use cli_base::human;
 use cli_base::output::{self, Progress};
 use cli_base::target::segment;
 use cli_client::endpoint::{Endpoints, REQUEST_TIMEOUT};
 use cli_client::request::{ApiRequest, millis};
 use cli_client::status;
+use protocol_api::doctor::text::shell_word;
 use protocol_api::{
     Capacity, CapacityState, Cluster, CreateInvite, Indexing, Invited, Invites, Peer,
     SetClusterOptions, SetClusterSettings, SetPeer, Status,
@@ -104,13 +106,14 @@ pub(crate) async fn run(
         ClusterCommand::Drain { peer, wait, force } => {
             drain(endpoints, peer, *wait, *force, json).await
         }
-        ClusterCommand::Remove { peer, force } => {
-            let peer = find(endpoints, peer).await?;
-            Box::pin(member_removal::remove(endpoints, &peer.peer_id, &peer.name, *force)).await?;
+        ClusterCommand::Remove { peer: name_or_id, force } => {
+            let peer = find(endpoints, name_or_id).await?;
+            let removal = member_removal::remove(endpoints, &peer.peer_id, &peer.name, *force);
+            Box::pin(removal).await.map_err(|fault| as_typed(fault, &peer, name_or_id))?;
             if json {
                 return output::json(&json!({ "peer_id": peer.peer_id, "name": peer.name }));
             }
-            output::line(&output::plain(&format!("removed {}  {}", peer.peer_id, peer.name)))
+            output::line(&output::plain(&format!("removed {}", render::peers::label(&peer))))
         }
         ClusterCommand::Replace(args) => Box::pin(replace::run(endpoints, args, json)).await,
         ClusterCommand::Ca(args) => Box::pin(ca::run(endpoints, args, json)).await,
@@ -172,13 +175,20 @@ async fn invite(endpoints: &Endpoints, args: &Invite, json: bool) -> Result<(), 
     if json {
         return output::json(&invited);
     }
-    // Print only the ticket, so that a script can capture it.
-    output::line(&output::plain(&invited.ticket))?;
-    // A script that captures the ticket must not leak it to a log of standard error.
-    let ticket = if output::is_terminal() { invited.ticket.as_str() } else { "TICKET" };
-    let line = setup_line::join(ticket, &status::fetch(endpoints).await.unwrap_or_default());
+    if !output::is_terminal() {
+        // Print only the ticket, so that a script can capture it.
+        output::whole_line(&output::plain(&invited.ticket))?;
+    }
+    let snapshot = status::fetch(endpoints).await.unwrap_or_default();
     let key_flag = setup_line::encryption_flag(endpoints).await;
-    output::warning(&format!("on the new machine, run: {line}{key_flag}"));
+    let command = |ticket: &str| setup_line::join(ticket, &snapshot) + key_flag;
+    if output::is_terminal() {
+        let expires = human::time(&invited.expires);
+        let sentence = format!("This ticket works once, until {expires}. On the new machine, run:");
+        return output::suggestion(&sentence, &command(&invited.ticket));
+    }
+    // A script that captures the ticket must not leak it to a log of standard error.
+    output::warning(&format!("on the new machine, run: {}", command("TICKET")));
     Ok(())
 }
 
@@ -192,9 +202,9 @@ pub(super) async fn list_tickets(
     if json {
         return output::json(&invites);
     }
-    let rows = invites.invites.into_iter();
-    let rows: Vec<_> = rows.map(|ticket| [ticket.id, ticket.expires, ticket.label]).collect();
-    output::table(["ID", "EXPIRES", "LABEL"], &rows)
+    let rows =
+        invites.invites.into_iter().map(|it| [it.id, output::time_text(&it.expires), it.label]);
+    output::table(["ID", "EXPIRES", "LABEL"], &rows.collect::<Vec<_>>())
 }
 
 pub(super) async fn revoke_ticket(
@@ -220,7 +230,7 @@ async fn set(
 ) -> Result<(), Failure> {
     let peer = find(endpoints, name_or_id).await?;
     let body = SetPeer { zone: change.zone.clone(), capacity: change.capacity };
-    let operation = format!("change peer {}", peer.peer_id);
+    let operation = format!("change {}", render::status::name(&peer));
     let request = ApiRequest::write(Method::PATCH, path_of(&peer), operation).json(&body);
     let peer = match request.send::<Option<Peer>>(endpoints).await? {
         Some(changed) => changed,
@@ -242,12 +252,13 @@ async fn drain(
 ) -> Result<(), Failure> {
     let peer = find(endpoints, name_or_id).await?;
     let until = wait.map(|wait| Instant::now() + wait);
-    let progress = Progress::start(&format!("draining {}", peer.peer_id), None);
+    let name = render::status::name(&peer).to_owned();
+    let progress = Progress::start(&format!("moving files off {name}"), None);
     let mut is_accepted = false;
     let drained = loop {
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
         let poll = left.map_or(DRAIN_POLL, |left| left.min(DRAIN_POLL));
-        let operation = format!("drain peer {}", peer.peer_id);
+        let operation = format!("drain {name}");
         let request = ApiRequest::write(Method::POST, path_of(&peer) + "/drain", operation)
             .parameter("wait_ms", millis(poll))
             .parameter_if("force", force.then_some(true));
@@ -256,7 +267,7 @@ async fn drain(
             if is_accepted {
                 fault.detail += "; draining continues, so run the command again to keep waiting";
             }
-            fault
+            as_typed(fault, &peer, name_or_id)
         })?;
         is_accepted = true;
         if status != StatusCode::ACCEPTED {
@@ -264,8 +275,7 @@ async fn drain(
         }
         if left.is_some_and(|left| left.is_zero()) {
             let detail = format!(
-                "peer {} is still draining{}; do not switch it off, and run the command again to keep waiting",
-                peer.peer_id,
+                "{name} is still draining{}; do not switch it off, and run the command again to keep waiting",
                 offline_note(&read(endpoints).await?)
             );
             return Err(Fault::new(Kind::Unavailable, detail).into());
@@ -276,13 +286,22 @@ async fn drain(
         return output::json(&drained);
     }
     let safety = detailed_status(endpoints).await.and_then(|status| status.safety);
-    let advice = if safety.is_some_and(|safety| safety.single_copies) {
-        "keep it running while `shoal doctor` reports files with one copy"
-    } else {
-        "it can be switched off"
-    };
-    let line = format!("drained {}  {}: {advice}", drained.peer_id, drained.name);
-    output::line(&output::plain(&line))
+    let done = output::plain(&format!("drained {}", render::peers::label(&drained)));
+    if safety.is_some_and(|safety| safety.single_copies) {
+        let advice = "keep it running while `shoal doctor` reports files with one copy";
+        return output::line(&format!("{done}: {advice}"));
+    }
+    output::line(&format!("{done}: it can be switched off"))?;
+    if !output::is_terminal() {
+        return Ok(());
+    }
+    let removal = format!("shoal cluster remove {}", shell_word(name_or_id));
+    output::suggestion("To take it out of the cluster, run:", &removal)
+}
+
+/// Replaces the peer's id in an error with the argument that the user typed, which also selects it.
+fn as_typed(fault: Fault, peer: &Peer, name_or_id: &str) -> Fault {
+    Fault { detail: fault.detail.replace(&peer.peer_id, &shell_word(name_or_id)), ..fault }
 }
 
 /// Names the offline peers, which can hold up a drain.
@@ -364,14 +383,16 @@ fn space_summary(capacity: &Capacity) -> String {
 }
 
 fn table(peers: Vec<Peer>) -> Result<(), Failure> {
+    if output::is_terminal() {
+        return render::peers::print(&peers);
+    }
     let rows: Vec<_> = peers.into_iter().map(row).collect();
     output::table(["PEER", "NAME", "STATE", "RAFT", "ZONE", "USED", "CAPACITY", "ADDRESSES"], &rows)
 }
 
 fn row(peer: Peer) -> [String; 8] {
     let text = |value: String| if value.is_empty() { "-".to_owned() } else { value };
-    let is_done = peer.drained && peer.state == "draining";
-    let state = if is_done { "drained".to_owned() } else { peer.state };
+    let state = render::peers::state(&peer).to_owned();
     [
         peer.peer_id,
         text(peer.name),

@@ -37,7 +37,7 @@ pub(super) async fn cat(endpoints: &Endpoints, target: &Target, json: bool) -> R
     if output::is_terminal() {
         text = output::plain_lines(&text);
     }
-    output::line(text.strip_suffix('\n').unwrap_or(&text))?;
+    output::whole_line(text.strip_suffix('\n').unwrap_or(&text))?;
     if is_truncated {
         output::warning(&format!(
             "{name} is too long or partly unreadable, so some of its text is missing"

@@ -31,7 +31,9 @@ pub(super) async fn run(
             if json {
                 return output::json(&groups);
             }
-            let row = |group: Group| [group.name, group.member_count.to_string(), group.created];
+            let row = |group: Group| {
+                [group.name, group.member_count.to_string(), output::time_text(&group.created)]
+            };
             let rows: Vec<_> = groups.groups.into_iter().map(row).collect();
             output::table(["GROUP", "MEMBERS", "CREATED"], &rows)
         }

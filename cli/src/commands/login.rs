@@ -96,7 +96,12 @@ pub(crate) async fn login(
     };
     let token = token.trim().to_owned();
     let endpoints = Endpoints::open(&urls, &learned, &Token::given(&token)?, &trust)?;
+    let has_password = user.is_some();
     let user = whoami(&endpoints).await?;
+    if has_password && user.role == "admin" {
+        // The login does not depend on it, and the first write also creates the home.
+        Box::pin(super::home::create_if_cluster_is_new(&endpoints)).await.ok();
+    }
     let given = urls.len();
     let Trust { ca_cert, cluster_ca } = trust;
     let mut saved = Profile {
@@ -206,7 +211,11 @@ let endpoints = profile.all_endpoints();
     }
     let rows = profiles.map(|(name, profile)| {
         let mark = if name == selected { "yes" } else { "no" };
-        [name, mark.to_owned(), profile.all_endpoints().join(",")]
+        [
+            name,
+            mark.to_owned(),
+            profile.all_endpoints().join(if output::is_terminal() { " " } else { "," }),
+        ]
     });
     output::table(["PROFILE", "SELECTED", "ENDPOINTS"], &rows.collect::<Vec<_>>())
 }

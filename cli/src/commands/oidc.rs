@@ -158,7 +158,9 @@ fn show(settings: OidcSettings, json: bool) -> Result<(), Failure> {
     }
     fields.extend(provider.default_quota_bytes.map(|it| ("default quota", output::bytes_text(it))));
     fields.extend(
-        settings.last_refusal.map(|it| ("last refusal", format!("{} {}", it.time, it.detail))),
+        settings
+            .last_refusal
+            .map(|it| ("last refusal", format!("{} {}", output::time_text(&it.time), it.detail))),
     );
     for (user, links) in settings.warnings.iter().flat_map(|warning| &warning.accounts) {
         let note = if links.is_empty() { "" } else { ", with live links " };
@@ -183,7 +185,7 @@ fn show_link(user: &str, link: OidcLink, json: bool) -> Result<(), Failure> {
     output::fields(&[
         ("issuer", format!("{}{note}", identity.issuer)),
         ("subject", identity.subject),
-        ("credentials expire", identity.expires),
+        ("credentials expire", output::time_text(&identity.expires)),
         ("renewal", identity.renewal_error.unwrap_or_else(|| renewal.to_owned())),
     ])
 }

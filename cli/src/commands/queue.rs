@@ -1,7 +1,7 @@
 //! `shoal queue`: shows a peer's job queue, and retries or discards failed jobs.
 
 use cli_base::failure::Failure;
-use cli_base::output;
+use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
 use protocol_api::{DeadLetter, Moved, Queue};
@@ -10,6 +10,7 @@ use reqwest::Method;
 
 use crate::args::{JobSelection, QueueCommand};
 use crate::commands::repair::seconds;
+use crate::render::peers::MachineNames;
 
 /// Shows the queue of the first peer that responds, or acts on its failed jobs.
 pub(crate) async fn run(
@@ -24,7 +25,7 @@ pub(crate) async fn run(
                 return output::json(&queue);
             }
             if output::is_terminal() {
-                return show(&queue);
+                return show(&queue, &MachineNames::fetch(endpoints).await);
             }
             lines(&queue).iter().try_for_each(|line| output::line(&output::plain(line)))
         }
@@ -92,8 +93,10 @@ async fn apply_to_jobs(
     ))
 }
 
-fn show(queue: &Queue) -> Result<(), Failure> {
+fn show(queue: &Queue, names: &MachineNames) -> Result<(), Failure> {
+    let machine = names.apply(&queue.peer);
     let mut fields = vec![
+        ("Machine", machine.clone()),
         ("Waiting", queue.ready.to_string()),
         ("Running", queue.running.to_string()),
         ("Awaiting retry", queue.pausing.to_string()),
@@ -106,19 +109,21 @@ fn show(queue: &Queue) -> Result<(), Failure> {
     fields.extend(queue.oldest_ms.map(|age| ("Oldest job", output::duration_text(age))));
     let kinds = queue.by_kind.iter().filter(|(_, jobs)| **jobs > 0);
     fields.extend(kinds.map(|(kind, jobs)| ("Jobs of kind", format!("{kind}: {jobs}"))));
-    for (label, totals) in [("Stolen from", &queue.got), ("Stolen by", &queue.given)] {
-        fields.extend(
-            totals.iter().map(|total| (label, format!("{}: {}", total.peer, moved(total)))),
-        );
-    }
     output::fields(&fields)?;
+    let given = queue.given.iter().map(|it| (names.apply(&it.peer), machine.clone(), it));
+    let got = queue.got.iter().map(|it| (machine.clone(), names.apply(&it.peer), it));
+    for (taker, giver, moved) in given.chain(got) {
+        let (jobs, size) = (human::count(moved.jobs, "job"), output::bytes_text(moved.bytes));
+        output::line(&output::plain(&format!("{taker} took over {jobs} ({size}) from {giver}")))?;
+    }
     if queue.dead_letters.is_empty() {
         return Ok(());
     }
     let rows = queue.dead_letters.iter().cloned().map(|job| {
-        [job.number.to_string(), job.kind, job.subject, job.attempts.to_string(), job.reason]
+        let [subject, reason] = [job.subject, job.reason].map(|text| names.apply(&text));
+        [job.number.to_string(), job.kind, subject, job.attempts.to_string(), reason]
     });
-    output::line("\nFailed jobs (`shoal queue retry` runs them again):")?;
+    output::line("\nFailed jobs (`shoal queue retry --all` runs them again):")?;
     output::table(["JOB", "KIND", "SUBJECT", "ATTEMPTS", "ERROR"], &rows.collect::<Vec<_>>())
 }
 

@@ -18,6 +18,6 @@ pub(super) async fn create(
     if json {
         return output::json(&key);
     }
-    output::line(&output::plain(&format!("AWS_ACCESS_KEY_ID={}", key.access_key)))?;
-    output::line(&output::plain(&format!("AWS_SECRET_ACCESS_KEY={}", key.secret_key)))
+    output::whole_line(&output::plain(&format!("AWS_ACCESS_KEY_ID={}", key.access_key)))?;
+    output::whole_line(&output::plain(&format!("AWS_SECRET_ACCESS_KEY={}", key.secret_key)))
 }

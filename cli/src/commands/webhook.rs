@@ -93,7 +93,8 @@ async fn list(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
         [name, status.url, rules, delivered, backlog, dropped, error]
     };
     let rows: Vec<_> = list.webhooks.into_iter().map(row).collect();
-    output::table(["WEBHOOK", "URL", "RULES", "DELIVERED", "BACKLOG", "DROPPED", "ERROR"], &rows)
+    let headings = ["WEBHOOK", "URL", "RULES", "DELIVERED", "BACKLOG", "DROPPED", "ERROR"];
+    output::narrowing_table(&headings, &rows, &["RULES"])
 }
 
 /// Prints a new secret alone on standard output, so that a script can capture it.
@@ -104,7 +105,7 @@ fn report(saved: &SavedWebhook, verb: &str, json: bool) -> Result<(), Failure> {
     let done = output::plain(&format!("{verb} webhook {} ({})", saved.name, saved.arn));
     let Some(secret) = &saved.secret else { return output::line(&done) };
     output::warning(&format!("{done}; its signing secret is shown only once"));
-    output::line(&output::plain(&secret.0))
+    output::whole_line(&output::plain(&secret.0))
 }
 
 fn path(name: &str) -> String {

@@ -8,9 +8,12 @@ pub(crate) use protocol_api::doctor::text::{conversion, name};
 use protocol_api::{Peer, PeerStatus, Status};
 use protocol_base::byte_count;
 
-/// Prints the safety and health sentences and tables of peers and disks, within 100 columns.
+/// Prints the safety and health sentences and tables of peers and disks.
 pub(crate) fn print(status: &Status) -> Result<(), Failure> {
-    let mut cluster = format!("Cluster {} ({})", status.cluster_name, status.cluster_id);
+    let mut cluster = format!("Cluster {}", status.cluster_name);
+    if output::shows_ids() {
+        cluster += &format!(" ({})", status.cluster_id);
+    }
     if status.feature_level > 0 {
         cluster += &format!(", feature level {}", status.feature_level);
     }
@@ -36,24 +39,28 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
     for paragraph in paragraphs.into_iter().flatten() {
         output::line(&(wrap(paragraph, prose_width()).join("\n") + "\n"))?;
     }
+    let needs_ids = super::peers::needs_ids(status.peers.iter().map(|member| &member.peer));
+    let shown = if needs_ids { 8 } else { 7 };
     let rows = status.peers.iter().map(|member| {
         let peer = &member.peer;
         let is_witness = status.peer_details.get(&peer.peer_id).is_some_and(|it| it.witness);
         [
             elide(name(peer), 18),
-            // A prefix, so that commands accept it as PEER.
-            peer.peer_id.chars().take(14).collect(),
             state(member).to_owned(),
             role(status, peer).to_owned(),
             elide(zone(peer), 10),
-            elide(version(member), 7),
+            elide(version(member), 12),
             byte_count::format(peer.used),
             if is_witness { "witness".to_owned() } else { byte_count::format(peer.capacity) },
-        ]
+            // A prefix, so that commands accept it as PEER.
+            peer.peer_id.chars().take(14).collect(),
+        ][..shown]
+            .to_vec()
     });
-    output::table(
-        ["NAME", "ID", "STATE", "ROLE", "ZONE", "VERSION", "USED", "CAPACITY"],
+    output::narrowing_table(
+        &["NAME", "STATE", "ROLE", "ZONE", "VERSION", "USED", "CAPACITY", "ID"][..shown],
         &rows.collect::<Vec<_>>(),
+        &["VERSION", "ROLE"],
     )?;
     let disks = notable_disks(status).map(|(peer, _, disk)| {
         [

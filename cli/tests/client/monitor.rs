@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use protocol_api::{Health, Peer, PeerStatus, Queue, RepairStatus, Status};
+use protocol_api::{Health, Moved, Peer, PeerStatus, Queue, RepairStatus, Status};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
@@ -124,7 +124,7 @@ fn queue_and_repair_change_their_layout_only_on_a_terminal() {
     peer.script("GET /api/v1/queue", &[(200, &json!(Queue::default()).to_string())]);
     peer.script("GET /api/v1/repair", &[(200, &json!(RepairStatus::default()).to_string())]);
     for (line, terminal, piped) in [
-        ("queue", "Waiting ", "0 waiting"),
+        ("queue", "Machine ", "0 waiting"),
         ("repair status", "Under-replicated blocks  0", "no under-replicated blocks"),
         ("scrub status", "Scrub ", "scrub: next pass"),
     ] {
@@ -156,6 +156,42 @@ fn top_fails_over_and_restores_the_terminal() {
     second.script("GET", &[(LOST, "")]);
     terminal.wait_for("Reconnecting");
     assert!(terminal.finish("q").contains("\x1b[?1049l"), "it leaves the alternate screen");
+}
+
+#[test]
+#[ignore = "needs script"]
+fn a_progress_bar_is_erased_together_with_ctrl_c() {
+    let (peer, home) = (FakePeer::start(), home());
+    peer.script("POST /api/v1/cluster/peers/12D3KooX/drain", &[(202, "")]);
+    // The shell must survive the signal, and a dumb terminal gets no bar.
+    let line = "--version; trap : INT; \
+                TERM=xterm timeout --foreground 60 \"$CLIENT\" cluster drain a0; test $? = 130";
+    let mut terminal = Terminal::start(&[&peer.url], line, home.path());
+    terminal.wait_for("moving files off a0");
+    let shown = terminal.finish("\x03");
+    let drawings: Vec<_> = shown.split_once('\n').unwrap().1.split('\r').collect();
+    assert!(drawings.iter().all(|it| it.width() < 120 && !it.contains('\n')), "{shown:?}");
+    assert!(drawings.ends_with(&[&" ".repeat(119), ""]), "{shown:?}");
+}
+
+#[test]
+#[ignore = "needs script"]
+fn a_terminal_shows_machines_by_name_unless_ids_are_asked_for() {
+    let (peer, home) = (FakePeer::start(), home());
+    let moved = Moved { peer: "12D3KooX".into(), jobs: 7, bytes: 0 };
+    let queue = Queue { peer: "other".into(), given: vec![moved], ..Queue::default() };
+    peer.script("GET /api/v1/queue", &[(200, &json!(queue).to_string())]);
+    peer.script("DELETE /api/v1/cluster/peers/12D3KooX", &[(204, "")]);
+    for (line, expected) in [
+        ("cluster peers", "a0    alive"),
+        ("cluster remove a0", "removed a0"),
+        ("queue", "a0 took over 7 jobs"),
+    ] {
+        let show = |line: &str| Terminal::start(&[&peer.url], line, home.path()).finish("");
+        let shown = show(line);
+        assert!(shown.contains(expected) && !shown.contains("12D3KooX"), "{shown}");
+        assert!(show(&format!("{line} --ids")).contains("12D3KooX"), "{line}");
+    }
 }
 
 #[test]

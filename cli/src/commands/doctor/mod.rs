@@ -12,6 +12,7 @@ use futures::future::join_all;
 use protocol_api::doctor::{Check, Finding, Severity};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
+use unicode_width::UnicodeWidthStr;
 
 /// Exit status when the checks ran and found a problem.
 const CHECK_FAILED: u8 = 8;
@@ -124,13 +125,16 @@ fn render(summary: &str, findings: &[Finding]) -> String {
             Severity::Warning => "WARNING",
             Severity::Failure => "FAILURE",
         };
-        let mut lines = wrap(message, width - INDENT);
-        lines.extend(
-            remedy.iter().flat_map(|remedy| wrap(&format!("Remedy: {remedy}"), width - INDENT)),
-        );
+        let room = width.saturating_sub(INDENT);
+        let mut lines = wrap(message, room);
+        lines.extend(remedy.iter().flat_map(|remedy| wrap(&format!("Remedy: {remedy}"), room)));
         let mut margin = format!("{label:9}{}", output::plain(check));
         for line in lines {
-            text += &format!("{:INDENT$}{line}\n", std::mem::take(&mut margin));
+            // A long command moves to the left, rather than beyond the terminal's edge.
+            let may_move = margin.is_empty() && output::is_terminal();
+            let indent =
+                if may_move { width.saturating_sub(line.width()).min(INDENT) } else { INDENT };
+            text += &format!("{:indent$}{line}\n", std::mem::take(&mut margin));
         }
     }
     text

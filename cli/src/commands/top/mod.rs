@@ -43,7 +43,11 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Top, json: bool) -> Result
         } else {
             let gap = if index > 0 { "\n" } else { "" };
             output::line(&format!("{gap}{}", output::plain(&status.health.summary)))?;
-            output::table(view::HEADINGS, &view::rows(&status))?;
+            output::narrowing_table(
+                &view::HEADINGS,
+                &view::rows(&status),
+                &view::OPTIONAL_COLUMNS,
+            )?;
         }
     }
     Ok(())

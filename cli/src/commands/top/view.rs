@@ -30,7 +30,7 @@ const TEXT_COLUMNS: usize = 4;
 /// Wide enough for typical values, so that columns stay in place as the load changes.
 const WIDTHS_MIN: [usize; 12] = [4, 7, 6, 4, 9, 9, 6, 9, 9, 5, 5, 6];
 /// The order in which a narrow terminal loses columns.
-const OPTIONAL_COLUMNS: [&str; 7] =
+pub(super) const OPTIONAL_COLUMNS: [&str; 7] =
     ["CAPACITY", "ZONE", "ROLE", "STOLEN", "CACHE", "USED", "QUEUE"];
 const HISTORY_MAX: usize = 200;
 
