@@ -140,6 +140,8 @@ async fn folders_are_hits_and_pages_make_up_the_list() {
     for text in ["photos 2024", "\"2024\"", "Family Photos/2024/"] {
         assert_eq!(best(&admin, text).await["hits"][0]["key"], "Family Photos/2024/", "{text}");
     }
+    store(&admin, "box", &[("letter.txt", "a photo of the family")]).await;
+    assert_eq!(best(&admin, "photo family").await["hits"][0]["key"], "Family Photos/");
     assert!(!column(&best(&admin, "family size:>0").await, "folder").contains(&json!(true)));
 
     let crowd = Vec::from_iter((0..260).map(|number| format!("Trip 2019/{number}")));

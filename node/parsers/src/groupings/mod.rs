@@ -13,6 +13,8 @@ pub type Tokenizer = fn(&str) -> Vec<String>;
 const IDENTIFIER_BYTES: RangeInclusive<usize> = 5..=40;
 /// The digits of a phone number after its leading zeros.
 const PHONE_DIGITS: RangeInclusive<usize> = 7..=15;
+/// The digits of a number with its leading zeros.
+const PADDED_DIGITS_MAX: usize = 20;
 
 /// The months in English, German, French, Spanish, Italian, Portuguese and Dutch.
 const MONTHS: [&str; 12] = [
@@ -154,6 +156,21 @@ pub fn number(text: &str, has_plus: bool, tokenize: Tokenizer) -> Vec<Pattern> {
         patterns.push(abroad);
     }
     patterns
+}
+
+/// Returns a word with more or fewer zeros before its only number, such as `INV000731` for `INV731`.
+pub fn padded(text: &str, tokenize: Tokenizer) -> Option<Pattern> {
+    let terms = tokenize(text);
+    let [number] = terms.iter().filter(|term| is_digits(term)).collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let value = number.trim_start_matches('0');
+    let widths = (value.len().max(1)..=PADDED_DIGITS_MAX).filter(|width| *width != number.len());
+    let others: Vec<String> = widths.map(|width| format!("{value:0>width$}")).collect();
+    let spellings = |term: &String| if term == number { others.clone() } else { list(term) };
+    let mut pattern = Pattern::default();
+    pattern.add(&terms.iter().map(spellings).collect::<Vec<_>>());
+    Some(pattern)
 }
 
 /// Returns the ways to write a word as two, such as `e-mail` and `tax payer`.

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
-use node_services::index::{BestHit, BestSearch, Document, Id, Matcher, guarded, score_range};
+use node_services::index::{
+    BestHit, BestSearch, Document, Id, Matcher, guarded, score_range, with_unspaced_parts,
+};
 use node_services::meta::Freshness;
 use protocol_base::{ClusterId, Fault, WallTime};
 use protocol_federation::catalog::{CatalogError, ClusterStatus};
@@ -117,7 +119,8 @@ impl<E: Env> SearchRun<'_, E> {
         let texts = async {
             let clusters =
                 if self.request.contents == ContentScope::Off { Vec::new() } else { clusters };
-            let (chosen, parts) = choose_clusters(&context.env, catalogs, &plain, clusters).await;
+            let sought = with_unspaced_parts(&query);
+            let (chosen, parts) = choose_clusters(&context.env, catalogs, &sought, clusters).await;
             let mut requests = Vec::new();
             for known in &chosen {
                 requests.push(query_ranked(&context.env, catalogs, known, &query, &strict));

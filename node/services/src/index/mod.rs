@@ -30,7 +30,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use protocol_base::{Fault, Kind};
 
-pub use best::{BestHit, BestResults, BestSearch, Matcher, score_range};
+pub use best::{BestHit, BestResults, BestSearch, Matcher, score_range, with_unspaced_parts};
 pub use contents::{
     ContentChange, ContentCounts, ContentDocument, ContentIndex, Progress, Stamp, body_terms,
     snippet,

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use node_runtime::env::Env;
-use node_services::index::{BestHit, BestSearch, Document, Matcher, Visible, score_range};
+use node_services::index::{BestHit, BestSearch, Document, Matcher, Visible};
 use protocol_base::Fault;
 use protocol_federation::media::SYSTEM_FOLDERS;
 use protocol_federation::search::{Clause, Condition, Tier};
@@ -25,7 +25,7 @@ const FOLDERS_MAX: usize = 100;
 const FOLDER_TYPE: &str = "application/x-directory";
 
 impl<E: Env> SearchRun<'_, E> {
-    /// Returns the matching folders. Each ranks above the files of its tier.
+    /// Returns the matching folders. Each ranks above the files that match as well.
     pub(super) async fn folder_hits(&self, matcher: &Matcher) -> Result<Vec<BestHit>, Fault> {
         let clauses = &self.request.query.clauses;
         if !self.has_words() || clauses.iter().any(selects_files) {
@@ -81,7 +81,7 @@ fn folders_of(files: &[BestHit], matcher: &Matcher, visible: Option<&Visible>) -
                 version: u64::MAX - path.len() as u64,
                 ..Document::default()
             };
-            let score = score_range(tier).end.next_down();
+            let score = matcher.folder_score(path, tier);
             folders.push(BestHit { document, tier, score, missing: Vec::new(), in_body: false });
         }
     }

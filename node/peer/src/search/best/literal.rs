@@ -34,7 +34,7 @@ impl<E: Env> SearchRun<'_, E> {
             if has_input(&hit.document.key)
                 || (hit.in_body && self.text_satisfies(&hit.document, has_input).await?)
             {
-                hit.score = hit.score.max(score_range(Tier::Text).end.next_down());
+                hit.score = hit.score.max(score_range(Tier::Name).start.next_down());
                 hits.push(hit);
             }
         }

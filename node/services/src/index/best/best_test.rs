@@ -2,11 +2,11 @@
 
 use node_runtime::env::MemoryBudget;
 use protocol_base::Prng;
-use protocol_federation::search::BestQuery;
 use protocol_federation::search::Tier::{self, Forms, Name, Partial, Text, Type, Typo};
+use protocol_federation::search::{BEST_QUERY_BYTES_MAX, BestQuery};
 use protocol_metadata::metadata::BucketName;
 
-use super::{BestResults, BestSearch, Matcher, score_range};
+use super::{BestHit, BestResults, BestSearch, Matcher, score_range};
 use crate::index::contents::search_test::{add, content, pick};
 use crate::index::document::Fields;
 use crate::index::index_test::put;
@@ -32,7 +32,12 @@ impl Indexes {
         let search = BestSearch { names: Some(&self.0), contents: Some(&self.1), ..search };
         let found = search.run(&Matcher::new(query), &|| false).unwrap();
         assert_eq!(found.hits.len() as u64, found.total.min(search.limit as u64), "{query:?}");
-        assert!(found.hits.iter().all(|hit| score_range(hit.tier).contains(&hit.score)));
+        let by_name = score_range(Text).end..score_range(Name).start;
+        for BestHit { tier, score, .. } in &found.hits {
+            assert!(
+                score_range(*tier).contains(score) || (*tier < Typo && by_name.contains(score))
+            );
+        }
         found
     }
 
@@ -61,6 +66,8 @@ fn finds_and_marks_other_spellings_in_names_and_text() {
         "informação|informações",
         "huis|huizen",
         "9:05|09:05",
+        "731|0731|000731",
+        "INV42|INV0042",
         "e-mail|email",
         "fattura|fatture",
         "договор|договоры",
@@ -84,6 +91,15 @@ fn finds_and_marks_other_spellings_in_names_and_text() {
         ("taxpayer", "tax payer", Forms),
         ("April 2028", "21.04.2028", Forms),
         ("21 April", "2028-04-21", Forms),
+        ("红烧肉食谱", "食谱：家常红烧肉", Forms),
+        ("红烧肉的做法", "做法：家常红烧肉", Text),
+        ("北京大学图书馆开放时间", "开放时间：图书馆，北京大学", Forms),
+        ("2024年发票pdf", "pdf 发票 2024年", Forms),
+        ("東京の天気", "天気は東京で晴れ", Text),
+        ("確定申告書類", "書類を確定申告に使う", Forms),
+        ("ガス料金", "料金はガスのみ", Text),
+        ("ホテルレシート", "レシートはﾎﾃﾙから", Forms),
+        ("여행사진", "사진과 여행", Forms),
         ("insurence", "insurance", Typo),
         ("bat", "bathymetry", Typo),
     ];
@@ -145,9 +161,68 @@ fn ranks_in_tiers_and_keeps_operators_strict() {
     assert!(search.run(&Matcher::new(&parse("dentist")), &|| true).is_err());
 }
 
+#[test]
+fn unspaced_words_match_in_part_but_not_by_single_characters() {
+    let files = [
+        ("whole", "红烧肉食谱"),
+        ("apart", "食谱：红烧肉"),
+        ("dish", "红烧肉"),
+        ("scattered", "谱，食，肉，烧，红，猫"),
+        ("cat", "照片里有一只猫"),
+        ("dog", "照片里有一只狗"),
+    ];
+    let indexes = Indexes::of(&files.map(|(key, text)| content(key, text)));
+    for (query, expected) in [
+        ("红烧肉食谱", "whole Text(), apart Forms(), dish Partial(食谱)"),
+        ("猫照片", "cat Forms(), dog Partial(猫)"),
+        ("\"红烧肉食谱\"", "whole Text()"),
+        ("照片 -红烧肉食谱 -一只狗", "cat Text()"),
+    ] {
+        let hits = indexes.run(&parse(query), all()).hits.into_iter();
+        let hits =
+            hits.map(|it| format!("{} {:?}({})", it.document.key, it.tier, it.missing.join(" ")));
+        assert_eq!(hits.collect::<Vec<_>>().join(", "), expected);
+    }
+    let longest: String = ('一'..).take(BEST_QUERY_BYTES_MAX / 3).collect();
+    assert!(Matcher::new(&parse(&longest)).0.spellings.len() < 256);
+}
+
+#[test]
+fn names_come_before_mentions_and_mentions_before_file_types() {
+    let mut files = vec![
+        content("Invoices 2030.xlsx", "totals"),
+        content("2030/Old invoices, paid.txt", "an invoice"),
+        content("Invoices/scan.pdf", "nothing"),
+        content("Taxfile", "nothing"),
+        content("brother_005025.pdf", "nothing"),
+        content("mail.eml", "I attach last year's balance sheet, as a pdf"),
+    ];
+    for number in 10..40 {
+        files.push(content(&format!("note {number}"), "Invoice 5025 includes tax"));
+        files.push(content(&format!("Timesheet {number}.pdf"), "nothing"));
+        files.push(content(&format!("{number}.xlsx"), "Sheet1 Sheet2"));
+    }
+    let indexes = Indexes::of(&files);
+    for (query, key, place, tier) in [
+        ("invoice", "Invoices 2030.xlsx", 0, Forms),
+        ("invoice", "2030/Old invoices, paid.txt", 1, Text),
+        ("invoice", "Invoices/scan.pdf", 32, Forms),
+        ("tax", "Taxfile", 0, Forms),
+        ("5025", "brother_005025.pdf", 0, Forms),
+        ("sheet", "mail.eml", 5, Text),
+        ("sheet 2", "10.xlsx", 0, Text),
+    ] {
+        let found = indexes.find(&parse(query));
+        assert_eq!(found[place], (key.to_owned(), tier), "{query}: {found:?}");
+    }
+    let hits = indexes.run(&parse("pdf"), all()).hits;
+    assert!(hits.iter().all(|hit| hit.score < score_range(Text).end), "an extension is no name");
+    assert!(indexes.run(&parse("invoice"), all()).hits[1].in_body);
+}
+
 fn random_text(prng: &mut Prng, words_max: u64) -> String {
     let words = "the of und der invoice invoices invoise Stromrechnung rechnung image MyClip 0 17 03 \
-                 2031 49,90 4990 Müller οδός İ ｶﾞｽ 写真 ที่ ４５ ½ 🎂 & € Re: type:pdf e\u{301}";
+                 2031 49,90 4990 Müller οδός İ ｶﾞｽ 写真 の 猫 レシート ที่ ４５ ½ 🎂 & € Re: type:pdf e\u{301}";
     let words: Vec<&str> = words.split(' ').collect();
     let mut text = pick(prng, &words).to_owned();
     for _ in 0..prng.below(words_max) {

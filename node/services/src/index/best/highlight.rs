@@ -10,10 +10,10 @@ use protocol_federation::search::{Clause, Condition, Query, Tier};
 use protocol_federation::text::Snippet;
 
 use super::matcher::{Compiled, Matcher};
-use super::scoring::Band;
+use super::scoring::{Band, CLOSE_NAME, score_range};
 use super::word::Quality;
 use crate::index::contents::{BestWindow, Normalizer, WordRanges, excerpt};
-use crate::index::marks::marks_with;
+use crate::index::marks::{marks_with, merge_ranges};
 use crate::index::{Document, Words, snippet};
 
 /// The text after a close match that is searched for a better excerpt.
@@ -30,18 +30,23 @@ struct Match {
 /// Collects the matches in a stream of terms.
 struct Scanner<'a> {
     query: &'a Compiled,
+    is_name: bool,
     cursors: BTreeMap<usize, Cursor>,
     matches: Vec<Match>,
 }
 
 impl<'a> Scanner<'a> {
-    fn new(query: &'a Compiled) -> Self {
-        Self { query, cursors: BTreeMap::new(), matches: Vec::new() }
+    fn new(query: &'a Compiled, is_name: bool) -> Self {
+        Self { query, is_name, cursors: BTreeMap::new(), matches: Vec::new() }
     }
 
     fn accept(&mut self, term: &str, position: usize, bytes: Range<usize>) {
         for (number, word) in self.query.words.iter().enumerate() {
-            let quality = word.quality(term, word.marks_typos.load(Relaxed));
+            let has_typos = word.marks_typos.load(Relaxed);
+            let quality = match self.is_name {
+                true => word.quality_in_name(term, has_typos),
+                false => word.quality(term, has_typos),
+            };
             if quality > Quality::Absent {
                 self.matches.push(Match { word: number, quality, bytes: bytes.clone() });
             }
@@ -58,7 +63,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn of_name(query: &'a Compiled, name: &str) -> Self {
-        let mut scanner = Self::new(query);
+        let mut scanner = Self::new(query, true);
         let mut words = Words::default();
         for tokens in [words.tokens(name), words.part_tokens(name)] {
             scanner.cursors.clear();
@@ -75,7 +80,7 @@ impl<'a> Scanner<'a> {
         body: &str,
         mut proceed: impl FnMut(&mut Vec<Match>, usize) -> bool,
     ) -> Self {
-        let mut scanner = Self::new(query);
+        let mut scanner = Self::new(query, false);
         let mut normalizer = Normalizer::new();
         let mut term = String::new();
         let terms_max = COMPARISONS_MAX / (query.words.len() + query.spellings.len()).max(1);
@@ -103,6 +108,33 @@ impl<'a> Scanner<'a> {
         let best = self.qualities();
         let is_shown = |it: &&Match| it.quality >= best[it.word].min(Quality::Form).max(least);
         self.matches.iter().filter(is_shown).map(|it| (it.bytes.start, it.bytes.end)).collect()
+    }
+}
+
+impl Compiled {
+    /// If `path` has every word and its own name has one, returns the worst quality of a word, and the
+    /// share of that name that matches.
+    pub(super) fn match_in_name(&self, path: &str) -> Option<(Quality, f32)> {
+        let scanner = Scanner::of_name(self, path);
+        let worst = scanner.qualities().into_iter().min().filter(|it| *it >= Quality::Related)?;
+        let name = own_name(path);
+        let inside =
+            |(start, end): (usize, usize)| end.min(name.end).saturating_sub(start.max(name.start));
+        let ranges = merge_ranges(scanner.ranges(Quality::Related));
+        let matching: usize = ranges.into_iter().map(inside).sum();
+        (matching > 0).then(|| (worst, matching as f32 / name.len() as f32))
+    }
+}
+
+/// Returns the bytes of a path's last part, without its extension.
+fn own_name(path: &str) -> Range<usize> {
+    let start = path.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
+    let is_extension = |text: &str| {
+        text.bytes().all(|it| it.is_ascii_alphanumeric()) && text.contains(char::is_alphabetic)
+    };
+    match path[start..].rsplit_once('.') {
+        Some((stem, last)) if !stem.is_empty() && is_extension(last) => start..start + stem.len(),
+        _ => start..path.len(),
     }
 }
 
@@ -149,5 +181,14 @@ impl Matcher {
         let scanner = Scanner::of_name(&self.0, path);
         let worst = scanner.qualities().into_iter().min()?;
         (!scanner.matches.is_empty()).then(|| Band::of(worst).tier())
+    }
+
+    /// Returns the score of a folder in a tier, which is above that of the files that match as well.
+    #[must_use]
+    pub fn folder_score(&self, path: &str, tier: Tier) -> f64 {
+        let by_name = self.0.match_in_name(path).map_or(0.0, |(worst, _)| {
+            Band::Named.score(if worst >= Quality::Form { 1.0 } else { CLOSE_NAME })
+        });
+        score_range(tier).end.max(by_name).next_down()
     }
 }

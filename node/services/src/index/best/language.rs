@@ -7,6 +7,7 @@ use frostem::Algorithm::{
     self, Czech, Danish, Dutch, English, Finnish, French, German, Greek, Italian, Polish,
     Portuguese, Russian, Spanish, Swedish,
 };
+use node_parsers::groupings::pattern::Pattern;
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::index::body_terms;
@@ -40,6 +41,19 @@ const STOP_WORDS: [(Algorithm, &str); 7] = [
          where whether which while who whom whose why will with within without would you your",
     ),
 ];
+
+/// The words with which spreadsheet programs name new sheets, as in `Sheet1`.
+const SHEET_WORDS: [&str; 9] =
+    ["sheet", "tabelle", "feuil", "feuille", "hoja", "foglio", "planilha", "blad", "лист"];
+
+/// Returns the default names of sheets that start with `term`, if there are any.
+pub(super) fn default_sheet_names(term: &str) -> Option<Pattern> {
+    SHEET_WORDS.contains(&term).then(|| {
+        let mut pattern = Pattern::default();
+        pattern.add(&[vec![term.to_owned()], ('1'..='9').map(String::from).collect()]);
+        pattern
+    })
+}
 
 /// Returns the language that has the most stop words among `terms`, if it has at least two.
 pub(super) fn detect(terms: &[String]) -> Option<Algorithm> {

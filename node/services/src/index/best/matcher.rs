@@ -12,9 +12,9 @@ use protocol_federation::search::{BestQuery, Condition, Query};
 use unicode_normalization::UnicodeNormalization as _;
 
 use super::language;
+use super::split::word_ranges;
 use super::word::{Quality, Word};
 use crate::index::contents::WordRanges;
-use crate::index::parts::is_unspaced;
 use crate::index::{Words, body_terms};
 
 /// The leading words that also match related terms. As many words may have typos.
@@ -23,10 +23,6 @@ pub(super) const WIDE_WORDS_MAX: usize = 12;
 const GROUPINGS_MAX: usize = 32;
 /// In a query of up to this many words, stop words count, as in `last will` and `vitamin a`.
 const KEYWORDS_MAX: usize = 3;
-/// The terms of one word, whose positions are in memory together. A longer word is split.
-const WORD_TERMS_MAX: usize = 30;
-/// The same limit for scripts without spaces, whose terms are far more frequent.
-const UNSPACED_TERMS_MAX: usize = 8;
 /// The words in `17 de marzo de 2031`.
 const DATE_WORDS_MAX: usize = 5;
 
@@ -58,11 +54,13 @@ pub(super) struct Compiled {
     /// The distinct words, in the order typed.
     pub(super) words: Vec<Word>,
     pub(super) spellings: Vec<Spelling>,
+    /// The numbers of the words that are adjacent characters of an unspaced script.
+    pub(super) runs: Vec<Range<usize>>,
     language: Option<Algorithm>,
     groupings: usize,
 }
 
-/// The bytes of a word in the query, and its number unless it is a stop word.
+/// The bytes of a word in the query, and its number unless it is a stop word or was split.
 type Placed = (Range<usize>, Option<usize>);
 
 impl Matcher {
@@ -88,6 +86,9 @@ impl Matcher {
         }
         let optional = query.words().collect::<Vec<_>>().join(" ");
         let placed = compiled.add_optional(&optional, &mut names);
+        for run in compiled.runs.clone() {
+            compiled.add_grams(run);
+        }
         compiled.add_groupings(&optional, &placed);
         Self(Opaque::new(Compiled { strict, ..compiled }))
     }
@@ -118,11 +119,19 @@ impl Compiled {
         let keeps_all = ranges.len() <= KEYWORDS_MAX || ranges.iter().all(is_stop_word);
         let required = self.words.len();
         let mut placed = Vec::new();
+        let mut run_end = None;
         for range in ranges {
             let typed = &text[range.clone()];
+            let continues = run_end == Some(range.start);
+            if self.splits(typed, continues) {
+                self.add_characters(typed, continues, names);
+                run_end = Some(range.end);
+                placed.push((range, None));
+                continue;
+            }
             let number = (keeps_all || !is_stop_word(&range)).then(|| self.add_word(typed, names));
             if let Some(number) = number.filter(|number| self.words[*number].repeats == 1) {
-                let is_wide = number < required + WIDE_WORDS_MAX;
+                let is_wide = number < required + self.characters() + WIDE_WORDS_MAX;
                 let word = &mut self.words[number];
                 word.is_suffix = text[..range.start].ends_with('*');
                 // Completing `49,90` to `49901` would find another number.
@@ -147,7 +156,8 @@ impl Compiled {
 
     /// Adds a word as it was typed, and returns its number.
     fn add_word(&mut self, text: &str, names: &mut Words) -> usize {
-        let known = self.words.iter().position(|word| word.text.eq_ignore_ascii_case(text));
+        let is_same = |at: &usize| self.words[*at].text.eq_ignore_ascii_case(text);
+        let known = (0..self.words.len()).filter(is_same).find(|at| !self.is_character(*at));
         let number = known.unwrap_or(self.words.len());
         if known.is_none() {
             let terms = body_terms(text);
@@ -203,6 +213,9 @@ impl Compiled {
         for word in placed.chunks(1).filter(|_| placed.len() <= KEYWORDS_MAX) {
             self.add_grouping(word, || groupings::halves(text_of(word), body_terms));
         }
+        for word in placed.chunks(1).filter(|word| has_digit(&word[0])) {
+            self.add_grouping(word, || groupings::padded(text_of(word), body_terms));
+        }
     }
 
     fn add_grouping<P>(&mut self, run: &[Placed], patterns: impl FnOnce() -> P)
@@ -249,28 +262,4 @@ fn text_of(condition: &Condition) -> Option<&str> {
         return None;
     };
     Some(text)
-}
-
-/// Splits a text at spaces and punctuation, except for punctuation inside a number.
-fn word_ranges(text: &str) -> Vec<Range<usize>> {
-    let mut words: Vec<Range<usize>> = Vec::new();
-    let mut terms = 0;
-    for term in WordRanges::of(text) {
-        let rest = &text[term.start..];
-        let limit = if rest.starts_with(is_unspaced) { UNSPACED_TERMS_MAX } else { WORD_TERMS_MAX };
-        let continues = |end: usize| {
-            let is_number =
-                text[..end].ends_with(char::is_numeric) && rest.starts_with(char::is_numeric);
-            end == term.start || (is_number && !text[end..term.start].contains(' '))
-        };
-        match words.last_mut() {
-            Some(word) if terms < limit && continues(word.end) => word.end = term.end,
-            _ => {
-                words.push(term);
-                terms = 0;
-            }
-        }
-        terms += 1;
-    }
-    words
 }

@@ -10,6 +10,7 @@
 //! 3. Sums across documents or terms are integers, and a score adds its words in the order of the
 //!    query. The layout of segments therefore cannot change the rounding.
 
+mod characters;
 mod filters;
 mod highlight;
 mod language;
@@ -19,6 +20,7 @@ mod ranking;
 mod run;
 mod scoring;
 mod segment;
+mod split;
 mod vocabulary;
 mod word;
 
@@ -30,6 +32,7 @@ use protocol_federation::search::Tier;
 use super::{ContentIndex, Document, Index, Visible};
 pub use matcher::Matcher;
 pub use scoring::score_range;
+pub use split::with_unspaced_parts;
 pub(super) use vocabulary::Vocabularies;
 
 /// The indexes and documents that a search covers.
@@ -56,8 +59,8 @@ pub struct BestSearch<'a> {
 pub struct BestHit {
     pub document: Document,
     pub tier: Tier,
-    /// Within the [`score_range`] of the tier. It does not grow with the number of documents, so the
-    /// hits of several clusters can be merged.
+    /// Within the [`score_range`] of the tier, or above it if the hit ranks by its name. It does not
+    /// grow with the number of documents, so the hits of several clusters can be merged.
     pub score: f64,
     /// The first words that a partial hit lacks.
     pub missing: Vec<String>,

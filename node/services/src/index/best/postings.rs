@@ -17,6 +17,15 @@ const BLOCK_DOCS: usize = 128;
 /// Ascending documents, each with a number of occurrences.
 pub(super) type Counts = Vec<(DocId, u32)>;
 
+/// Takes some occurrences away from `counts`, and drops the documents that have no others.
+pub(super) fn subtract(counts: &mut Counts, some: &Counts) {
+    counts.retain_mut(|(doc, count)| {
+        let at = some.binary_search_by_key(doc, |(doc, _)| *doc);
+        *count = count.saturating_sub(at.map_or(0, |at| some[at].1));
+        *count > 0
+    });
+}
+
 /// Counts a term. Blocks of hidden documents are skipped, so they add almost no time.
 pub(super) fn count_term(
     index: &InvertedIndexReader,

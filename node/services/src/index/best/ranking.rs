@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use protocol_federation::search::Tier;
 use tantivy::fieldnorm::FieldNormReader;
 use tantivy::postings::Postings;
 use tantivy::schema::IndexRecordOption::WithFreqsAndPositions;
@@ -25,6 +26,7 @@ const MISSING_MAX: usize = 16;
 #[derive(Clone)]
 pub(super) struct Candidate {
     pub(super) address: DocAddress,
+    pub(super) tier: Tier,
     pub(super) band: Band,
     pub(super) relevance: f32,
     /// The modification time and the version.
@@ -82,7 +84,7 @@ impl Best {
 pub(super) struct Ranking<'a> {
     pub(super) scorer: &'a Scorer,
     pub(super) hits: Best,
-    /// The shortest paths that have every term of the query, which may be their exact name.
+    /// The shortest paths that have every word, and so may rank by their name.
     pub(super) names: Best,
     pub(super) total: u64,
     pub(super) one_per_folder: bool,
@@ -100,6 +102,8 @@ struct Sum {
     words: u16,
     worst: Option<Quality>,
     media_type_words: u16,
+    /// The words that the path has without a typo.
+    path_words: u16,
     in_name: bool,
     in_body: bool,
 }
@@ -162,18 +166,23 @@ impl Pass<'_> {
             } else {
                 Band::of(if named.contains(doc) { Quality::Exact } else { worst(sum) })
             };
+            let tier = band.tier();
             let candidate = |band, relevance| Candidate {
                 address: DocAddress::new(ordinal, doc),
+                tier,
                 band,
                 relevance,
                 age: (modified.first(doc).unwrap_or(0), version()),
                 in_body: sum.in_body,
                 missing: Vec::new(),
             };
-            if sum.in_body || !is_reported {
-                ranking.hits.offer(band, sum.relevance, candidate);
+            if is_reported && !sum.in_body {
+                continue;
             }
-            if named.contains(doc) && !is_reported {
+            ranking.hits.offer(band, sum.relevance, candidate);
+            if named.contains(doc) || usize::from(sum.path_words) == query.words.len().max(1) {
+                // Other paths must not displace those that may be the exact name.
+                let band = if named.contains(doc) { band } else { band.min(Band::Forms) };
                 ranking.names.offer(band, 1.0 / (2.0 + paths.fieldnorm(doc) as f32), candidate);
             }
         }
@@ -188,6 +197,7 @@ impl Pass<'_> {
                 let body = self.segment.body_length(posting.doc);
                 sum.relevance += scorer.word(number, posting, paths.fieldnorm(posting.doc), body);
                 sum.media_type_words += u16::from(posting.in_media_type);
+                sum.path_words += u16::from(posting.name >= Quality::Related);
                 sum.in_name |= posting.name.max(posting.tags) != Quality::Absent;
                 sum.in_body |= posting.body != Quality::Absent;
                 let quality = posting.quality();

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use protocol_base::Fault;
+use protocol_federation::search::Tier;
 use tantivy::query::{AllQuery, BooleanQuery, EnableScoring, Occur, TermQuery};
 use tantivy::schema::IndexRecordOption;
 use tantivy::{Searcher, SegmentReader, Term};
@@ -15,7 +16,7 @@ use tantivy::{Searcher, SegmentReader, Term};
 use super::filters::members;
 use super::matcher::{Compiled, WIDE_WORDS_MAX};
 use super::ranking::{Best, Candidate, Ranking};
-use super::scoring::{Band, Frequency, Scorer, Statistics};
+use super::scoring::{Band, Frequency, Scorer, Statistics, name_relevance};
 use super::segment::{Buffers, Pass, Segment, View};
 use super::vocabulary::Infixes;
 use super::word::Quality;
@@ -29,8 +30,11 @@ use crate::index::{ContentIndex, Id, Index};
 const COMMON_DOCUMENTS: u64 = 10;
 /// The hits whose positions are read. Positions only raise a score, so later hits stay behind these.
 const REFINED_HITS: usize = if cfg!(test) { 8 } else { 100 };
-/// The paths per index that are loaded to see whether the query is their name.
+/// The paths per index that are loaded to see whether they rank by their name.
 const COMPARED_NAMES_MAX: usize = 256;
+/// The files per index that rank by their name although it only has a related term, such as `timesheet`
+/// for `sheet`, or although another cluster chose it. More could bury the user's own texts.
+const DOUBTFUL_NAMES_MAX: usize = 5;
 /// The postings that a search keeps between passes. It reads the others again.
 const KEPT_BYTES_MAX: usize = if cfg!(test) { 256 } else { 8 << 20 };
 
@@ -74,7 +78,7 @@ impl<'a> BestSearch<'a> {
             source.pass(|ordinal, pass| pass.rank(ordinal, &mut ranking))?;
             total += ranking.total;
             let mut hits = source.refine(&scorer, ranking.hits.into_sorted())?;
-            hits.extend(source.exact_names(ranking.names.into_sorted())?);
+            hits.extend(source.by_name(ranking.names.into_sorted())?);
             candidates.extend(hits.into_iter().map(|hit| (number, hit)));
         }
         let hits = self.load(&sources, candidates)?;
@@ -157,7 +161,8 @@ fn count(query: &Compiled, sources: &mut [Source<'_>]) -> Result<Statistics, Fau
         source.count(&words, &mut frequencies, &mut room)?;
     }
     let documents = |word: &usize| frequencies[*word].at_least(Quality::Form).iter().sum::<u64>();
-    words.retain(|word| !query.words[*word].is_required && documents(word) < COMMON_DOCUMENTS);
+    words.retain(|word| !query.words[*word].is_required && !query.is_character(*word));
+    words.retain(|word| documents(word) < COMMON_DOCUMENTS);
     words.sort_by_key(documents);
     words.truncate(WIDE_WORDS_MAX);
     for (number, word) in query.words.iter().enumerate() {
@@ -263,28 +268,40 @@ impl Source<'_> {
         Ok(hits)
     }
 
-    /// Returns the candidates whose name is the query.
-    fn exact_names(&self, mut candidates: Vec<Candidate>) -> Result<Vec<Candidate>, Fault> {
+    /// Returns the candidates that rank ahead of all texts, because their name is or has the query.
+    fn by_name(&self, mut candidates: Vec<Candidate>) -> Result<Vec<Candidate>, Fault> {
         candidates.sort_by_key(|candidate| candidate.address);
         let mut named = Vec::new();
+        let mut doubtful = Vec::new();
         for mut candidate in candidates {
             let document = self.hit(&candidate)?.document;
             let path = format!("{}/{}", document.bucket, document.key);
             if let Some(score) = self.query.name_score(&path) {
+                candidate.tier = Tier::Name;
                 candidate.band = Band::Name;
                 candidate.relevance = score;
                 named.push(candidate);
+            } else if let Some((worst, share)) = self.query.match_in_name(&path) {
+                candidate.band = Band::Named;
+                candidate.relevance = name_relevance(worst, share);
+                if worst >= Quality::Form && !self.view.is_catalog {
+                    named.push(candidate);
+                } else {
+                    doubtful.push((candidate, document.id()));
+                }
             }
         }
+        doubtful.sort_by_cached_key(|(candidate, id)| (Reverse(candidate.rank()), id.clone()));
+        named.extend(doubtful.into_iter().take(DOUBTFUL_NAMES_MAX).map(|(candidate, _)| candidate));
         Ok(named)
     }
 
     fn hit(&self, candidate: &Candidate) -> Result<BestHit, Fault> {
-        let Candidate { address, band, relevance, in_body, ref missing, .. } = *candidate;
+        let Candidate { address, tier, band, relevance, in_body, ref missing, .. } = *candidate;
         let document = self.view.index.checked(|| {
             Fields::stored_document(&self.searcher.doc(address).map_err(|error| failed(&error))?)
         })?;
-        let missing = missing.iter().map(|word| self.query.words[*word].text.clone()).collect();
-        Ok(BestHit { document, tier: band.tier(), score: band.score(relevance), missing, in_body })
+        let missing = self.query.texts_of(missing);
+        Ok(BestHit { document, tier, score: band.score(relevance), missing, in_body })
     }
 }

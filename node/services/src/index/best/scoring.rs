@@ -35,8 +35,12 @@ const NEAR_WEIGHT: f32 = 0.3;
 const NEAR_TERMS: u32 = 5;
 /// Exceeds the sum of all that a word can gain.
 const GAIN_MAX: f32 = 3.0;
+/// Within [`Band::Named`], the relevance at which close matches start. Distant ones stay below it.
+pub(super) const CLOSE_NAME: f32 = 0.5;
 
 /// A subdivision of a [`Tier`]. A greater band always ranks first.
+///
+/// Clusters exchange scores as positions in a [`score_range`], so the bands of a tier must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Band {
     Type,
@@ -46,6 +50,8 @@ pub(super) enum Band {
     Forms,
     Words,
     Phrase,
+    /// The path has every word, and the file's own name has one. The hit keeps its tier.
+    Named,
     Name,
 }
 
@@ -67,7 +73,7 @@ impl Band {
             Self::Partial => Tier::Partial,
             Self::Typo => Tier::Typo,
             Self::Related | Self::Forms => Tier::Forms,
-            Self::Words | Self::Phrase => Tier::Text,
+            Self::Words | Self::Phrase | Self::Named => Tier::Text,
             Self::Name => Tier::Name,
         }
     }
@@ -77,7 +83,14 @@ impl Band {
     }
 }
 
-/// Returns the scores that the hits of a tier can have.
+/// Returns the relevance in [`Band::Named`] of a name of which the words make up `share`.
+pub(super) fn name_relevance(worst: Quality, share: f32) -> f32 {
+    let form = if worst == Quality::Exact { 1.0 } else { FORM_WEIGHT };
+    let least = if worst >= Quality::Form { CLOSE_NAME } else { 0.0 };
+    least + CLOSE_NAME * form * share / (1.0 + share)
+}
+
+/// Returns the scores of a tier's hits. Those that rank by their name score just below [`Tier::Name`].
 #[must_use]
 pub fn score_range(tier: Tier) -> Range<f64> {
     let (least, greatest) = match tier {

@@ -13,8 +13,9 @@ use tantivy::tokenizer::Token;
 use tantivy::{BitSet, DocId, SegmentReader};
 
 use super::filters::matching;
+use super::language::default_sheet_names;
 use super::matcher::Compiled;
-use super::postings::{Counts, count_pattern, count_term, for_each_candidate};
+use super::postings::{Counts, count_pattern, count_term, for_each_candidate, subtract};
 use super::vocabulary::Infixes;
 use super::word::Quality;
 use crate::index::document::SearchFields;
@@ -136,6 +137,7 @@ impl Pass<'_> {
             if !(self.is_cancelled)() {
                 self.add_terms(number, *field, compounds)?;
                 self.add_spellings(number, *field)?;
+                self.add_lone_character(number, *field)?;
             }
         }
         Ok(self.buffers.postings.drain(..).collect())
@@ -146,13 +148,26 @@ impl Pass<'_> {
         let word = &self.query.words[number];
         let has_typos = self.misspelt.contains(&number);
         let limit = if self.view.is_catalog { EXPANSIONS_MAX as usize } else { usize::MAX };
-        let has_positions = self.view.bodies.contains(&field) && !word.is_prefix && !word.is_suffix;
+        let is_body = self.view.bodies.contains(&field);
+        let has_positions = is_body && !word.is_prefix && !word.is_suffix;
         for_each_candidate(&index, word, has_typos, compounds, limit, |term, info| {
-            let quality = word.quality(term, has_typos);
+            let quality = match is_body {
+                true => word.quality(term, has_typos),
+                false => word.quality_in_name(term, has_typos),
+            };
             if quality == Quality::Absent {
                 return Ok(());
             }
-            let counts = count_term(&index, info, &self.segment.visible)?;
+            let mut counts = count_term(&index, info, &self.segment.visible)?;
+            // `Sheet1` tells the type of a file and not its subject, unless the query has a number.
+            if is_body
+                && let Some(names) = default_sheet_names(term)
+                && !self.query.text.contains(char::is_numeric)
+            {
+                let names = count_pattern(&index, &names, &self.segment.visible)?;
+                subtract(&mut counts, &names);
+                self.add(field, quality.min(Quality::Related), &names, &|_| 0)?;
+            }
             if has_positions && quality >= Quality::Form && !counts.is_empty() {
                 self.segment.close_terms[number].push((field, info.clone()));
             }
@@ -181,6 +196,23 @@ impl Pass<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Finds a character that is a word by itself, such as the first of `猫照片`. Most texts have a
+    /// common character, so it counts only in those that have its neighbours.
+    fn add_lone_character(&mut self, number: usize, field: Field) -> tantivy::Result<()> {
+        let word = &self.query.words[number];
+        if word.neighbours.is_empty() {
+            return Ok(());
+        }
+        let index = self.reader.inverted_index(field)?;
+        let Some(term) = index.terms().get(&word.term)? else { return Ok(()) };
+        let mut counts = count_term(&index, &term, &self.segment.visible)?;
+        for neighbour in word.neighbours.iter().map(|at| &self.query.spellings[*at].pattern) {
+            let found = count_pattern(&index, neighbour, &self.segment.visible)?;
+            counts.retain(|(doc, _)| found.binary_search_by_key(doc, |(doc, _)| *doc).is_ok());
+        }
+        self.add(field, Quality::Related, &counts, &|_| 0)
     }
 
     fn add(

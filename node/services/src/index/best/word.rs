@@ -87,6 +87,8 @@ pub(super) struct Word {
     pub(super) exact: BTreeSet<String>,
     /// The strings to look for inside longer terms.
     pub(super) infixes: Vec<String>,
+    /// For a character that may be a word by itself, the spellings of the grams on its sides.
+    pub(super) neighbours: Vec<usize>,
     /// Sorted by descending quality.
     forms: Vec<Forms>,
     typos: OnceLock<Option<DfaWrapper>>,
@@ -154,6 +156,17 @@ impl Word {
         } else {
             Quality::Absent
         }
+    }
+
+    /// Like [`Self::quality`], for a name or tag. These often join words, so even a short word matches
+    /// the start of a term, as in `taxfile`, and a character can be a word by itself.
+    pub(super) fn quality_in_name(&self, term: &str, has_typos: bool) -> Quality {
+        let rest = term.strip_prefix(&self.term).filter(|_| !self.forms.is_empty());
+        let is_first_part = rest.is_some_and(|rest| rest.chars().count() >= PART_CHARS_MIN);
+        let is_lone_character = !self.neighbours.is_empty() && term == self.term;
+        let least =
+            if is_first_part || is_lone_character { Quality::Related } else { Quality::Absent };
+        self.quality(term, has_typos).max(least)
     }
 
     /// Returns the automaton that accepts the word's misspellings, if it may have any.

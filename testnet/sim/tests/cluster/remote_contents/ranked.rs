@@ -25,8 +25,10 @@ fn ranks_remote_text_without_a_trace_of_private_documents() {
     on_overlay(1, async |overlay| {
         overlay.put("herring.txt", "the quota was raised", true).await;
         overlay.put("menu.txt", "pickled herring", true).await;
+        overlay.put("dish.txt", "家常红烧肉", true).await;
         overlay.set_indexed(true).await;
         overlay.settle().await;
+        assert_eq!(list(overlay, "红烧肉食谱").await, ["dish.txt Partial(食谱)"]);
         let expected = ["herring.txt Forms()", "menu.txt Partial(quotas)"];
         assert_eq!(list(overlay, "herring & quotas").await, expected);
         assert_eq!(list(overlay, "herring quotas -menu bucket:papers").await, expected[..1]);
@@ -73,7 +75,14 @@ fn an_older_cluster_adds_its_matches_and_a_liar_takes_turns() {
         assert_eq!(list(overlay, "herring & quota").await.len(), 8);
         assert_eq!(drain(&mut requests), [ContentRequest::Probe, rank("herring & quota"), search]);
 
-        let found = list(overlay, "buoys").await;
+        // The reader's own twelve names come first, and five of the publisher's.
+        let by_name = list(overlay, "buoys").await;
+        assert_eq!(
+            by_name.iter().position(|hit| hit.starts_with("advert")),
+            Some(12 + 5),
+            "{by_name:?}"
+        );
+        let found = list(overlay, "buoyz").await;
         let adverts: Vec<_> = found[..10].iter().filter(|hit| hit.starts_with("advert")).collect();
         assert!(adverts.len() == 6 && adverts.iter().all(|it| it.ends_with("Text()")), "{found:?}");
         assert!(list(overlay, "buoys size:>1GB").await.is_empty());
