@@ -124,7 +124,7 @@ prepare() {
             ! shoal sync --two-way Documents shoal://home-admin/Documents
             ;;
         webdav:*TOKEN*) unset AWS_CA_BUNDLE RCLONE_CA_CERT SSL_CERT_FILE && fill TOKEN "$(shoal key create)" ;;
-        accounts:*'user create'*) shoal user rm ann --to admin ;;
+        accounts:*'user add'*) shoal user rm ann --to admin ;;
         encryption:*setup*) machine=5 && command+=' --cluster spare' ;;
         encryption:*rotate-key*)
             log_in 5 spare && stop 5 && cp -p /etc/shoal/encryption.key old.key && cp -p old.key new.key

@@ -95,8 +95,10 @@ prepare_inline() {
         'shoal '@(rm|stat)) add photos/oslo.jpg ;;
         'shoal download') add photos/oslo.jpg -o copy.jpg ;;
         'shoal mv') add photos/oslo.jpg photos/bergen.jpg ;;
-        'shoal restore -r') shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
+        'shoal restore'?( -r)) shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
         'shoal upload'*) add scan.pdf --to docs/ ;;
+        'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
+        'shoal backup') add album --to home-admin/Backups/ ;;
         'shoal sync'*) add album shoal://album ;;
         *'publish CID') fill CID "$(shoal upload scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;
         *'share hide ID')

@@ -16,6 +16,7 @@ pub mod listing;
 mod local_peer;
 pub mod metadata;
 pub mod moves;
+pub mod new_bucket;
 pub mod origin;
 pub mod profile;
 pub mod request;

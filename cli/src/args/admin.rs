@@ -187,6 +187,18 @@ pub(crate) struct BucketSettings {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
+    /// Create a restricted user and print their invitation link
+    #[command(
+        after_help = "Example: shoal user add ann\n\nThey get a home when they accept, and see only that and what is shared with them."
+    )]
+    Add {
+        /// User name: 1 to 64 letters, digits, `.`, `_` or `-`
+        #[arg(value_name = "NAME", value_parser = identifier)]
+        name: String,
+        /// Make the user an administrator instead
+        #[arg(long)]
+        admin: bool,
+    },
     /// Create a user; let them sign in with `shoal user invite` or `shoal key create --user NAME`
     #[command(
         after_help = "Example: shoal user create ann --restricted\n\nWithout --restricted, the user can read every bucket except the homes of others, and any file whose CID they know."

@@ -74,7 +74,7 @@ pub(crate) enum FriendCommand {
 pub(crate) enum FollowCommand {
     /// Start keeping a copy of another cluster's published folder
     #[command(
-        after_help = "Example: shoal follow add ann:photos/2024 --to copies/ann --max-size 50GB\n\n\
+        after_help = "Example: shoal follow add ann:home-admin/Photos/2024 --to home-admin/Ann --max-size 50GB\n\n\
                       The cluster updates the copy with no client running. Files that the origin deletes are kept, \
                       and files that you change are not overwritten."
     )]
@@ -100,7 +100,7 @@ pub(crate) enum FollowCommand {
     #[command(after_help = "Example: shoal follow ls")]
     Ls,
     /// Change the size limit of a copy
-    #[command(after_help = "Example: shoal follow set copies/ann --max-size 80GB")]
+    #[command(after_help = "Example: shoal follow set home-admin/Ann --max-size 80GB")]
     Set {
         /// The copy's folder, or its ID from `shoal follow ls`
         follow: String,
@@ -109,19 +109,19 @@ pub(crate) enum FollowCommand {
         max_size: u64,
     },
     /// Accept that the origin has rewritten many files, and update them
-    #[command(after_help = "Example: shoal follow confirm copies/ann")]
+    #[command(after_help = "Example: shoal follow confirm home-admin/Ann")]
     Confirm {
         /// The copy's folder, or its ID from `shoal follow ls`
         follow: String,
     },
     /// Let a follow publish the files that it has adopted so far
-    #[command(after_help = "Example: shoal follow approve copies/ann")]
+    #[command(after_help = "Example: shoal follow approve home-admin/Ann")]
     Approve {
         /// The copy's folder, or its ID from `shoal follow ls`
         follow: String,
     },
     /// Stop following a folder, and keep the copy
-    #[command(after_help = "Example: shoal follow rm copies/ann")]
+    #[command(after_help = "Example: shoal follow rm home-admin/Ann")]
     Rm {
         /// The copy's folder, or its ID from `shoal follow ls`
         follow: String,

@@ -8,16 +8,22 @@ use super::Cli;
 const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Everyday",
-        &["login", "ls", "upload", "download", "search", "share", "folder", "sync", "mount"],
+        &[
+            "login", "ls", "upload", "download", "search", "share", "folder", "sync", "backup",
+            "mount",
+        ],
     ),
     (
         "Manage files",
         &[
             "cat",
             "stat",
+            "du",
+            "mkdir",
             "cp",
             "mv",
             "rm",
+            "trash",
             "versions",
             "restore",
             "tag",

@@ -8,6 +8,7 @@ mod car;
 pub(crate) mod changes;
 pub(crate) mod folder;
 pub(crate) mod friend;
+mod guess;
 mod help;
 pub(crate) mod mount;
 mod object;
@@ -17,12 +18,14 @@ pub(crate) mod parse;
 mod reference;
 mod search;
 pub(crate) mod share;
+pub(crate) mod shortcut;
 pub(crate) mod sync;
 mod sync_watch;
 pub(crate) mod unreadable;
 pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
+use cli_base::target::{BucketPrefix, Name};
 use cli_base::value;
 use cli_client::profile::ConnectionOptions;
 
@@ -46,7 +49,8 @@ pub(crate) use object::{
     name = "shoal",
     version,
     arg_required_else_help = true,
-    after_help = "Example: shoal upload photo.jpg --to photos/oslo.jpg\n\n\
+    after_help = "Example: shoal upload photo.jpg --to home-admin/Photos/oslo.jpg\n\n\
+                  The examples use the home of the user admin; `shoal home` prints the name of yours. \
                   TARGET is an object name (BUCKET/KEY) or a CID.\n\n\
                   Exit status: 0 success, 1 internal error, 2 usage, 3 not found, 4 conflict or precondition failed, \
                   5 denied, 6 unavailable or timed out, 7 corrupt, 8 a `doctor` check failed"
@@ -83,11 +87,14 @@ pub(crate) struct Common {
     /// Print JSON with a stable schema
     #[arg(long, global = true)]
     pub(crate) json: bool,
+    /// Show CIDs and the IDs of machines and clusters on a terminal, as piped output does
+    #[arg(long = "ids", global = true)]
+    pub(crate) shows_ids: bool,
 }
 
 impl Common {
     pub(crate) fn connection(&self) -> ConnectionOptions {
-        let Self { endpoints, token, profile, ca_cert, json: _ } = self.clone();
+        let Self { endpoints, token, profile, ca_cert, json: _, shows_ids: _ } = self.clone();
         ConnectionOptions { endpoints, token, profile, ca_cert }
     }
 }
@@ -104,7 +111,7 @@ pub(crate) enum Action {
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalCommand {
     /// Keep folders in sync on all your computers, in the background
-    #[command(subcommand, after_help = "Example: shoal folder add ~/Documents shoal://ann/docs")]
+    #[command(subcommand, after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents")]
     Folder(folder::FolderCommand),
     /// Log in with a token or a password, and save a token and the endpoints as a profile
     #[command(
@@ -153,13 +160,13 @@ pub(crate) enum LocalCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Store files, directory trees or standard input; print their CIDs and names
+    /// Store files, directory trees or standard input
     #[command(
-        after_help = "Examples:\n  shoal upload photo.jpg --to photos/oslo.jpg --tag place=Oslo\n  \
-                      shoal upload album/ --to photos/2024          (photos/2024/FILE... for every file of the tree)\n  \
-                      shoal upload album/ --to photos/album --tree  (one object that holds the whole directory)\n  \
-                      shoal upload *.jpg --to photos/new/           (photos/new/FILE)\n  \
-                      tar c src | shoal upload - --to backup/src.tar\n  \
+        after_help = "Examples:\n  shoal upload photo.jpg --to home-admin/Photos/oslo.jpg --tag place=Oslo\n  \
+                      shoal upload album/ --to home-admin/Photos/2024          (home-admin/Photos/2024/FILE... for every file of the tree)\n  \
+                      shoal upload album/ --to home-admin/Photos/album --tree  (one object that holds the whole directory)\n  \
+                      shoal upload *.jpg --to home-admin/Photos/new/           (home-admin/Photos/new/FILE)\n  \
+                      tar c src | shoal upload - --to home-admin/Backups/src.tar\n  \
                       shoal upload album/                           (no names: one UnixFS directory, found by its CID)\n\n\
                       A single file is stored as BUCKET/KEY. If the destination ends in a slash or there are several \
                       PATHs, each keeps its file name below it. In a directory, each file becomes the object \
@@ -169,20 +176,21 @@ pub(crate) enum Command {
     Upload(Upload),
     /// Download an object, a folder or a CID, verifying every block
     #[command(
-        after_help = "Examples:\n  shoal download photos/oslo.jpg\n  shoal download photos/oslo.jpg --version 17 -o old.jpg\n  \
-                      shoal download -r photos/2024 -o album\n  shoal download -r ann:photos/2024\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
-                      shoal download bafy... --import photos/oslo.jpg    (stores what another cluster published)\n\n\
+        after_help = "Examples:\n  shoal download home-admin/Photos/oslo.jpg\n  shoal download home-admin/Photos/oslo.jpg --version 17 -o old.jpg\n  \
+                      shoal download home-admin/Photos --to Documents    (Documents/Photos/FILE)\n  \
+                      shoal download -r home-admin/Photos/2024 -o album\n  shoal download -r ann:home-admin/Photos/2024\n  shoal download bafy... --range 0-1023 -o head.bin\n  \
+                      shoal download bafy... --import home-admin/Photos/oslo.jpg    (stores what another cluster published)\n\n\
                       An interrupted download resumes if you run the command again. With -r, identical local files are \
                       left alone, and different ones are replaced only with --force."
     )]
     Download(Download),
     /// Sync a local directory and a remote folder, or two remote folders, transferring only what differs
     #[command(
-        after_help = "Examples:\n  shoal sync ~/photos shoal://backup/photos --exclude '*.tmp'\n  \
-                      shoal sync ~/photos shoal://backup/photos --watch --delete\n  \
-                      shoal sync --two-way ~/Documents shoal://ann/documents\n  \
-                      shoal sync shoal://photos shoal://photos --from-profile home --to-profile away\n  \
-                      shoal sync shoal://backup/photos restored --delete --dry-run\n\n\
+        after_help = "Examples:\n  shoal sync ~/photos shoal://home-admin/Backups/Photos --exclude '*.tmp'\n  \
+                      shoal sync ~/photos shoal://home-admin/Backups/Photos --watch --delete\n  \
+                      shoal sync --two-way ~/Documents shoal://home-admin/Documents\n  \
+                      shoal sync shoal://home-admin shoal://home-admin/Offsite --from-profile home --to-profile away\n  \
+                      shoal sync shoal://home-admin/Backups/Photos restored --delete --dry-run\n\n\
                       Without --two-way, the contents of SRC become the contents of DST; trailing slashes make no difference. Files are \
                       compared by content. Owners and empty directories are not stored, and modes and times only with --preserve. A failed \
                       file does not stop the others, and running the command again resumes. --delete deletes \
@@ -190,25 +198,30 @@ pub(crate) enum Command {
                       no longer mounted, or that is empty and is not the one that was synced last time."
     )]
     Sync(sync::SyncArgs),
+    /// Copy a local directory into a folder, sending only what has changed since the last time
+    #[command(after_help = "Example: shoal backup ~/Photos --to home-admin/Backups/\n\n\
+                      This runs `shoal sync --preserve ~/Photos shoal://home-admin/Backups/Photos`, which has more options. \
+                      It deletes nothing.")]
+    Backup(shortcut::BackupArgs),
     /// Show a remote folder as a local one, fetching files when they are read (Linux)
-    #[command(after_help = "Examples:\n  shoal mount shoal://photos ~/Photos --read-only\n  \
-                      shoal mount shoal://home-ann ~/Shoal --keep Documents\n\n\
+    #[command(after_help = "Examples:\n  shoal mount shoal://home-admin/Photos ~/Photos --read-only\n  \
+                      shoal mount shoal://home-admin ~/Shoal --keep Documents\n\n\
                       The command runs until it is interrupted or the folder is unmounted. A successful close or \
                       fsync means that the cluster has the file. Changes that could not be sent are kept and retried.")]
     Mount(mount::MountArgs),
     /// Write a file to standard output, verifying every block
     #[command(
-        after_help = "Examples:\n  shoal cat notes/todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text papers/lease.pdf"
+        after_help = "Examples:\n  shoal cat home-admin/todo.txt | less\n  shoal cat bafy... --range 100-199\n  shoal cat --text home-admin/lease.pdf"
     )]
     Cat(Cat),
     /// Show the size, visibility, object lock, tags, indexing state and blocks of an object or CID
-    #[command(after_help = "Example: shoal stat photos/oslo.jpg --json\n\n\
+    #[command(after_help = "Example: shoal stat home-admin/Photos/oslo.jpg --json\n\n\
                       Duplicate blocks are counted once. `new blocks` are those that the previous version lacks.")]
     Stat(Stat),
     /// List buckets, or the objects in a bucket
     #[command(
-        after_help = "Examples:\n  shoal ls\n  shoal ls photos/2024/\n  shoal ls photos --recursive --json\n  \
-                      shoal ls --owner ann\n  shoal ls photos --public\n  shoal ls ann:\n  shoal ls ann:photos/2024/\n\n\
+        after_help = "Examples:\n  shoal ls\n  shoal ls home-admin/Photos/2024/\n  shoal ls home-admin --recursive --json\n  \
+                      shoal ls --owner ann\n  shoal ls home-admin --public\n  shoal ls ann:\n  shoal ls ann:home-admin/Photos/2024/\n\n\
                       Keys are grouped at the next slash after PREFIX unless --recursive is given. \
                       To continue after --limit, pass the JSON's `next` value to --after.\n\n\
                       On a terminal and with --public, labels say why an object is public: `published`, \
@@ -216,6 +229,23 @@ pub(crate) enum Command {
                       `customer-key` marks an object that only an S3 client with its key can read."
     )]
     Ls(List),
+    /// Create an empty folder, unless it exists
+    #[command(after_help = "Example: shoal mkdir home-admin/Recipes")]
+    Mkdir {
+        /// The new folder. Its parent folders need not exist
+        #[arg(value_name = "BUCKET/FOLDER")]
+        folder: Name,
+    },
+    /// Show the total size of the files in a folder, without earlier versions and the trash
+    #[command(after_help = "Example: shoal du home-admin/Photos")]
+    Du {
+        /// Bucket or folder [default: your home]
+        #[arg(value_name = "BUCKET[/FOLDER]")]
+        place: Option<BucketPrefix>,
+    },
+    /// List or empty the trash; `shoal restore` brings files back
+    #[command(subcommand, after_help = "Example: shoal trash ls")]
+    Trash(shortcut::TrashCommand),
     /// Print the name of your home, the private bucket that the console calls "My files"
     #[command(after_help = "Example: shoal upload notes.txt --to \"$(shoal home)/\"")]
     Home {
@@ -225,14 +255,14 @@ pub(crate) enum Command {
     },
     /// Print the keys that change in a bucket
     #[command(
-        after_help = "Examples:\n  shoal watch photos/2024/\n  shoal watch photos --json\n\n\
+        after_help = "Examples:\n  shoal watch home-admin/Photos/2024/\n  shoal watch home-admin --json\n\n\
                       The command runs until it is interrupted, and waits out outages. \
                       A `reset` line means that changes may have been missed."
     )]
     Watch(changes::ChangesArgs),
     /// Search object names, tags and the text of documents
     #[command(
-        after_help = "Examples:\n  shoal search holiday oslo\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
+        after_help = "Examples:\n  shoal search holiday oslo\n  shoal search invoice --in home-admin/Work\n  shoal search 'oslo -draft type:image size:>1MB'\n  \
                       shoal search 'tag:place=Oslo' --json\n\n\
                       On a terminal, the best matches in names and text come first, in any word form, then typos, and last \
                       files that lack some of the words. With piped output or --json, every term must match, only names \
@@ -244,72 +274,73 @@ pub(crate) enum Command {
     )]
     Search(Search),
     /// List the files whose text search could not read, or try them again
-    #[command(after_help = "Example: shoal unreadable documents --retry")]
+    #[command(after_help = "Example: shoal unreadable home-admin --retry")]
     Unreadable(unreadable::Unreadable),
     /// Remove objects, object versions or unnamed content
     #[command(
-        after_help = "Examples:\n  shoal rm photos/oslo.jpg\n  shoal rm photos/oslo.jpg --version 17\n  \
-                      shoal rm --recursive photos/2024/\n  shoal rm --recursive --deleted photos\n  \
-                      shoal rm --recursive --old-versions photos\n  shoal rm bafy...\n\n\
+        after_help = "Examples:\n  shoal rm home-admin/Photos/oslo.jpg\n  shoal rm home-admin/Photos/oslo.jpg --version 17\n  \
+                      shoal rm --recursive home-admin/Photos/2024/\n  shoal rm --recursive --deleted home-admin\n  \
+                      shoal rm --recursive --old-versions home-admin\n  shoal rm bafy...\n\n\
                       Without --version, the result depends on the mode that `shoal bucket show` reports. A native bucket \
                       keeps the object in its trash for the bucket's period, and one with S3 versioning enabled keeps \
-                      it indefinitely; `shoal ls --deleted` lists the trash and `shoal restore -r` restores from it. In \
+                      it indefinitely; `shoal ls --deleted` lists the trash and `shoal restore` restores from it. In \
                       an unversioned bucket the removal cannot be undone, nor can that of a version written while \
                       versioning is suspended."
     )]
     Rm(Remove),
     /// Copy an object or a folder within the cluster, without transferring data
     #[command(
-        after_help = "Examples:\n  shoal cp photos/oslo.jpg photos/cover.jpg\n  shoal cp photos/oslo.jpg backup/\n  \
-                      shoal cp -r photos/2024 backup/old     (backup/old/FILE)\n  \
-                      shoal cp -r photos/2024 backup/old/    (backup/old/2024/FILE)\n  \
-                      shoal cp -r photos/2024/ backup/old/   (backup/old/FILE)"
+        after_help = "Examples:\n  shoal cp home-admin/Photos/oslo.jpg home-admin/Photos/cover.jpg\n  shoal cp home-admin/Photos/oslo.jpg home-admin/Backups/\n  \
+                      shoal cp -r home-admin/Photos/2024 home-admin/Backups/old     (home-admin/Backups/old/FILE)\n  \
+                      shoal cp -r home-admin/Photos/2024 home-admin/Backups/old/    (home-admin/Backups/old/2024/FILE)\n  \
+                      shoal cp -r home-admin/Photos/2024/ home-admin/Backups/old/   (home-admin/Backups/old/FILE)"
     )]
     Cp(Copy),
     /// Rename an object atomically, or a folder object by object
     #[command(
-        after_help = "Examples:\n  shoal mv photos/oslo.jpg photos/2024/\n  shoal mv -r photos/new photos/2025\n\n\
+        after_help = "Examples:\n  shoal mv home-admin/Photos/oslo.jpg home-admin/Photos/2024/\n  shoal mv -r home-admin/Photos/new home-admin/Photos/2025\n\n\
                       An object's whole version history moves with it. If the destination cannot \
                       keep that history, the move is refused. In a bucket with S3 versioning enabled, such a history, or \
                       one with a locked version, stays under the old name instead."
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
-    #[command(after_help = "Example: shoal update photo.jpg photos/oslo.jpg --if-match 17\n\n\
+    #[command(after_help = "Example: shoal update photo.jpg home-admin/Photos/oslo.jpg --if-match 17\n\n\
                       The object must exist. Use `shoal upload` to create one.")]
     Update(Update),
     /// Overwrite a byte range, creating a version that shares unchanged blocks
-    #[command(after_help = "Example: printf 2025 | shoal write notes/todo.txt --offset 100")]
+    #[command(after_help = "Example: printf 2025 | shoal write home-admin/todo.txt --offset 100")]
     Write(Write),
     /// Append to an object, creating a version that shares unchanged blocks
-    #[command(after_help = "Example: date | shoal append logs/today.txt")]
+    #[command(after_help = "Example: date | shoal append home-admin/today.txt")]
     Append(Append),
     /// List the versions of an object, newest first
-    #[command(after_help = "Example: shoal versions photos/oslo.jpg")]
+    #[command(after_help = "Example: shoal versions home-admin/Photos/oslo.jpg")]
     Versions(Versions),
     /// Restore an older version, deleted objects, or the state of a folder at an earlier time
     #[command(
         override_usage = "shoal restore [OPTIONS] <TARGET> <V>          an older version\n       \
-                          shoal restore [OPTIONS] -r <TARGET>           a deleted file or folder\n       \
+                          shoal restore [OPTIONS] <TARGET>              a deleted file or folder\n       \
+                          shoal restore [OPTIONS] -r <TARGET>           every deleted file in a folder\n       \
                           shoal restore [OPTIONS] -r <TARGET> --at <TIME>",
-        after_help = "Examples:\n  shoal restore photos/oslo.jpg 17\n  shoal restore -r photos/2024/\n  \
-                      shoal restore -r photos --at '2h ago' --dry-run\n\n\
+        after_help = "Examples:\n  shoal restore home-admin/old.txt\n  shoal restore home-admin/Photos/oslo.jpg 17\n  shoal restore -r home-admin/Photos/2024/\n  \
+                      shoal restore -r home-admin --at '2h ago' --dry-run\n\n\
                       With --at, earlier content returns as new versions and newer objects go to the trash. The exit \
                       status is 3 if a version of that time is no longer retained, and nothing is then deleted.\n\n\
                       A restored object is private until you publish it, unless its bucket or folder is published."
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags
-    #[command(after_help = "Examples:\n  shoal tag photos/oslo.jpg place=Oslo year=2024\n  \
-                      shoal tag photos/oslo.jpg --remove year\n\n\
+    #[command(after_help = "Examples:\n  shoal tag home-admin/Photos/oslo.jpg place=Oslo year=2024\n  \
+                      shoal tag home-admin/Photos/oslo.jpg --remove year\n\n\
                       Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
     Tag(Tags),
     /// Share files and folders with users, with groups or by link
-    #[command(subcommand, after_help = "Example: shoal share create photos/2024/ --expires 7d")]
+    #[command(subcommand, after_help = "Example: shoal share create home-admin/Photos/2024/ --expires 7d")]
     Share(share::ShareCommand),
     /// Make objects searchable and readable by other clusters, and print their public links
     #[command(
-        after_help = "Examples:\n  shoal publish photos/oslo.jpg\n  shoal publish --recursive photos/2024/\n  shoal publish --folder photos/2024\n  shoal publish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal publish home-admin/Photos/oslo.jpg\n  shoal publish --recursive home-admin/Photos/2024/\n  shoal publish --folder home-admin/Photos/2024\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
                       makes it private unless --public is given. Copies, restored versions and objects added \
                       later under the same prefix are private, unless you use --folder or --bucket.\n\n\
@@ -318,7 +349,7 @@ pub(crate) enum Command {
     Publish(Publish),
     /// Make public objects private again
     #[command(
-        after_help = "Examples:\n  shoal unpublish photos/oslo.jpg\n  shoal unpublish --recursive photos\n  shoal unpublish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal unpublish home-admin/Photos/oslo.jpg\n  shoal unpublish --recursive home-admin\n  shoal unpublish --bucket photos\n\n\
                       This also removes the S3 public-read ACL from every version of an object, or with --bucket from the \
                       bucket. With --bucket, objects that are public individually stay public. \
                       The bucket's policy is not changed; a warning says if it leaves anything public. \
@@ -333,7 +364,7 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = "Example: shoal follow ls")]
     Follow(friend::FollowCommand),
     /// Exchange content with IPFS tools as CAR files
-    #[command(subcommand, after_help = "Example: shoal car export photos/oslo.jpg -o oslo.car")]
+    #[command(subcommand, after_help = "Example: shoal car export home-admin/Photos/oslo.jpg -o oslo.car")]
     Car(CarCommand),
     /// Inspect the catalogs that other clusters publish
     #[command(subcommand, after_help = "Example: shoal catalog clusters")]
@@ -417,7 +448,7 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = "Example: shoal scrub status")]
     Scrub(ScrubCommand),
     /// List objects that have lost or under-replicated blocks
-    #[command(after_help = "Example: shoal fsck photos\n\n\
+    #[command(after_help = "Example: shoal fsck home-admin\n\n\
                       Looks for the blocks of every object version and pin on every member. Needs an administrator's \
                       token. The exit status is 7 if data is lost, 6 if data may be on offline peers only, and 0 if \
                       everything is readable. Use `shoal scrub` to verify the stored bytes.")]
@@ -570,10 +601,11 @@ mod tests {
             "shoal cp b/k",
             "shoal write b/k p",
             "shoal write bafy --offset 1",
-            "shoal restore b/k",
+            "shoal restore b/k --if-match 7",
+            "shoal restore b/k 7 --version 8",
             "shoal restore b/k 7 --dry-run",
             "shoal restore -r b --at 2h",
-            "shoal ls --deleted",
+            "shoal ls --deleted --pinned",
             "shoal bucket set b --keep-deleted 30",
             "shoal share create b/k --expires 7",
             "shoal tag b/k novalue",

@@ -4,37 +4,24 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
-use super::{Action, Cli, Command, LocalCommand, help, search};
+use super::{Action, Cli, Command, LocalCommand, guess, help, search};
 
-/// Commands, each with the names that other tools use for it.
-const SYNONYMS: [(&str, &[&str]); 13] = [
-    ("ls", &["list", "dir"]),
-    ("rm", &["remove", "delete", "del"]),
-    ("remove", &["rm", "delete"]),
-    ("revoke", &["rm", "remove", "delete"]),
-    ("peers", &["ls", "list", "members"]),
-    ("create", &["add", "new", "make"]),
-    ("cp", &["copy"]),
-    ("mv", &["move", "rename"]),
-    ("upload", &["put", "add", "push"]),
-    ("download", &["get", "pull"]),
-    ("search", &["find"]),
-    ("key", &["token", "tokens"]),
-    ("bucket create", &["mb", "mkdir"]),
+/// Commands that are suggested, but not run, for names whose meaning differs between tools.
+const SUGGESTIONS: [(&str, &[&str]); 4] = [
+    ("upload", &["add", "push"]),
+    ("download", &["pull"]),
+    ("create", &["make"]),
+    ("bucket create", &["mb"]),
 ];
 
 /// Parses `argv`, the program name first.
 pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
-    let command = help::command();
-    let argv = &search::escape_dashes(&command, argv);
-    let matches = match command.try_get_matches_from(argv) {
-        Err(error) if error.kind() == ErrorKind::UnknownArgument => {
-            help::command().try_get_matches_from(join_negative_values(argv))
-        }
-        parsed => parsed,
-    }?;
+    let matches = matches_of(argv).or_else(|error| match error.use_stderr() {
+        true => matches_of(&guess::rewrite(&help::command(), argv)),
+        false => Err(error),
+    })?;
     let mut cli = Cli::from_arg_matches(&matches)?;
     let common = &mut cli.common;
     let is_flag = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
@@ -66,6 +53,17 @@ pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
         common.endpoints = endpoints;
     }
     Ok(cli)
+}
+
+fn matches_of(argv: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let command = help::command();
+    let argv = &search::escape_dashes(&command, argv);
+    match command.try_get_matches_from(argv) {
+        Err(error) if error.kind() == ErrorKind::UnknownArgument => {
+            help::command().try_get_matches_from(join_negative_values(argv))
+        }
+        parsed => parsed,
+    }
 }
 
 /// Rewrites `--ttl -5s` as `--ttl=-5s`, so that the error names the option.
@@ -111,15 +109,9 @@ pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
         _ => None,
     };
     let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
-    let lacks_version = error.kind() == ErrorKind::MissingRequiredArgument
-        && problem.ends_with(": <V>")
-        && argv.iter().any(|word| word == "restore");
     match (suggestion, tip) {
         (Some(command), _) => format!("{problem} (did you mean `{command}`?); see --help"),
         (None, Some(tip)) => format!("{problem} ({tip}); see --help"),
-        (None, None) if lacks_version => format!(
-            "{problem} (-r restores a deleted file, and `shoal versions` lists versions); see --help"
-        ),
         (None, None) => format!("{problem}; see --help"),
     }
 }
@@ -127,6 +119,7 @@ pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
 /// Looks for a synonym, then for a nested command of that name, then for a one-letter typo.
 fn similar_command(typed: &str, argv: &[OsString]) -> Option<String> {
     let root = Cli::command();
+    let argv = guess::rewrite(&root, argv);
     let (mut parent, mut path) = (&root, "shoal".to_owned());
     for word in argv.iter().skip(1).take_while(|word| *word != typed) {
         if let Some(command) = parent.find_subcommand(word) {
@@ -138,7 +131,8 @@ fn similar_command(typed: &str, argv: &[OsString]) -> Option<String> {
     let exists = |name: &str| {
         name.split(' ').try_fold(parent, |command, word| command.find_subcommand(word)).is_some()
     };
-    let synonym = SYNONYMS.iter().find(|(name, others)| others.contains(&&*typed) && exists(name));
+    let synonym =
+        SUGGESTIONS.iter().find(|(name, others)| others.contains(&&*typed) && exists(name));
     let commands = || parent.get_subcommands().map(ToString::to_string);
     let distance = |name: &String| strsim::damerau_levenshtein(name, &typed);
     let name = synonym

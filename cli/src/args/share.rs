@@ -12,17 +12,17 @@ const LINK_OPTIONS: [&str; 7] =
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
     /// Share a file or folder with a user or a group, or create a link and print its URL
-    #[command(after_help = "Examples:\n  shoal share create photos/oslo.jpg\n  \
-                      shoal share create photos/2024/ --user kim --write\n  \
-                      shoal share create photos/2024/ --expires 7d --password\n  \
-                      shoal share create docs/scan.pdf --fixed\n  \
-                      shoal share create inbox/wedding/ --upload --max-size 20GB\n\n\
+    #[command(after_help = "Examples:\n  shoal share create home-admin/Photos/oslo.jpg\n  \
+                      shoal share create home-admin/Photos/2024/ --user kim --write\n  \
+                      shoal share create home-admin/Photos/2024/ --expires 7d --password\n  \
+                      shoal share create home-admin/scan.pdf --fixed\n  \
+                      shoal share create home-admin/Inbox/wedding/ --upload --max-size 20GB\n\n\
                       A user finds the share as Shared/NAME. Sharing it again changes their access.\n\n\
                       Anyone who has the URL can use the link, at the address of any peer. It serves the \
                       current content unless it is --fixed, and it stops working if you lose access.")]
     Create(NewShare),
     /// List links, with the URLs of your own, or shares with people
-    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls photos/oslo.jpg\n  \
+    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls home-admin/Photos/oslo.jpg\n  \
                       shoal share ls --people\n  shoal share ls --received\n\n\
                       Administrators see all links. The owner of a bucket sees other users' links into it by naming it.")]
     Ls {

@@ -4,19 +4,39 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::home::fetch;
-use protocol_api::Home;
+use cli_client::request::ApiRequest;
+use protocol_api::{Buckets, Home, Users};
 use protocol_base::{Fault, Kind};
+
+const NO_HOME: &str = "you have no home; `shoal home --create` creates one";
 
 pub(super) async fn run(endpoints: &Endpoints, create: bool, json: bool) -> Result<(), Failure> {
     let home = fetch(endpoints, create).await?;
     let Some(bucket) = &home.bucket else {
         let detail = match create {
             true => "cannot create your home: the cluster needs an upgrade to feature level 4",
-            false => "you have no home; `shoal home --create` creates one",
+            false => NO_HOME,
         };
         return Err(Fault::new(Kind::NotFound, detail).into());
     };
-    if json { output::json(&home) } else { output::line(&output::plain(bucket)) }
+    if json { output::json(&home) } else { output::whole_line(&output::plain(bucket)) }
+}
+
+/// Returns the name of the home, which is the default folder of some commands.
+pub(super) async fn name(endpoints: &Endpoints) -> Result<String, Fault> {
+    fetch(endpoints, false).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, NO_HOME))
+}
+
+/// Creates the home of the only user of a cluster that has no bucket. Elsewhere a home would hide
+/// an administrator's pins from the other users, so it waits for a first write.
+pub(super) async fn create_if_cluster_is_new(endpoints: &Endpoints) -> Result<(), Fault> {
+    let list = |path: &str| ApiRequest::get(path, "create your home").parameter("limit", 2);
+    if list("buckets").send::<Buckets>(endpoints).await?.buckets.is_empty()
+        && list("users").send::<Users>(endpoints).await?.users.len() == 1
+    {
+        fetch(endpoints, true).await?;
+    }
+    Ok(())
 }
 
 /// Tells a user at a terminal where their files are. Prints nothing if that cannot be read.

@@ -19,6 +19,7 @@ mod contents;
 mod copy;
 mod doctor;
 mod download;
+mod du;
 mod folder;
 mod follow;
 mod friend;
@@ -33,10 +34,13 @@ mod lock;
 mod login;
 mod lost;
 mod member_removal;
+mod mkdir;
 mod mount;
 mod object;
 mod oidc;
 mod patch;
+mod path_advice;
+mod place;
 mod publish;
 mod queue;
 mod quota;
@@ -52,11 +56,14 @@ mod setup_line;
 mod share;
 mod share_people;
 mod shared_paths;
+mod shortcut;
 mod stat;
+pub(crate) mod suggest;
 mod sync;
 mod sync_sides;
 mod top;
 mod trash;
+mod trash_list;
 mod unreadable;
 mod upload;
 mod vacated;
@@ -79,12 +86,26 @@ pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
             if let Command::Sync(args) = &**command {
                 return Box::pin(sync::run(options, args)).await;
             }
+            if let Command::Backup(args) = &**command {
+                return Box::pin(shortcut::backup(options, args)).await;
+            }
             let endpoints = profile::endpoints(&options.connection())?;
+            if let Command::Trash(subcommand) = &**command {
+                **command = Box::pin(shortcut::trash(&endpoints, subcommand)).await?;
+            }
             if let Command::Mount(args) = &**command {
                 return Box::pin(mount::run(endpoints, args, options.json)).await;
             }
             shared_paths::resolve(&endpoints, command).await?;
-            remote(&endpoints, command, options.json).await
+            if let (Command::Ls(args), false) = (&mut **command, options.json) {
+                Box::pin(path_advice::open_folder(&endpoints, args)).await;
+            }
+            let result = remote(&endpoints, command, options.json).await;
+            let Err(Failure::Error(fault)) = result else { return result };
+            Err(Failure::Error(match path_advice::argument(command) {
+                Some(argument) => argument.explain(&endpoints, fault).await,
+                None => fault,
+            }))
         }
         Action::Local(LocalCommand::Folder(command)) => {
             Box::pin(folder::run(options, command)).await
@@ -112,11 +133,14 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Upload(args) => upload::run(endpoints, args, json).await,
         Command::Download(args) => download::run(endpoints, args, json).await,
         Command::Sync(_) => unreachable!("a sync chooses the endpoints of each side"),
+        Command::Backup(_) | Command::Trash(_) => unreachable!("a shortcut runs another command"),
         Command::Mount(_) => unreachable!("a mount owns its endpoints"),
         Command::Cat(args) if args.text => contents::cat(endpoints, &args.target, json).await,
         Command::Cat(args) => download::cat(endpoints, args, json).await,
         Command::Stat(args) => stat::run(endpoints, args, json).await,
         Command::Ls(args) => list::run(endpoints, args, json).await,
+        Command::Mkdir { folder } => mkdir::run(endpoints, folder, json).await,
+        Command::Du { place } => du::run(endpoints, place.as_ref(), json).await,
         Command::Home { create } => home::run(endpoints, *create, json).await,
         Command::Watch(args) => changes::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
@@ -127,7 +151,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Cp(args) => copy::copy(endpoints, args, json).await,
         Command::Mv(args) => {
             let rename = Box::pin(copy::rename(endpoints, args, json));
-            vacated::report(endpoints, slice::from_ref(&args.from), args.recursive, rename).await
+            vacated::report_move(endpoints, args, rename).await
         }
         Command::Update(args) => upload::update(endpoints, args, json).await,
         Command::Write(args) => patch::write(endpoints, args, json).await,

@@ -5,10 +5,12 @@
 use std::path::Path;
 
 use cli_base::address;
-use cli_base::target::BucketPrefix;
+use cli_base::target::{BucketPrefix, SCHEME};
 use cli_client::endpoint::Endpoints;
 use cli_client::profile::{self, ConnectionOptions, Profiles};
+use protocol_api::doctor::text::shell_word;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::BucketName;
 
 use crate::args::sync::{Location, SyncArgs};
 
@@ -65,8 +67,8 @@ impl<'a> Sides<'a> {
             (Location::Cluster, _) | (_, Location::Cluster) => Err(invalid(
                 "expected the name of a bucket after shoal://; to download every bucket, use --all-buckets",
             )),
-            (Location::Local(_), Location::Local(_)) => {
-                Err(invalid("both sides are local; write the remote one as shoal://BUCKET/PREFIX"))
+            (Location::Local(source), Location::Local(destination)) => {
+                Err(invalid(&both_local(source, destination)))
             }
             (Location::Local(directory), Location::Remote(location)) => {
                 Ok(Self::Push { directory, to: remote(location, to)? })
@@ -108,6 +110,23 @@ fn check_other_side(options: &ConnectionOptions, name: &str, flag: &str) -> Resu
     Err(invalid(&format!(
         "{reason}, so a token could reach the wrong cluster; add {flag}, or give the other side's endpoint and token together"
     )))
+}
+
+/// Takes the side that is no directory for the remote one, if it starts with a bucket's name.
+fn both_local(source: &Path, destination: &Path) -> String {
+    let problem = "both sides are local; write the remote one as shoal://BUCKET/PREFIX";
+    let is_upload = source.is_dir();
+    let (local, remote) = if is_upload { (source, destination) } else { (destination, source) };
+    let remote = remote.to_string_lossy();
+    if BucketName::new(remote.split('/').next().unwrap_or_default()).is_err() {
+        return problem.to_owned();
+    }
+    let [local, remote] = [local.to_string_lossy().into_owned(), format!("{SCHEME}{remote}")]
+        .map(|word| shell_word(&word));
+    let once = if is_upload { format!("{local} {remote}") } else { format!("{remote} {local}") };
+    format!(
+        "{problem}. `shoal sync {once}` copies once, and `shoal folder add {local} {remote}` keeps both in sync"
+    )
 }
 
 fn invalid(reason: &str) -> Fault {

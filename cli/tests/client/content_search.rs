@@ -147,13 +147,13 @@ fn an_empty_result_says_which_contents_were_not_searched() {
         (json!({}), "add --best"),
         (json!({ "pending": 1 }), "1 file are not indexed yet"),
         (json!({ "building": true, "indexed_buckets": 1 }), "still being indexed"),
-        (json!({ "skipped": 4 }), "no text could be read from 4 files"),
+        (json!({ "skipped": 4, "unasked_clusters": 3 }), "no text could be read from 4 files"),
         (json!({ "unasked_clusters": 3 }), "add --contents"),
     ] {
         respond(&f, "GET search", &page(&[], &contents));
         let output = f.run("search rent");
-        assert!(output.status.success() && output.stdout.is_empty(), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains(advice), "{output:?}");
+        assert_exit(&output, 0, advice);
+        assert!(output.stdout.is_empty() && output.stderr.starts_with(b"shoal: no results; "));
     }
     let permanent = json!({ "unindexed_buckets": 2, "unasked_clusters": 3 });
     respond(&f, "GET search", &page(&[hit()], &permanent));
@@ -258,14 +258,13 @@ fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
     assert!(f.run(&line).status.success());
     on_terminal(&f, &format!("{line} --dry-run"));
     assert!(f.peer.recorded("PUT /api/v1/buckets").is_empty());
-    for (level, setting, note) in [(3, Value::Null, "only by name"), (4, json!(true), "their text")]
-    {
+    for (level, setting) in [(3, Value::Null), (4, json!(true))] {
         let settings = json!({
             "replicas": 1, "grace_ms": 1, "gc_paused": false, "recoveries": 0, "members": [],
             "feature_level": level, "latest_feature_level": level,
         });
         respond(&f, "GET cluster/settings", &settings);
-        assert!(on_terminal(&f, &line).contains(note));
+        assert!(on_terminal(&f, &line).contains("created bucket b"));
         assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], setting);
     }
     respond(&f, "GET buckets/b", &bucket(&json!({ "access": "manage" })));

@@ -144,12 +144,10 @@ fn an_incomplete_copy_does_not_delete_from_its_original() {
 }
 
 #[test]
-fn a_missing_bucket_is_announced_with_its_trash_period() {
+fn a_missing_bucket_is_announced() {
     let f = Fixture::new();
     f.local(&["a"]);
     set_recoveries(&f, 0);
     let output = f.run(PUSH);
     assert_exit(&output, 0, "if the name is free and you may create buckets");
-    assert_exit(&output, 0, "keeps deleted files for only 60 minutes");
-    assert_exit(&output, 0, "shoal bucket set b --keep-deleted");
 }

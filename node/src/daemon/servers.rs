@@ -71,6 +71,7 @@ pub(super) fn start(
     let mut router_options = RouterOptions::default();
     router_options.guest_rate = config.settings.guest_rate;
     router_options.stale_reads = config.stale_reads;
+    router_options.native_address = Some(http);
     router_options.s3_address = s3.as_ref().and_then(|it| it.local_addr().ok());
     router_options.website_address = website.as_ref().and_then(|it| it.local_addr().ok());
     router_options.is_tls = certificate.is_some();

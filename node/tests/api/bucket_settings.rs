@@ -288,6 +288,26 @@ async fn encryption_can_be_required_only_if_every_member_encrypts() {
 }
 
 #[tokio::test]
+async fn a_client_on_the_wrong_port_is_told_the_right_one() {
+    let daemon = start().await;
+    let s3 = S3::new(&daemon, "admin").await;
+    let advice = format!("use port {} ", s3.address.rsplit(':').next().unwrap());
+    for (line, status) in [("GET /", 400), ("PUT /box/key", 400), ("GET /healthz", 200)] {
+        let request = daemon.guest(line).header("authorization", "AWS4-HMAC-SHA256 Credential=x");
+        let body = request.expect(status).await.body;
+        assert_eq!(body.contains(&advice), status == 400, "{line}: {body}");
+    }
+    for (line, accept, has_link) in [
+        ("GET /", "text/html,*/*", true),
+        ("GET /", "*/*", false),
+        ("GET /box/k", "text/html", false),
+    ] {
+        let body = s3.anonymous(line).header("accept", accept).expect(403).await.body;
+        assert_eq!(body.contains(&format!("href=\"{}/\"", daemon.url)), has_link, "{body}");
+    }
+}
+
+#[tokio::test]
 async fn a_peer_reports_its_listeners() {
     let daemon = Daemon::start(&["--s3-domain", "s3.example.net"]).await;
     let address: std::net::SocketAddr = S3::new(&daemon, "admin").await.address.parse().unwrap();

@@ -5,6 +5,79 @@ use serde_json::json;
 use super::content_search::wait_for_hits;
 use super::daemon::{Daemon, Expect};
 use super::s3_client::S3;
+use super::trash::{shoal, shoal_output};
+
+#[tokio::test]
+async fn a_command_that_creates_a_bucket_says_so_once() {
+    let daemon = Daemon::start(&[]).await;
+    let directory = tempfile::tempdir().unwrap();
+    for name in ["a", "b", "c"] {
+        std::fs::write(directory.path().join(name), name).unwrap();
+    }
+    let files = directory.path().display();
+    let plain = "which all unrestricted users can read, unlike a home. It keeps deleted files for";
+    let home = "created your home home-admin, which only you and the administrators can read. \
+                It keeps deleted files for 30 days; to change that, run `shoal bucket set home-admin ";
+    for (line, notice) in [
+        (format!("upload {files} --to notes/"), format!("created bucket notes, {plain} 1h, and")),
+        (format!("upload {files} --to notes/again/"), String::new()),
+        ("bucket create box --keep-deleted 7d".to_owned(), format!("box, {plain} 7 days")),
+        ("mkdir made/Folder".to_owned(), format!("made, {plain} 1h")),
+        (format!("upload {files} --to home-bob/"), format!("home-bob, {plain} 1h")),
+        ("home --create".to_owned(), home.to_owned()),
+        ("home --create".to_owned(), String::new()),
+        ("bucket rm home-admin".to_owned(), String::new()),
+        (format!("upload {files} --to home-admin/"), home.to_owned()),
+    ] {
+        let (_, errors) = shoal_output(&daemon, &daemon.token, &line, 0).await;
+        let expected = usize::from(!notice.is_empty());
+        assert!(errors.lines().count() == expected && errors.contains(&notice), "{line}: {errors}");
+        if let Some(command) = errors.split('`').nth(1) {
+            shoal(&daemon, command.trim_start_matches("shoal "), 0).await;
+        }
+    }
+    let ann = daemon.restricted("ann").await;
+    let line = format!("sync --two-way {files} shoal://home-ann/Documents");
+    let (_, errors) = shoal_output(&daemon, &ann.token, &line, 0).await;
+    assert!(errors.contains("created your home home-ann"), "{errors}");
+}
+
+#[tokio::test]
+async fn the_everyday_commands_act_on_the_home() {
+    let daemon = Daemon::start(&[]).await;
+    let directory = tempfile::tempdir().unwrap();
+    let photos = directory.path().join("Photos");
+    std::fs::create_dir(&photos).unwrap();
+    std::fs::write(photos.join("ski.txt"), "snow").unwrap();
+    let run = async |line: &str, status| shoal(&daemon, line, status).await;
+    run(&format!("backup {} --to home-admin/Backups", photos.display()), 0).await;
+    daemon.put("home-admin/Backups2/ski.txt", "ice").await;
+    for _ in 0..2 {
+        run("mkdir home-admin/Backups/Empty", 0).await;
+    }
+    run("mkdir home-admin/Backups/Photos/ski.txt", 4).await;
+    assert!(run("ls home-admin/Backups/", 0).await.contains("Empty/"));
+    assert_eq!(run("du", 0).await, "7 B in 2 files  home-admin/\n");
+    assert_eq!(run("du home-admin/Backups", 0).await, "4 B in 1 file  home-admin/Backups\n");
+    run("du home-admin/Missing", 3).await;
+
+    wait_for_hits(&daemon, "snow", &["Backups/Photos/ski.txt"]).await;
+    wait_for_hits(&daemon, "ice", &["Backups2/ski.txt"]).await;
+    for folder in ["Backups", "Backups2"] {
+        let found = run(&format!("search ski --in home-admin/{folder} --limit 1"), 0).await;
+        assert!(found.contains(&format!("home-admin/{folder}/")), "{found}");
+    }
+
+    run("rm home-admin/Backups2/ski.txt", 0).await;
+    run("trash empty", 2).await;
+    assert!(run("trash ls", 0).await.contains("Backups2/ski.txt"));
+    run("trash empty --yes", 0).await;
+    assert_eq!(run("trash ls", 0).await, "");
+    assert_eq!(run("cat home-admin/Backups/Photos/ski.txt", 0).await, "snow");
+
+    assert!(run("user add bob", 0).await.contains("/#/invitation?secret="));
+    assert!(run("user show bob", 0).await.contains("restricted"));
+}
 
 #[tokio::test]
 async fn an_unrestricted_user_finds_no_trace_of_a_home() {

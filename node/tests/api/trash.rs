@@ -16,19 +16,30 @@ pub(super) async fn shoal(daemon: &Daemon, arguments: &str, status: i32) -> Stri
 }
 
 pub(super) async fn shoal_as(daemon: &Daemon, token: &str, arguments: &str, status: i32) -> String {
+    shoal_output(daemon, token, arguments, status).await.0
+}
+
+/// Returns the client's standard output and standard error.
+pub(super) async fn shoal_output(
+    daemon: &Daemon,
+    token: &str,
+    arguments: &str,
+    status: i32,
+) -> (String, String) {
     let (home, url) = (tempfile::tempdir().unwrap(), daemon.guest("GET /").build().unwrap());
     let output = Command::new(Path::new(env!("CARGO_BIN_EXE_shoald")).with_file_name("shoal"))
         .args(arguments.split(' '))
         .env("SHOAL_ENDPOINT", url.url().as_str())
         .env("SHOAL_TOKEN", token)
         .env("XDG_CONFIG_HOME", home.path())
+        .env("XDG_CACHE_HOME", home.path())
         .env_remove("SHOAL_PROFILE")
         .output()
         .await
         .unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(status), "shoal {arguments}: {errors}");
-    String::from_utf8(output.stdout).unwrap()
+    (String::from_utf8(output.stdout).unwrap(), errors.into_owned())
 }
 
 async fn shoal_json(daemon: &Daemon, arguments: &str, status: i32) -> Value {

@@ -49,6 +49,13 @@ fn the_founder_invites_the_administrator_until_there_is_a_password() {
     assert_ne!(secret(&first), secret(&second));
     let accept = json!({ "secret": secret(&second), "password": "a long walk by the sea" });
     home.request("POST /api/v1/invitation/accept", &accept.to_string());
+    let laptop = Laptop::new();
+    let password = laptop.home.path().join("password");
+    fs::write(&password, "a long walk by the sea").unwrap();
+    let line = format!("{} --user admin", login.replace('\'', "").trim_start_matches("shoal "));
+    let output = laptop.command(&line).stdin(File::open(password).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(laptop.run("home").stdout, b"home-admin\n");
     home.request("PATCH /api/v1/cluster/options", r#"{"url": "https://files.example"}"#);
     let third = home.set_up(&[]);
     assert!(secret(&third).is_none() && third.contains("at https://files.example"), "{third}");

@@ -5,6 +5,23 @@ use utoipa::ToSchema;
 
 use super::Conversion;
 
+/// Response header with a [`CreatedBucket`] as JSON, if the request has created one.
+pub const CREATED_BUCKET_HEADER: &str = "x-shoal-created-bucket";
+
+/// What a person should know about a new bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CreatedBucket {
+    /// Bucket name.
+    pub name: String,
+    /// Milliseconds for which it keeps deleted objects.
+    pub trash_period_ms: u64,
+    /// Whether it is a home. Every unrestricted user can read any other bucket.
+    pub is_home: bool,
+    /// Whether search covers the text inside its documents; null if the cluster cannot do that yet.
+    pub index_contents: Option<bool>,
+}
+
 /// Body of `PUT` and `PATCH buckets/{name}`. Omitted fields are unchanged; 0 removes a limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

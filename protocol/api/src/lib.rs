@@ -75,7 +75,10 @@ pub use accounts::{
     SetPassword, SignIn,
 };
 pub use block_lookup::{BlockLookup, HeldBlocks};
-pub use bucket::{Bucket, BucketUpdate, Buckets, DefaultRetentionInfo, LifecycleRuleInfo};
+pub use bucket::{
+    Bucket, BucketUpdate, Buckets, CREATED_BUCKET_HEADER, CreatedBucket, DefaultRetentionInfo,
+    LifecycleRuleInfo,
+};
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog, RemoteListing};
 pub use changes::{ChangeList, FeedReset, ObjectChange};

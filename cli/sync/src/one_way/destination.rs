@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use cli_base::output;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::SyncOptions;
@@ -30,7 +29,10 @@ pub(crate) async fn list<S, D>(
         let destination = match destination.await {
             // Only a full pass can refill a bucket that was removed.
             Err(fault) if fault.kind == Kind::NotFound && is_full => {
-                options.report.warn(&describe_missing_bucket(side).await?);
+                options.report.warn(&format!(
+                    "the destination has no bucket {} that you can see; the first upload creates it if the name is free and you may create buckets",
+                    side.folder.location().bucket
+                ));
                 None
             }
             listed => listed?,
@@ -51,15 +53,4 @@ pub(crate) async fn list<S, D>(
     let keys: Vec<&str> = destination.keys().map(String::as_str).collect();
     let lost = Box::pin(unreadable::among(side, &keys, options.report, options.jobs)).await?;
     Ok(Listings { source, destination, lost })
-}
-
-async fn describe_missing_bucket(side: Side<'_>) -> Result<String, Fault> {
-    let bucket = &side.folder.location().bucket;
-    let period = match side.cluster_settings().await? {
-        Some(settings) => output::duration_text(settings.grace_ms),
-        None => "the cluster's grace period".to_owned(),
-    };
-    Ok(format!(
-        "the destination has no bucket {bucket} that you can see; the first upload creates it if the name is free and you may create buckets; it then keeps deleted files for only {period}, which `shoal bucket set {bucket} --keep-deleted 30d` changes, and its text is not searched until you run `shoal bucket set {bucket} --index-contents true`"
-    ))
 }

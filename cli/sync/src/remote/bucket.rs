@@ -6,9 +6,11 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::metadata::read_bucket;
 use cli_client::request::{ApiRequest, millis};
-use protocol_api::{Bucket, BucketUpdate};
+use cli_client::{home, new_bucket};
+use protocol_api::{Bucket, BucketUpdate, CreatedBucket, User};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::FeatureLevel;
+use protocol_metadata::metadata::home::preferred_name;
 use reqwest::Method;
 
 use super::Side;
@@ -20,6 +22,9 @@ impl Side<'_> {
     /// Creates the bucket with the settings that the console gives a new one.
     pub(crate) async fn create_bucket(self) -> Result<(), Fault> {
         let name = &self.folder.location().bucket;
+        if Box::pin(self.create_home(name)).await? {
+            return Ok(());
+        }
         let cluster = self.cluster_settings().await?;
         let can_index = cluster.is_some_and(|it| it.feature_level >= FeatureLevel::FILES.0);
         let settings = BucketUpdate {
@@ -30,11 +35,23 @@ impl Side<'_> {
         let path = format!("buckets/{}", segment(name));
         let request = ApiRequest::write(Method::PUT, path, format!("create bucket {name}"));
         Box::pin(request.json(&settings).execute(self.endpoints)).await?;
-        let searched = if can_index { "by name and by their text" } else { "only by name" };
-        output::warning(&format!(
-            "created bucket {name}, which keeps deleted files for 30 days; search finds its files {searched}"
-        ));
+        // An older peer does not report the bucket.
+        let mut created = CreatedBucket::default();
+        created.name.clone_from(name);
+        created.trash_period_ms = millis(TRASH_PERIOD);
+        new_bucket::announce(&created);
         Ok(())
+    }
+
+    /// Creates the user's home if it would get this name. Returns whether the bucket is their home.
+    async fn create_home(self, name: &str) -> Result<bool, Fault> {
+        if !name.starts_with("home") {
+            return Ok(false);
+        }
+        let request = ApiRequest::get("whoami", "identify the current user");
+        let user: User = request.send(self.endpoints).await?;
+        Ok(name == preferred_name(&user.name)
+            && home::fetch(self.endpoints, true).await?.bucket.as_deref() == Some(name))
     }
 
     /// Prepares the destination of a one-way upload that a person started. Fails only if the cluster

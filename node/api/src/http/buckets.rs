@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use node_peer::objects::{dry_run, propose};
 use node_services::meta::Freshness;
@@ -16,7 +17,9 @@ use protocol_metadata::metadata::{
     UserName,
 };
 
-use super::{PAGE_MAX, access, acl, classes, info, limit_of, named, proposed, request_id};
+use super::{
+    PAGE_MAX, access, acl, classes, info, limit_of, named, new_bucket, proposed, request_id,
+};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
@@ -77,7 +80,7 @@ pub(super) async fn create(
     Path(name): Path<String>,
     headers: HeaderMap,
     body: Option<Json<api::BucketUpdate>>,
-) -> Result<(StatusCode, Json<api::Bucket>), Failure> {
+) -> Result<Response, Failure> {
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
@@ -104,7 +107,8 @@ pub(super) async fn create(
         }
         return Err(fault.into());
     }
-    Ok((StatusCode::CREATED, Json(bucket(&api, &services, caller, name).await?)))
+    let created = (StatusCode::CREATED, Json(bucket(&api, &services, caller, name.clone()).await?));
+    Ok(new_bucket::announce(&api, name, created.into_response()).await)
 }
 
 /// Returns the commands of one request, unless the cluster would reject any of them.

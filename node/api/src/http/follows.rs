@@ -5,13 +5,14 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::follows::FollowOp;
 use utoipa_axum::router::OpenApiRouter;
 
-use super::{id_of, proposed, request_id};
+use super::{id_of, new_bucket, proposed, request_id};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
@@ -46,10 +47,15 @@ async fn add(
     caller: Caller,
     headers: HeaderMap,
     Json(body): Json<api::AddFollow>,
-) -> Result<(StatusCode, Json<api::FollowInfo>), Failure> {
-    let id =
-        Box::pin(api.node.add_follow(caller.actor(), request_id(&api, &headers)?, body)).await?;
-    Ok((StatusCode::CREATED, describe(&api, &caller, id).await?))
+) -> Result<Response, Failure> {
+    let request = request_id(&api, &headers)?;
+    let bucket = body.to.split('/').next().unwrap_or_default();
+    let destination = new_bucket::prepare(&api, &caller, bucket).await?;
+    let response = match Box::pin(api.node.add_follow(caller.actor(), request, body)).await {
+        Ok(id) => (StatusCode::CREATED, describe(&api, &caller, id).await?).into_response(),
+        Err(fault) => Failure(fault).into_response(),
+    };
+    Ok(destination.report(&api, response).await)
 }
 
 /// Changes the size limit of a copy.

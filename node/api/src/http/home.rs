@@ -5,12 +5,13 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Kind;
-use protocol_metadata::metadata::{FeatureLevel, Op, SettingOp, Source, home, query};
+use protocol_metadata::metadata::{BucketName, FeatureLevel, Op, SettingOp, Source, home, query};
 
-use super::proposed;
+use super::{new_bucket, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
@@ -42,12 +43,19 @@ pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
-) -> Result<Json<api::Home>, Failure> {
+) -> Result<Response, Failure> {
     if api.node.meta().read(Freshness::Latest, query::level).await? < FeatureLevel::FILES {
-        return Ok(Json(api::Home::default()));
+        return Ok(Json(api::Home::default()).into_response());
     }
+    let had_home = find(&api, &caller, Freshness::Local).await?.bucket.is_some();
     proposed(&api, &caller, &headers, Op::Setting(SettingOp::CreateHome)).await?;
-    find(&api, &caller, Freshness::Latest).await.map(Json)
+    let home = find(&api, &caller, Freshness::Latest).await?;
+    let name = home.bucket.as_deref().and_then(|name| BucketName::new(name).ok());
+    let response = Json(home).into_response();
+    Ok(match name.filter(|_| !had_home) {
+        Some(name) => new_bucket::announce(&api, name, response).await,
+        None => response,
+    })
 }
 
 async fn find(api: &Api, caller: &Caller, freshness: Freshness) -> Result<api::Home, Failure> {

@@ -47,6 +47,7 @@ mod listings;
 mod locks;
 mod missing;
 mod moves;
+mod new_bucket;
 mod objects;
 mod observe;
 mod oidc;
@@ -80,6 +81,7 @@ mod user_metadata;
 mod users;
 mod visitor;
 mod webhooks;
+mod wrong_port;
 mod zip;
 
 use std::net::SocketAddr;
@@ -125,6 +127,8 @@ pub struct RouterOptions {
     pub website_address: Option<SocketAddr>,
     /// Whether those listeners use TLS.
     pub is_tls: bool,
+    /// Where the native router is served. The S3 router sends browsers there.
+    pub native_address: Option<SocketAddr>,
 }
 
 impl Default for RouterOptions {
@@ -135,6 +139,7 @@ impl Default for RouterOptions {
             s3_address: None,
             website_address: None,
             is_tls: false,
+            native_address: None,
         }
     }
 }
@@ -182,6 +187,7 @@ pub fn routers(
     let services = Arc::new(Services::start(&api, facts::source(&api), options.guest_rate));
     let state = (Arc::clone(&api), Arc::clone(&services));
     let s3 = super::s3::router(&api, &services, s3_domains)
+        .layer(middleware::from_fn_with_state(options, wrong_port::on_s3_port))
         .layer(middleware::from_fn_with_state(state.clone(), observe::observe_s3));
     let website = super::s3::website::router(&api, &services, website_domains)
         .layer(middleware::from_fn_with_state(state, observe::observe_website));
@@ -197,10 +203,14 @@ pub fn routers(
 }
 
 fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -> Router {
+    let s3_port = listeners.s3.as_ref().map(|listener| listener.port);
+    let object: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
+        .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&api), new_bucket::around_object));
     let guarded: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(listings::owned))
         .routes(routes!(listings::list))
-        .routes(routes!(objects::read, objects::put, objects::patch, objects::delete, objects::act))
+        .merge(object)
         .routes(routes!(listings::versions))
         .routes(routes!(moves::move_many))
         .routes(routes!(late_edits::whereabouts))
@@ -325,6 +335,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .fallback(problem::no_such_path)
         .method_not_allowed_fallback(problem::no_such_method)
         .layer(middleware::from_fn_with_state(Arc::clone(&api), headers::enforce))
+        .layer(middleware::from_fn_with_state(s3_port, wrong_port::on_native_port))
         .layer(Extension(Arc::clone(&services)))
         .layer(Extension(Arc::new(listeners)))
         .layer(middleware::map_response(problem::documented))

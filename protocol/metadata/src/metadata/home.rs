@@ -8,6 +8,17 @@ use super::name::{BucketName, UserName};
 use super::source::{Source, SourceError};
 use super::table;
 
+/// The letters of a user's name that a home's name uses. That leaves room for any log index.
+const NAME_LETTERS_MAX: usize = 36;
+
+/// Returns the name that a user's home gets unless it is taken.
+#[must_use]
+pub fn preferred_name(user: &str) -> String {
+    let letters = user.to_ascii_lowercase().replace(['.', '_'], "-");
+    let letters: String = letters.chars().take(NAME_LETTERS_MAX).collect();
+    format!("home-{letters}").trim_end_matches('-').to_owned()
+}
+
 /// The key of the name of a user's home.
 pub(super) fn home_key(user: &UserName) -> Vec<u8> {
     Key::of(keys::table::HOME).bytes(&[0]).text(user.as_str()).end()

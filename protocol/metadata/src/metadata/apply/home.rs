@@ -11,9 +11,6 @@ use crate::metadata::trash::rows::{self as trash_rows, BucketTrash};
 use crate::metadata::value::{Bucket, Role, User};
 use crate::metadata::{home, keys, query};
 
-/// The letters of a user's name that a home's name uses. That leaves room for any log index.
-const NAME_LETTERS_MAX: usize = 36;
-
 /// The highest number that is tried for a name that is taken, before the log index is used.
 const NUMBERED_NAMES_MAX: u64 = 9;
 
@@ -54,12 +51,9 @@ impl Step<'_> {
         if let Some(limit) = quota.filter(|limit| user.buckets >= *limit) {
             return Err(Refusal::UserBucketsExceeded { user: user.name.clone(), limit }.into());
         }
-        let mut letters = user.name.as_str().to_ascii_lowercase().replace(['.', '_'], "-");
-        letters.truncate(NAME_LETTERS_MAX);
-        let stem = format!("home-{letters}");
-        let stem = stem.trim_end_matches('-');
+        let stem = home::preferred_name(user.name.as_str());
         for number in (1..=NUMBERED_NAMES_MAX).chain([self.index]) {
-            let text = if number == 1 { stem.to_owned() } else { format!("{stem}-{number}") };
+            let text = if number == 1 { stem.clone() } else { format!("{stem}-{number}") };
             if let Ok(name) = BucketName::try_from(text)
                 && !self.draft_has(&keys::bucket(&name))?
             {

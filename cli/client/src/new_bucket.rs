@@ -1,0 +1,51 @@
+//! Tells the user about each bucket that this process creates, whichever request created it.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use cli_base::{human, output};
+use protocol_api::doctor::text::shell_word;
+use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket};
+use reqwest::header::HeaderMap;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Prints a notice if a response reports a new bucket.
+pub(crate) fn notice_in(headers: &HeaderMap) {
+    let value = headers.get(CREATED_BUCKET_HEADER);
+    if let Some(created) = value.and_then(|value| serde_json::from_slice(value.as_bytes()).ok()) {
+        announce(&created);
+    }
+}
+
+/// Prints the notice once, although concurrent first writes all report the bucket.
+pub fn announce(bucket: &CreatedBucket) {
+    static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.name.clone()) {
+        output::warning(&notice(bucket));
+    }
+}
+
+fn notice(bucket: &CreatedBucket) -> String {
+    let CreatedBucket { name, trash_period_ms, .. } = bucket;
+    let readers = match bucket.is_home {
+        true => format!("your home {name}, which only you and the administrators can read"),
+        false => format!("bucket {name}, which all unrestricted users can read, unlike a home"),
+    };
+    let days = trash_period_ms / DAY_MS;
+    let period = match trash_period_ms.is_multiple_of(DAY_MS) {
+        true => human::count(days, "day"),
+        false => protocol_base::duration::format(Duration::from_millis(*trash_period_ms)),
+    };
+    let (unsearched, flag) = match bucket.index_contents {
+        Some(false) => (", and search skips its text", " --index-contents true"),
+        Some(true) | None => ("", ""),
+    };
+    let other_days = if days == 30 && flag.is_empty() { 90 } else { 30 };
+    format!(
+        "created {readers}. It keeps deleted files for {period}{unsearched}; to change that, run \
+         `shoal bucket set {} --keep-deleted {other_days}d{flag}`",
+        shell_word(name)
+    )
+}

@@ -1,0 +1,33 @@
+//! `shoal mkdir`: stores the marker of an empty folder, as the console does.
+
+use cli_base::failure::Failure;
+use cli_base::output;
+use cli_base::target::Name;
+use cli_client::endpoint::Endpoints;
+use cli_client::metadata::read_object;
+use cli_client::request::ApiRequest;
+use protocol_base::{Fault, Kind};
+use reqwest::Method;
+use serde_json::json;
+
+pub(super) async fn run(endpoints: &Endpoints, name: &Name, json: bool) -> Result<(), Failure> {
+    let file = Name { key: name.key.trim_end_matches('/').to_owned(), ..name.clone() };
+    match read_object(endpoints, &file, None).await {
+        Ok(_) => return Err(Fault::new(Kind::Conflict, format!("{file} is a file")).into()),
+        Err(fault) if fault.kind == Kind::NotFound => {}
+        Err(fault) => return Err(fault.into()),
+    }
+    let folder = Name { key: format!("{}/", file.key), ..file };
+    let request =
+        ApiRequest::write(Method::PUT, folder.path("objects"), format!("create {folder}"))
+            .header("content-type", "application/x-directory")
+            .header("if-none-match", "*");
+    match request.execute(endpoints).await {
+        Err(fault) if fault.kind == Kind::Precondition => {}
+        result => result?,
+    }
+    if json {
+        return output::json(&json!({ "bucket": folder.bucket, "key": folder.key }));
+    }
+    output::line(&output::plain(&format!("Folder {folder} is ready")))
+}

@@ -1,0 +1,46 @@
+//! `shoal backup` and `shoal trash`: everyday names for `sync`, `ls --deleted` and `rm --deleted`.
+
+use std::ffi::OsString;
+
+use cli_base::failure::{Failure, io_fault};
+use cli_base::target::SCHEME;
+use cli_client::endpoint::Endpoints;
+use protocol_base::{Fault, Kind};
+
+use super::confirm::confirm;
+use super::{home, sync};
+use crate::args::shortcut::{BackupArgs, TrashCommand, arguments};
+use crate::args::{Command, Common};
+
+pub(super) async fn backup(options: &Common, args: &BackupArgs) -> Result<(), Failure> {
+    let BackupArgs { directory, to } = args;
+    let path = std::path::absolute(directory)
+        .map_err(|error| io_fault("cannot resolve", directory, &error))?;
+    let name = path.file_name().and_then(|name| to.join(name.to_str()?).ok()).ok_or_else(|| {
+        let detail = format!("cannot name the copy of {}; use `shoal sync`", directory.display());
+        Fault::new(Kind::Invalid, detail)
+    })?;
+    let words: [OsString; 3] = ["--preserve".into(), path.into(), format!("{SCHEME}{name}").into()];
+    sync::run(options, &arguments(&words)?).await
+}
+
+/// Returns the command that does the work, after any confirmation.
+pub(super) async fn trash(endpoints: &Endpoints, command: &TrashCommand) -> Result<Command, Fault> {
+    let (TrashCommand::Ls { place } | TrashCommand::Empty { place, .. }) = command;
+    let place = match place {
+        Some(place) => place.to_string(),
+        None if matches!(command, TrashCommand::Ls { .. }) => {
+            return Ok(Command::Ls(arguments(&["--deleted", "--recursive"])?));
+        }
+        None => home::name(endpoints).await?,
+    };
+    let folder = format!("{}/", place.strip_suffix('/').unwrap_or(&place));
+    let words = ["--deleted", "--recursive", "--", &folder];
+    let TrashCommand::Empty { yes, .. } = command else {
+        return Ok(Command::Ls(arguments(&words)?));
+    };
+    if !yes {
+        confirm(&format!("this permanently removes all deleted files in {folder}")).await?;
+    }
+    Ok(Command::Rm(arguments(&words)?))
+}

@@ -1,0 +1,111 @@
+//! Tells a client that its request has created a bucket, and makes a user's first write to the name
+//! of their home create the home.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, Request, State};
+use axum::http::{HeaderName, Method};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use node_peer::objects::{new_request, propose};
+use node_services::meta::Freshness;
+use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket};
+use protocol_base::Fault;
+use protocol_metadata::metadata::{
+    BucketName, FeatureLevel, Op, SettingOp, Source, home, query, trash,
+};
+
+use crate::common::auth::Caller;
+use crate::common::headers::insert;
+use crate::common::problem::Failure;
+use crate::common::{Api, body};
+
+/// Prepares and reports the destination of the requests that can give a bucket its first object.
+pub(super) async fn around_object(
+    State(api): State<Arc<Api>>,
+    Path((bucket, _)): Path<(String, String)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_write = matches!(*request.method(), Method::PUT | Method::POST);
+    let caller = request.extensions().get::<Caller>().filter(|_| is_write).cloned();
+    let Some(caller) = caller else { return next.run(request).await };
+    match Box::pin(prepare(&api, &caller, &bucket)).await {
+        Ok(missing) => missing.report(&api, next.run(request).await).await,
+        Err(fault) => {
+            // Dropping the stream drains it, so that the client sees the response instead of a reset.
+            drop(body::pieces(api.node.env().clone(), request.into_body()));
+            Failure(fault).into_response()
+        }
+    }
+}
+
+/// The destination of a write, as [`prepare`] found it.
+pub(super) enum Destination {
+    /// It exists, or the write will reject its name.
+    Unchanged,
+    /// A successful write creates it.
+    Missing(BucketName),
+    /// It has just been created as the caller's home.
+    NewHome(BucketName),
+}
+
+impl Destination {
+    /// Adds the header to the write's response if the bucket is new.
+    pub(super) async fn report(self, api: &Api, response: Response) -> Response {
+        match self {
+            Self::Missing(name) if response.status().is_success() => {
+                Box::pin(announce(api, name, response)).await
+            }
+            Self::NewHome(name) => Box::pin(announce(api, name, response)).await,
+            Self::Unchanged | Self::Missing(_) => response,
+        }
+    }
+}
+
+/// Runs before a write to `bucket`. It costs one local read if the bucket exists.
+pub(super) async fn prepare(
+    api: &Api,
+    caller: &Caller,
+    bucket: &str,
+) -> Result<Destination, Fault> {
+    let Ok(name) = BucketName::new(bucket) else { return Ok(Destination::Unchanged) };
+    // Another peer may just have created the bucket.
+    for freshness in [Freshness::Local, Freshness::Latest] {
+        let name = name.clone();
+        let exists = move |state: &dyn Source| Ok(query::bucket(state, &name)?.is_some());
+        if api.node.meta().read(freshness, exists).await? {
+            return Ok(Destination::Unchanged);
+        }
+    }
+    let user = caller.user().name.clone();
+    let is_named_as_home = bucket == home::preferred_name(user.as_str());
+    let lacks_home = move |state: &dyn Source| {
+        Ok(query::level(state)? >= FeatureLevel::FILES && home::of(state, &user)?.is_none())
+    };
+    if !is_named_as_home || !api.node.meta().read(Freshness::Local, lacks_home).await? {
+        return Ok(Destination::Missing(name));
+    }
+    let op = Op::Setting(SettingOp::CreateHome);
+    propose(&caller.meta(api), new_request(api.node.env()), op, caller.actor()).await?;
+    Ok(Destination::NewHome(name))
+}
+
+/// Describes a new bucket in a header. The change is committed, so a failed read only omits that.
+pub(super) async fn announce(api: &Api, name: BucketName, mut response: Response) -> Response {
+    let describe = move |state: &dyn Source| {
+        let mut created = CreatedBucket::default();
+        created.trash_period_ms = trash::period(state, &name)?;
+        created.is_home = home::is_private(state, &name)?;
+        created.index_contents = (query::level(state)? >= FeatureLevel::FILES)
+            .then_some(query::indexes_contents(state, &name)?);
+        created.name = name.to_string();
+        Ok(created)
+    };
+    if let Ok(created) = api.node.meta().read(Freshness::Latest, describe).await
+        && let Ok(text) = serde_json::to_string(&created)
+    {
+        insert(&mut response, HeaderName::from_static(CREATED_BUCKET_HEADER), &text);
+    }
+    response
+}
