@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use cli_base::moment::Moment;
 use cli_base::pattern::Pattern;
 use cli_base::target::{BucketPrefix, Destination, Name, Target};
@@ -128,6 +128,9 @@ pub(crate) struct Download {
     /// Output file or directory; `-` is standard output [default: the last part of the key, or the CID]
     #[arg(short, long, value_name = "PATH")]
     pub(crate) output: Option<PathBuf>,
+    /// Directory to put the file or folder in, under its own name
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["output", "import"])]
+    pub(crate) to: Option<PathBuf>,
     /// Inclusive byte range, starting at 0; `A-` reads to the end
     #[arg(long, value_name = "A-B")]
     pub(crate) range: Option<Range>,
@@ -143,6 +146,12 @@ pub(crate) struct Download {
     /// Store another cluster's public file or directory as this object instead of writing a file; TARGET must be a CID or NAME:BUCKET/KEY
     #[arg(long, value_name = "BUCKET/KEY", value_parser = Name::parse_for_body, conflicts_with_all = ["output", "range", "version", "force"])]
     pub(crate) import: Option<Name>,
+}
+
+impl Download {
+    pub(crate) const fn takes_folder(&self) -> bool {
+        self.recursive || (self.to.is_some() && self.range.is_none() && self.version.is_none())
+    }
 }
 
 #[derive(Debug, Args)]
@@ -185,8 +194,8 @@ pub(crate) struct List {
     /// List only what can be read without a token, and why. Implies --recursive
     #[arg(long, conflicts_with = "limit")]
     pub(crate) public: bool,
-    /// List the trash: deleted objects, with the time for which each is still kept
-    #[arg(long, requires = "place", conflicts_with_all = ["owner", "pinned", "public"])]
+    /// List the trash: deleted objects, with the time for which each is still kept. Without a bucket, all of yours
+    #[arg(long, conflicts_with_all = ["owner", "pinned", "public"])]
     pub(crate) deleted: bool,
     /// List all keys instead of grouping them by folder
     #[arg(short, long)]
@@ -211,6 +220,9 @@ pub(crate) struct Search {
     /// As an administrator, include other people's homes, which --best leaves out
     #[arg(long)]
     pub(crate) all_homes: bool,
+    /// Show only the results in this bucket or folder of the local cluster
+    #[arg(long = "in", value_name = "BUCKET[/FOLDER]", conflicts_with_all = ["cluster", "fold"])]
+    pub(crate) folder: Option<BucketPrefix>,
     /// Search only this cluster, by name or ID
     #[arg(long, value_name = "NAME", conflicts_with = "local")]
     pub(crate) cluster: Option<String>,
@@ -375,13 +387,17 @@ pub(crate) struct Versions {
 }
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("chosen_version").args(["version", "version_option"]).conflicts_with_all(["recursive", "at", "dry_run", "force"])))]
 pub(crate) struct Restore {
-    /// BUCKET/KEY; with --recursive also BUCKET or BUCKET/PREFIX/
+    /// BUCKET/KEY or a deleted folder; with --recursive, any folder or BUCKET
     #[arg(value_name = "TARGET")]
     pub(crate) target: BucketPrefix,
-    /// The version to restore
-    #[arg(value_name = "V", required_unless_present_any = ["recursive", "at"], conflicts_with_all = ["recursive", "at", "dry_run"])]
-    pub(crate) version: Option<String>,
+    /// The version to restore [default: bring TARGET back from the trash]
+    #[arg(value_name = "V")]
+    version: Option<String>,
+    /// The version to restore, as an option
+    #[arg(long = "version", value_name = "V")]
+    version_option: Option<String>,
     /// Restore KEY and everything below KEY/ from the trash, or with --at to that time
     #[arg(short, long)]
     pub(crate) recursive: bool,
@@ -392,11 +408,17 @@ pub(crate) struct Restore {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// With --at, delete newer objects even if some earlier content is no longer retained or is lost
-    #[arg(long, requires = "at", conflicts_with = "version")]
+    #[arg(long, requires = "at")]
     pub(crate) force: bool,
     /// Require this current version or CID
-    #[arg(long, value_name = "V", conflicts_with_all = ["recursive", "at"])]
+    #[arg(long, value_name = "V", requires = "chosen_version", conflicts_with_all = ["recursive", "at", "dry_run"])]
     pub(crate) if_match: Option<Match>,
+}
+
+impl Restore {
+    pub(crate) fn version(&self) -> Option<&String> {
+        self.version.as_ref().or(self.version_option.as_ref())
+    }
 }
 
 /// Parses `--keep-deleted` as milliseconds, where 0 selects the cluster's grace period. The unit is

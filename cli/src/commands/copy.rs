@@ -1,5 +1,7 @@
 //! `shoal cp` and `shoal mv`, for one object or a folder. No content is transferred.
 
+use std::path::Path;
+
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Destination, Name};
@@ -15,6 +17,8 @@ use protocol_api::{Object, ObjectOp};
 use protocol_base::{Fault, Kind};
 
 use crate::args::{Copy, Move};
+use crate::commands::path_advice;
+use crate::render::totals::Totals;
 use crate::render::{self, ObjectRow};
 
 /// Concurrent requests. Each waits for a metadata commit.
@@ -41,6 +45,20 @@ pub(crate) async fn rename(endpoints: &Endpoints, args: &Move, json: bool) -> Re
         .await
 }
 
+/// Returns the source of a recursive copy or move, and the path that it gets.
+pub(super) fn old_and_new_path(
+    from: &str,
+    to: &str,
+) -> Result<(BucketPrefix, BucketPrefix), String> {
+    let (from, mut to): (BucketPrefix, BucketPrefix) = (from.parse()?, to.parse()?);
+    if let Some(last) = from.exact_and_folder()?.0.as_ref().and_then(Name::file_name)
+        && (to.prefix.is_empty() || to.prefix.ends_with('/'))
+    {
+        to.prefix.push_str(last);
+    }
+    Ok((from, to))
+}
+
 struct Operation<'a> {
     endpoints: &'a Endpoints,
     verb: &'static str,
@@ -53,9 +71,12 @@ struct Operation<'a> {
 impl Operation<'_> {
     async fn run(&self, recursive: bool, json: bool) -> Result<(), Failure> {
         let endpoints = self.endpoints;
+        let totals = Totals::to(if self.verb == "move" { "Moved" } else { "Copied" });
         if !recursive {
             let (from, to) = self.names().map_err(|reason| self.fault(Kind::Invalid, &reason))?;
-            return render::object(self.request(&from, &to).send(endpoints).await?, json);
+            render::object(self.request(&from, &to).send(endpoints).await?, totals, json)?;
+            path_advice::check_destination(endpoints, &to, Path::new(&from.key)).await;
+            return Ok(());
         }
         let (folder, plan) = &self.plan().await?;
         let (report, mut rows) = (&Report::new(true), Vec::new());
@@ -80,11 +101,15 @@ impl Operation<'_> {
             while let Some(response) = responses.next().await {
                 match response {
                     Ok(object) if json => rows.push(ObjectRow::of(object)),
-                    Ok(object) => report.line(&render::object_line(&object)),
+                    Ok(object) => {
+                        let line = render::line_or_total(&object, &totals);
+                        line.iter().for_each(|line| report.line(line));
+                    }
                     Err(fault) => report.fail(fault),
                 }
             }
         }
+        drop(totals);
         let status = report.status();
         if status.is_ok() && self.verb == "move" {
             self.move_shares(folder.location()).await;
@@ -134,14 +159,8 @@ impl Operation<'_> {
         if self.conditions.names_one_version() {
             return Err(invalid("with -r, a precondition must be `*`".to_owned()));
         }
-        let from: BucketPrefix = self.from.parse().map_err(invalid)?;
-        let mut to: BucketPrefix = self.to.parse().map_err(invalid)?;
+        let (from, to) = old_and_new_path(self.from, self.to).map_err(invalid)?;
         let (exact, _) = from.exact_and_folder().map_err(invalid)?;
-        if let Some(last) = exact.as_ref().and_then(Name::file_name)
-            && (to.prefix.is_empty() || to.prefix.ends_with('/'))
-        {
-            to.prefix.push_str(last);
-        }
         let (source, destination) = (Folder::new(from), Folder::new(to.clone()));
         if source.contains(&destination) {
             return Err(invalid("the destination is the source or lies inside it".to_owned()));

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf, is_separator};
 use bytes::Bytes;
 use cli_base::failure::{Failure, io_fault, stdout_failure};
 use cli_base::output::{self, Progress};
-use cli_base::platform;
 use cli_base::target::{BucketPrefix, Target, split_cluster};
 use cli_base::value::Range;
+use cli_base::{human, platform};
 use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::{cid_of, read_downloadable};
@@ -30,6 +30,7 @@ use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
 
 use crate::args::{Cat, Download};
+use crate::commands::place::{self, Place};
 use crate::commands::{import, object};
 use crate::render::ObjectRow;
 
@@ -62,12 +63,15 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         }
         preserve::check_supported(endpoints).await?;
     }
-    let source = &match args.target.parse() {
-        Ok(Target::Name(_)) | Err(_) if args.recursive => {
-            return folder(endpoints, args.target.parse().map_err(invalid)?, args, json).await;
+    let source = args.target.parse::<Target>();
+    if args.takes_folder() && !matches!(source, Ok(Target::Content(_))) {
+        let location = args.target.parse().map_err(invalid)?;
+        if args.recursive || Box::pin(place::resolve(endpoints, &location)).await? == Place::Folder
+        {
+            return folder(endpoints, location, args, json).await;
         }
-        parsed => parsed.map_err(invalid)?,
-    };
+    }
+    let source = &source.map_err(invalid)?;
     if let Some(name) = &args.import {
         catalog::check_local(&name.bucket)?;
         let source = match is_other_cluster {
@@ -76,7 +80,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         };
         return import::run(endpoints, &source, name, json).await;
     }
-    let output = args.output.as_deref();
+    // The trailing separator marks a directory, even one that does not exist yet.
+    let directory = args.to.as_ref().map(|directory| directory.join(""));
+    let output = args.output.as_deref().or(directory.as_deref());
     if output.is_some_and(is_stdout) {
         if args.preserve {
             return Err(invalid(PRESERVE_NEEDS.to_owned()).into());
@@ -90,6 +96,10 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     };
     let file_target = FileTarget::at(&target, file_path.is_some(), args.force)?;
     let (cid, object) = resolve(endpoints, source, args.version.as_deref()).await?;
+    if let Some(directory) = &directory {
+        let created = tokio::fs::create_dir_all(directory).await;
+        created.map_err(|error| io_fault("cannot create", directory, &error))?;
+    }
     let version = object.as_ref().and_then(|object| object.version.clone());
     let origin = origin(source, version.as_deref());
     let root = endpoints.block(origin, cid).await?;
@@ -144,9 +154,16 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
     row.path = Some(target.display().to_string());
     if json {
         output::json(&row)
-    } else {
+    } else if output::shows_ids() {
         output::line(&format!("{cid}  {}", display_path(&target)))
+    } else {
+        let noun = row.kind.unwrap_or("file");
+        output::line(&sentence(&human::count(1, noun), row.bytes_written.unwrap_or(0), &target))
     }
+}
+
+fn sentence(files: &str, bytes: u64, path: &Path) -> String {
+    format!("Downloaded {files} ({}) to {}", output::bytes_text(bytes), display_path(path))
 }
 
 /// Writes a file to standard output.
@@ -231,7 +248,7 @@ async fn to_stdout(
     };
     let range = byte_range(cid, range, size)?;
     let stdout = platform::stdout_file().map_err(|error| stdout_failure(&error))?;
-    let progress = Progress::start("cat", Some(bytes_of(range, size)));
+    let progress = Progress::start_for(&stdout, "cat", Some(bytes_of(range, size)));
     let fetched = fetch(endpoints, (origin, cid), root, range, &progress).run(stdout, 0).await;
     progress.finish();
     match fetched {
@@ -293,7 +310,8 @@ async fn folder(
         }
     };
     let last = location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(bucket);
-    let default = platform::check_download_path(last).is_ok().then(|| PathBuf::from(last));
+    let parent = args.to.as_deref().unwrap_or(Path::new(""));
+    let default = platform::check_download_path(last).is_ok().then(|| parent.join(last));
     let Some(directory) = &args.output.clone().or(default).filter(|path| !is_stdout(path)) else {
         let detail = format!("cannot download {location}: name a directory with -o");
         return Err(Fault::new(Kind::Invalid, detail).into());
@@ -315,7 +333,16 @@ async fn folder(
         },
     };
     pull::download(sync, args.force).await?;
-    sync.options.report.summarize(json)
+    if json || !output::is_terminal() || report.status().is_err() {
+        return report.summarize(json);
+    }
+    report.finish_progress();
+    let (files, bytes, unchanged) = report.transfer_totals();
+    let mut line = sentence(&human::count(files, "file"), bytes, &directory.join(""));
+    if unchanged > 0 {
+        line += &format!(", which already had {}", human::count(unchanged, "file"));
+    }
+    output::line(&line)
 }
 
 pub(super) fn is_stdout(path: &Path) -> bool {

@@ -15,6 +15,7 @@ use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
 use crate::render;
+use crate::render::totals::Totals;
 
 /// The timeout, which allows for a terabyte over a slow link. Ending the command cancels the
 /// import.
@@ -40,7 +41,7 @@ pub(crate) async fn run(
     let begin = ApiRequest::write(Method::POST, "uploads", format!("import {cid}"));
     let response: UploadBegun = begin.send(endpoints).await?;
     match import_and_commit(endpoints, *cid, name, &response.upload).await {
-        Ok(object) => render::object(object, json),
+        Ok(object) => render::object(object, Totals::to("Imported"), json),
         Err(fault) => {
             let path = format!("uploads/{}", response.upload);
             // If this fails, the upload's lease expires.

@@ -21,6 +21,7 @@ use serde::Deserialize;
 
 use crate::args::{Append, Write};
 use crate::render;
+use crate::render::totals::Totals;
 
 /// Overwrites a range of an object.
 pub(crate) async fn write(endpoints: &Endpoints, args: &Write, json: bool) -> Result<(), Failure> {
@@ -68,5 +69,5 @@ async fn run(
             format!("cannot {}: invalid response: {error}", request.operation),
         )
     })?;
-    render::object(object, json)
+    render::object(object, Totals::of("Updated"), json)
 }

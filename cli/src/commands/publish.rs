@@ -22,8 +22,10 @@ use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
 use reqwest::{Method, Url};
 use serde::Serialize;
 
-use super::friend;
+use super::path_advice::{self, Argument, IfFolder};
+use super::{friend, suggest};
 use crate::args::Publish;
+use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;
@@ -43,13 +45,20 @@ pub(crate) async fn run(
     };
     let is_for_friends = audience == Some(Audience::Friends);
     let base = if is_public && !is_for_friends { Some(link_base(endpoints).await) } else { None };
-    let mut command = PublishCommand { endpoints, base, is_public, report, rows, public_by_policy };
+    let totals = (args.recursive && !json && !output::shows_ids())
+        .then(|| Totals::of(if is_public { "Published" } else { "Unpublished" }));
+    let mut command =
+        PublishCommand { endpoints, base, is_public, report, rows, totals, public_by_policy };
     let result = match (args.bucket, args.recursive) {
         _ if args.folder => Box::pin(command.whole_folders(&args.names)).await,
         (true, _) => command.buckets(&args.names).await,
         (false, true) => command.folders(&args.names).await,
         (false, false) => command.targets(&args.names).await,
     };
+    if command.totals.take().is_some() && result.is_ok() && command.base.is_some() {
+        let with_links = suggest::edited(|words| words.push("--ids".to_owned()));
+        with_links.iter().for_each(|it| command.note(&format!("`{it}` lists their links")));
+    }
     if result.is_ok() && is_public && (args.folder || is_for_friends) {
         command.note(&Box::pin(readers(endpoints)).await);
     }
@@ -89,6 +98,8 @@ struct PublishCommand<'a> {
     report: &'a Report,
     /// The results, with `--json`.
     rows: Option<Vec<Row>>,
+    /// Takes the place of the lines, with `--recursive` on a terminal.
+    totals: Option<Totals>,
     /// For each bucket, the first unpublished key that its policy leaves public, and their number.
     public_by_policy: BTreeMap<String, (String, u64)>,
 }
@@ -174,7 +185,8 @@ impl PublishCommand<'_> {
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
             if !self.is_public {
                 self.note(&format!(
-                    "objects that are public individually stay public; list them with `shoal ls --public {folder}`"
+                    "friends keep the copies that they have, which stop updating; objects that are public individually stay public; list them with `{}`",
+                    suggest::command(&["ls", "--public", &folder.to_string()])
                 ));
                 continue;
             }
@@ -194,14 +206,28 @@ impl PublishCommand<'_> {
 
     async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
         // Parse everything first, so that a typo changes nothing.
-        let targets = names.iter().map(|text| {
-            text.parse::<Target>().map_err(|reason| {
-                self.invalid(text, &format!("{reason}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"))
-            })
-        });
-        for target in targets.collect::<Result<Vec<_>, _>>()? {
-            let info = match &target {
-                Target::Name(name) => set_object(self.endpoints, name, self.is_public).await?,
+        let mut targets = Vec::new();
+        for text in names {
+            match text.parse::<Target>() {
+                Ok(target) => targets.push(target),
+                Err(reason) => {
+                    let fault = self.invalid(text, &format!("{reason}; use --recursive for the objects below a prefix, or --bucket for a whole bucket"));
+                    return Err(self.explain(text, fault).await);
+                }
+            }
+        }
+        for (target, text) in targets.iter().zip(names) {
+            let info = match target {
+                Target::Name(name) => {
+                    match set_object(self.endpoints, name, self.is_public).await {
+                        Ok(info) => {
+                            path_advice::check_marker(self.endpoints, name, verb(self.is_public))
+                                .await;
+                            info
+                        }
+                        Err(fault) => return Err(self.explain(text, fault).await),
+                    }
+                }
                 Target::Content(cid) => set_pin(self.endpoints, *cid, self.is_public).await?,
             };
             let (cid, is_still_public) = (info.cid.clone(), info.status.public_cid);
@@ -213,6 +239,13 @@ impl PublishCommand<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn explain(&self, path: &str, fault: Fault) -> Fault {
+        let verb = verb(self.is_public);
+        let if_folder = IfFolder::Run(suggest::command(&[verb, "-r", path]));
+        let argument = Argument { verb, path: path.to_owned(), if_folder, accepts_deleted: false };
+        argument.explain(self.endpoints, fault).await
     }
 
     async fn folders(&mut self, names: &[String]) -> Result<(), Fault> {
@@ -228,7 +261,8 @@ impl PublishCommand<'_> {
             let Ok(info) = read_bucket(self.endpoints, name).await else { continue };
             for folder in info.public_folders.iter().filter(|it| it.starts_with(&location.prefix)) {
                 self.report.warn(&format!(
-                    "later files in {name}/{folder} will be public; stop that with `shoal unpublish --folder`"
+                    "later files in {name}/{folder} will be public; stop that with `{}`",
+                    suggest::command(&["unpublish", "--folder", &format!("{name}/{folder}")])
                 ));
             }
             if info.public_read {
@@ -315,7 +349,11 @@ impl PublishCommand<'_> {
             Some(_) => format!("ipfs/{}/", segment(&cid)),
             None => format!("ipfs/{}", segment(&cid)),
         });
+        if let (Some(totals), Some(name)) = (&self.totals, &name) {
+            totals.add(&name.to_string(), None);
+        }
         let line = match &name {
+            Some(name) if !output::shows_ids() => self.line(&name.to_string(), url.as_deref()),
             Some(name) => self.line(&format!("{name}  {cid}"), url.as_deref()),
             // Scripts take a pin's CID from the end of the line.
             None => self.line(&cid, None),
@@ -329,6 +367,7 @@ impl PublishCommand<'_> {
     fn add(&mut self, row: Row, line: &str) {
         match &mut self.rows {
             Some(rows) => rows.push(row),
+            None if self.totals.is_some() => {}
             None => self.report.line(line),
         }
     }
@@ -348,7 +387,12 @@ impl PublishCommand<'_> {
     }
 
     fn line(&self, subject: &str, url: Option<&str>) -> String {
-        let action = if self.is_public { "published" } else { "withdrawn" };
+        let action = match (self.is_public, output::shows_ids()) {
+            (true, true) => "published",
+            (false, true) => "withdrawn",
+            (true, false) => "Published",
+            (false, false) => "Unpublished",
+        };
         format!("{action} {subject}{}", url.map(|url| format!("  {url}")).unwrap_or_default())
     }
 

@@ -13,7 +13,9 @@ use reqwest::Method;
 use serde::Serialize;
 
 use crate::args::Remove;
-use crate::commands::{object, trash};
+use crate::commands::path_advice::{self, Argument, IfFolder};
+use crate::commands::{object, suggest, trash};
+use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;
@@ -35,12 +37,27 @@ struct RemovedRow {
 /// still printed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Result<(), Failure> {
     // Parse everything first, so that a typo removes nothing.
-    let jobs = args.targets.iter().map(|target| job(target, args));
-    let jobs: Vec<Job> = jobs.collect::<Result<_, _>>()?;
-    let mut report = Report { rows: json.then(JsonRows::array), count: 0 };
-    let mut result = Ok(());
-    for job in &jobs {
-        result = match job {
+    let mut jobs = Vec::new();
+    for target in &args.targets {
+        match job(target, args) {
+            Ok(job) => jobs.push(job),
+            Err(fault) => return Err(explain(endpoints, target, args, fault).await),
+        }
+    }
+    let verb = match &args.version {
+        Some(version) => format!("Permanently removed version {version} of"),
+        None if args.old_versions => "Permanently removed the old versions of".to_owned(),
+        None if args.deleted => "Permanently removed".to_owned(),
+        None => "Deleted".to_owned(),
+    };
+    let mut report = Report {
+        rows: json.then(JsonRows::array),
+        count: 0,
+        totals: Totals::of(&verb),
+        last_name: String::new(),
+    };
+    for (job, target) in jobs.iter().zip(&args.targets) {
+        let result = match job {
             Job::Object(name) => remove_object(endpoints, name, args, &mut report).await,
             Job::Content(cid) => remove_pin(endpoints, *cid, &mut report).await,
             Job::Folder(location) => remove_folder(endpoints, location, &mut report).await,
@@ -49,25 +66,54 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
                 remove_history(endpoints, location, args.recursive, &mut report).await
             }
         };
-        if result.is_err() {
-            break;
+        if let Err(Failure::Error(fault)) = result {
+            return Err(explain(endpoints, target, args, fault).await);
         }
+        result?;
     }
-    result.and(report.rows.map_or(Ok(()), JsonRows::close_array))
+    report.rows.map_or(Ok(()), JsonRows::close_array)
 }
 
-/// Prints each removal as it happens.
+/// Suggests a command for this target alone, because the earlier ones may be removed already.
+async fn explain(endpoints: &Endpoints, target: &str, args: &Remove, fault: Fault) -> Failure {
+    let mut words = vec!["rm", "-r", target];
+    words.extend(args.deleted.then_some("--deleted"));
+    words.extend(args.old_versions.then_some("--old-versions"));
+    let if_folder = if args.recursive {
+        IfFolder::Accepted
+    } else if args.version.is_some() || args.if_match.is_some() {
+        IfFolder::List
+    } else {
+        IfFolder::Run(suggest::command(&words))
+    };
+    let accepts_deleted = args.deleted || args.version.is_some();
+    let argument = Argument { verb: "remove", path: target.to_owned(), if_folder, accepts_deleted };
+    argument.explain(endpoints, fault).await.into()
+}
+
+/// Prints each removal as it happens, or on a terminal their total.
 struct Report {
     rows: Option<JsonRows>,
     count: u64,
+    totals: Totals,
+    /// Several versions of one file count once.
+    last_name: String,
 }
 
 impl Report {
     fn add(&mut self, row: RemovedRow) -> Result<(), Failure> {
         self.count += 1;
-        let printed = match &mut self.rows {
-            Some(rows) => rows.rows(&[row]),
-            None => output::line(&text(&row)),
+        let printed = match (&mut self.rows, row.bucket.as_ref().zip(row.key.as_ref())) {
+            (Some(rows), _) => rows.rows(&[&row]),
+            (None, Some((bucket, key))) if !output::shows_ids() => {
+                let name = format!("{bucket}/{key}");
+                if name != self.last_name {
+                    self.totals.add(&name, None);
+                }
+                self.last_name = name;
+                Ok(())
+            }
+            (None, _) => output::line(&text(&row)),
         };
         // A closed pipe does not stop the work, or exit status 0 would be wrong.
         if matches!(printed, Err(Failure::OutputClosed)) { Ok(()) } else { printed }
@@ -136,13 +182,20 @@ async fn remove_object(
     let deleted: Deleted = request.send(endpoints).await?;
     if !deleted.existed {
         let what = match &args.version {
-            Some(_) => format!("version; list them with `shoal versions {name}`"),
+            Some(_) => {
+                let command = suggest::command(&["versions", &name.to_string()]);
+                format!("version; list them with `{command}`")
+            }
             None => "object".to_owned(),
         };
         let detail = format!("cannot {}: there is no such {what}", request.operation);
         return Err(Fault::new(Kind::NotFound, detail).into());
     }
-    report.add(row_of(deleted))
+    report.add(row_of(deleted))?;
+    if args.version.is_none() {
+        path_advice::check_marker(endpoints, name, "rm").await;
+    }
+    Ok(())
 }
 
 async fn remove_pin(endpoints: &Endpoints, cid: Cid, report: &mut Report) -> Result<(), Failure> {

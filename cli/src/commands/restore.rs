@@ -8,15 +8,15 @@ mod model_bucket;
 #[cfg(test)]
 mod model_test;
 mod procedure;
+mod selection;
 
-use std::collections::BTreeMap;
 use std::sync::Once;
 use std::time::Duration;
 
 use cli_base::failure::Failure;
 use cli_base::moment::Moment;
 use cli_base::output;
-use cli_base::target::{BucketPrefix, segment};
+use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::moves::restore_shares;
 use cli_client::request::ApiRequest;
@@ -28,7 +28,8 @@ use serde::Serialize;
 
 use self::procedure::{Change, Changes, RestoreMode, RestoreResult, RestoreSite};
 use crate::args::Restore;
-use crate::commands::trash;
+use crate::commands::{place, suggest, trash};
+use crate::render::totals::Totals;
 
 /// Timeout for one check, which looks for the blocks of objects of any size.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(600);
@@ -48,23 +49,19 @@ struct Summary {
 /// earlier version is no longer retained.
 pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Result<(), Failure> {
     let target = &args.target;
-    let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
-    trash::check_target(target, args.recursive).map_err(|reason| fault(Kind::Invalid, &reason))?;
     let mut summary = Summary { dry_run: args.dry_run, ..Summary::default() };
-    let changes = if let Some(at) = args.at {
-        plan_for_time(endpoints, args, at, &mut summary).await?
-    } else {
-        let versions = versions_in_trash(endpoints, target).await?;
-        if versions.is_empty() {
-            let reason = "the trash holds nothing there; in a bucket that keeps versions, --at \
-                          TIME also undoes renames and overwrites";
-            return Err(fault(Kind::NotFound, reason).into());
-        }
-        Changes::from_trash(versions)
+    let changes = match args.at {
+        Some(at) => plan_for_time(endpoints, args, at, &mut summary).await?,
+        None => Changes::from_trash(Box::pin(selection::from_trash(endpoints, args)).await?),
     };
-    let runner = Runner { endpoints, args, json, report: Report::new(true), warned: Once::new() };
+    let totals = (!json && !args.dry_run && !output::shows_ids())
+        .then(|| [Totals::of("Restored"), Totals::of("Deleted")]);
+    let has_totals = totals.is_some();
+    let mut runner =
+        Runner { endpoints, args, json, report: Report::new(true), totals, warned: Once::new() };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
+    drop(runner.totals.take());
     if let Some(at) = summary.at.as_ref().filter(|_| !args.dry_run) {
         match restore_shares(endpoints, target, at).await {
             Ok(notices) => summary.result.notices.extend(notices),
@@ -85,23 +82,8 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
             format!("{}/{key}: the version of that time is no longer retained", target.bucket);
         runner.report.fail(Fault::new(Kind::NotFound, detail));
     }
-    let printed = if json { output::json(&summary) } else { summary.print(args) };
+    let printed = if json { output::json(&summary) } else { summary.print(args, has_totals) };
     runner.report.status().and(printed)
-}
-
-/// Returns the version to bring back for each deleted key.
-async fn versions_in_trash(
-    endpoints: &Endpoints,
-    target: &BucketPrefix,
-) -> Result<BTreeMap<String, String>, Fault> {
-    let entries = trash::entries(endpoints, target, true).await?.into_iter();
-    let versions = entries.filter_map(|entry| {
-        if entry.version.is_none() {
-            output::warning(&format!("{}/{} has no version left", target.bucket, entry.key));
-        }
-        Some((entry.key, entry.version?))
-    });
-    Ok(versions.collect())
 }
 
 /// Returns the changes, and notes the times in `summary`.
@@ -111,6 +93,9 @@ async fn plan_for_time(
     at: Moment,
     summary: &mut Summary,
 ) -> Result<Changes, Fault> {
+    trash::check_target(target, *recursive).map_err(|reason| {
+        Fault::new(Kind::Invalid, format!("cannot restore {target}: {reason}"))
+    })?;
     let path = format!("restore-plan/{}", segment(&target.bucket));
     let request = ApiRequest::get(path, format!("restore {target} to {at}"));
     let pages: Vec<RestorePlan> =
@@ -121,7 +106,13 @@ async fn plan_for_time(
     let mut steps: Vec<RestoreStep> = pages.into_iter().flat_map(|page| page.steps).collect();
     steps.retain(|step| trash::covers(target, *recursive, &step.key));
     steps.dedup_by(|one, other| one.key == other.key);
-    if steps.is_empty() {
+    if steps.is_empty()
+        && !recursive
+        && place::is_folder(endpoints, target).await
+        && let Some(command) = suggest::recursive()
+    {
+        output::warning(&format!("{target} is a folder; for the whole folder, run `{command}`"));
+    } else if steps.is_empty() {
         output::warning(&format!(
             "nothing in {target} has changed since then, or it does not exist"
         ));
@@ -134,6 +125,8 @@ struct Runner<'a> {
     args: &'a Restore,
     json: bool,
     report: Report,
+    /// The restored and the deleted files. On a terminal, they take the place of a line for each.
+    totals: Option<[Totals; 2]>,
     /// Limits the warning about a peer that cannot check a restore.
     warned: Once,
 }
@@ -177,6 +170,10 @@ impl RestoreSite for Runner<'_> {
 
     fn report_done(&self, change: &Change) {
         let bucket = &self.args.target.bucket;
+        if let Some([restored, deleted]) = &self.totals {
+            let totals = if change.is_deletion { deleted } else { restored };
+            return totals.add(&format!("{bucket}/{}", change.key), None);
+        }
         match (self.json, self.args.dry_run) {
             (true, _) => {}
             (false, true) => self.report.line(&format!("would {}", self.operation(change))),
@@ -201,21 +198,26 @@ impl RestoreSite for Runner<'_> {
 }
 
 impl Summary {
-    fn print(&self, args: &Restore) -> Result<(), Failure> {
+    fn print(&self, args: &Restore, has_totals: bool) -> Result<(), Failure> {
         let RestoreResult { restored, deleted, not_retained, failed, .. } = &self.result;
         let [restored, deleted, lost, failed] =
             [restored, deleted, not_retained, failed].map(Vec::len);
         let mode = if self.dry_run { "dry run: " } else { "" };
-        output::line(&format!(
-            "{mode}{restored} restored, {deleted} deleted, {lost} no longer retained, {failed} failed"
-        ))?;
+        if !has_totals || failed + lost > 0 {
+            output::line(&format!(
+                "{mode}{restored} restored, {deleted} deleted, {lost} no longer retained, {failed} failed"
+            ))?;
+        }
         if let Some((at, undo_at)) = self.at.as_ref().zip(self.undo_at.as_ref()) {
             // A relative time would mean a later one in the next command.
             if args.dry_run || failed + lost > 0 {
                 output::warning(&format!("to restore to exactly this time, use --at {at}"));
             }
             if !args.dry_run && restored + deleted > 0 {
-                output::warning(&format!("to undo this, run the command with --at {undo_at}"));
+                let target = args.target.to_string();
+                let mut words = vec!["restore", &target, "--at", undo_at];
+                words.extend(args.recursive.then_some("-r"));
+                output::warning(&format!("to undo this, run `{}`", suggest::command(&words)));
             }
         }
         Ok(())

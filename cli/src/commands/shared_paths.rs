@@ -13,6 +13,7 @@ use cli_client::shared::{SharedPath, is_folder, received};
 use protocol_api::SharedItem;
 use protocol_base::{Fault, Kind};
 
+use super::suggest;
 use crate::args::{CarCommand, Command, Copy};
 
 /// An argument that may name a remote file or folder.
@@ -76,6 +77,9 @@ fn arguments(command: &mut Command) -> Vec<&mut dyn PathArgument> {
         }
         Command::Cat(args) => vec![erase(&mut args.target)],
         Command::Stat(args) => vec![erase(&mut args.target)],
+        Command::Search(args) => args.folder.iter_mut().map(erase).collect(),
+        Command::Mkdir { folder } => vec![erase(folder)],
+        Command::Du { place } => place.iter_mut().map(erase).collect(),
         Command::Watch(args) => vec![erase(&mut args.location)],
         Command::Rm(args) => args.targets.iter_mut().map(erase).collect(),
         Command::Cp(args) => vec![erase(&mut args.from), erase(&mut args.to)],
@@ -117,7 +121,9 @@ fn prepare_copy(args: &mut Copy, shares: &[SharedItem]) -> Result<(), Fault> {
         return Ok(());
     }
     if !args.recursive {
-        let detail = format!("cannot copy {}: use -r for a folder", args.from);
+        let advice = suggest::recursive().map(|it| format!("; for the whole folder, run `{it}`"));
+        let detail =
+            format!("cannot copy {}: it is a folder{}", args.from, advice.unwrap_or_default());
         return Err(Fault::new(Kind::Invalid, detail));
     }
     if !args.from.ends_with('/')

@@ -28,6 +28,8 @@ use protocol_metadata::metadata::DIRECTORY_TYPE;
 
 use crate::args::{Update, Upload};
 use crate::commands::object::UPDATE_ATTEMPTS_MAX;
+use crate::commands::path_advice;
+use crate::render::totals::Totals;
 use crate::render::{self, ObjectRow};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
@@ -140,7 +142,11 @@ impl UploadCommand<'_> {
                 dag_bytes: Some(root.dag_bytes),
                 ..ObjectRow::of(object)
             }),
-            None => report.line(&render::object_line(&object)),
+            None => {
+                report.finish_progress();
+                let line = render::line_or_total(&object, &Totals::to("Uploaded"));
+                line.iter().for_each(|line| report.line(line));
+            }
         }
         Ok(())
     }
@@ -154,7 +160,7 @@ impl UploadCommand<'_> {
         };
         let progress = &report.start_progress(&label, plan.iter().map(|file| file.bytes).sum());
         let uploader = Uploader { endpoints, storage: args.storage.into(), progress };
-        let is_stopped = Cell::new(report.is_stopped());
+        let (is_stopped, totals) = (Cell::new(report.is_stopped()), Totals::to("Uploaded"));
         let upload = async |file: &PlannedFile| {
             let put =
                 async |source: &Source| uploader.put(source, &file.name, labels, conditions).await;
@@ -177,10 +183,17 @@ impl UploadCommand<'_> {
                     dag_bytes: Some(root.dag_bytes),
                     ..ObjectRow::of(object)
                 }),
-                (Ok(Some((_, object))), None) => report.line(&render::object_line(&object)),
+                (Ok(Some((_, object))), None) => {
+                    render::line_or_total(&object, &totals).iter().for_each(|it| report.line(it));
+                }
                 (Ok(None), _) => report.skip(&file.path.display(), VANISHED),
                 (Err(fault), _) => report.fail(fault),
             }
+        }
+        report.finish_progress();
+        drop(totals);
+        if let ([file], Ok(())) = (plan.as_slice(), report.status()) {
+            path_advice::check_destination(endpoints, &file.name, &file.path).await;
         }
         Ok(())
     }
@@ -280,7 +293,7 @@ pub(crate) async fn update(
         let stored = uploader.put(&source, name, &Labels::of(before), &conditions).await;
         progress.finish();
         match stored {
-            Ok((_, object)) => return render::object(object, json),
+            Ok((_, object)) => return render::object(object, Totals::of("Updated"), json),
             Err(fault) if fault.kind != Kind::Precondition => return Err(fault.into()),
             Err(_) if !source.is_rereadable() => {
                 let detail = format!(

@@ -2,16 +2,20 @@
 #![expect(clippy::disallowed_methods, reason = "the client waits in real time")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
 use std::time::Duration;
 
 use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
+use cli_transfer::remote::Folder;
 use protocol_api::Bucket;
-use protocol_api::doctor::text::shell_word;
 use protocol_base::Kind;
 use tokio::time::{sleep, timeout};
+
+use super::{copy, suggest};
+use crate::args::Move;
 
 /// How often a running command checks. It does so rarely while nothing is published.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -30,6 +34,18 @@ pub(super) async fn report<T>(
     report_from(FirstRead::BeforeCommand, endpoints, paths, is_recursive, command).await
 }
 
+/// Like [`report`], for `mv`. A notice about a moved folder suggests publishing its new name.
+pub(super) async fn report_move<T>(
+    endpoints: &Endpoints,
+    args: &Move,
+    command: impl Future<Output = T>,
+) -> T {
+    let mut publications = Publications::of(endpoints, slice::from_ref(&args.from), args.recursive);
+    let paths = copy::old_and_new_path(&args.from, &args.to).ok().filter(|_| args.recursive);
+    publications.moved = paths.map(|(from, to)| [from, to].map(|it| Folder::new(it).to_string()));
+    publications.watch(FirstRead::BeforeCommand, command).await
+}
+
 /// When the publications are first read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FirstRead {
@@ -46,21 +62,7 @@ pub(super) async fn report_from<T>(
     is_recursive: bool,
     command: impl Future<Output = T>,
 ) -> T {
-    let buckets = paths.iter().filter_map(|path| {
-        let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
-        (is_recursive || key.contains('/')).then_some((bucket, BTreeSet::new()))
-    });
-    let mut publications = Publications { endpoints, paths, prefixes: buckets.collect() };
-    if first_read == FirstRead::BeforeCommand {
-        Box::pin(publications.check()).await;
-    }
-    let result = tokio::select! {
-        result = command => result,
-        never = Box::pin(publications.keep_checking(first_read)) => match never {},
-    };
-    publications.prefixes.retain(|_, prefixes| !prefixes.is_empty());
-    Box::pin(publications.check()).await;
-    result
+    Publications::of(endpoints, paths, is_recursive).watch(first_read, command).await
 }
 
 struct Publications<'a> {
@@ -68,9 +70,32 @@ struct Publications<'a> {
     paths: &'a [String],
     /// The published prefixes that overlap `paths`, by bucket. The empty one is the whole bucket.
     prefixes: BTreeMap<&'a str, BTreeSet<String>>,
+    /// The old and the new name of a folder that the command moves.
+    moved: Option<[String; 2]>,
 }
 
-impl Publications<'_> {
+impl<'a> Publications<'a> {
+    fn of(endpoints: &'a Endpoints, paths: &'a [String], is_recursive: bool) -> Self {
+        let buckets = paths.iter().filter_map(|path| {
+            let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
+            (is_recursive || key.contains('/')).then_some((bucket, BTreeSet::new()))
+        });
+        Self { endpoints, paths, prefixes: buckets.collect(), moved: None }
+    }
+
+    async fn watch<T>(mut self, first_read: FirstRead, command: impl Future<Output = T>) -> T {
+        if first_read == FirstRead::BeforeCommand {
+            Box::pin(self.check()).await;
+        }
+        let result = tokio::select! {
+            result = command => result,
+            never = Box::pin(self.keep_checking(first_read)) => match never {},
+        };
+        self.prefixes.retain(|_, prefixes| !prefixes.is_empty());
+        Box::pin(self.check()).await;
+        result
+    }
+
     async fn keep_checking(&mut self, first_read: FirstRead) -> std::convert::Infallible {
         if first_read == FirstRead::DuringCommand {
             self.check().await;
@@ -94,10 +119,18 @@ impl Publications<'_> {
                     "" => ("--bucket", (*bucket).to_owned()),
                     _ => ("--folder", format!("{bucket}/{prefix}")),
                 };
+                let new_name = self.moved.as_ref().and_then(|[from, to]| {
+                    name.strip_prefix(from.as_str()).map(|below| format!("{to}{below}"))
+                });
+                // Files that moved to the top of a bucket have no folder of their own to publish.
+                let (what, target) = match new_name.filter(|it| it.matches('/').count() > 1) {
+                    Some(new_name) => ("it under its new name", new_name),
+                    None => ("later files there", name.clone()),
+                };
                 output::warning(&format!(
                     "{name} is no longer published, so friends' copies of it stop updating; to \
-                     publish later files there, run `shoal publish {flag} {}`",
-                    shell_word(&name)
+                     publish {what}, run `{}`",
+                    suggest::command(&["publish", flag, &target])
                 ));
             }
             *before = now;

@@ -1,16 +1,23 @@
 //! The text and JSON layouts that several commands share.
 
+pub(crate) mod files;
 pub(crate) mod highlight;
+pub(crate) mod hits;
+pub(crate) mod listing;
+pub(crate) mod peers;
 pub(crate) mod status;
+pub(crate) mod totals;
 pub(crate) mod visibility;
 
 use std::collections::BTreeMap;
 
 use cli_base::failure::Failure;
-use cli_base::output::{json, line, plain};
+use cli_base::output::{json, line, plain, shows_ids};
 use protocol_api::{Object, ObjectStatus, TextInfo};
 use protocol_base::Cid;
 use serde::Serialize;
+
+use self::totals::Totals;
 
 /// An object or CID in JSON output. The object fields are null for a bare CID.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -93,19 +100,24 @@ impl ObjectRow {
     }
 }
 
-/// Prints an object as one line or as JSON.
-pub(crate) fn object(object: Object, as_json: bool) -> Result<(), Failure> {
+/// Prints the one object that a command wrote: as JSON, as a line with ids, or as a sentence.
+pub(crate) fn object(object: Object, totals: Totals, as_json: bool) -> Result<(), Failure> {
     if as_json {
         return json(&ObjectRow::of(object));
     }
-    line(&object_line(&object))
+    line_or_total(&object, &totals).map_or(Ok(()), |text| line(&text))
 }
 
-/// Formats an object's CID, name and version as one line.
-pub(crate) fn object_line(object: &Object) -> String {
+/// Returns an object's CID, name and version as one line if ids are shown, and otherwise adds the
+/// object to `totals`.
+pub(crate) fn line_or_total(object: &Object, totals: &Totals) -> Option<String> {
     let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let name = format!("{}/{}", or_dash(&object.bucket), or_dash(&object.key));
-    plain(&format!("{}  {name}  version {}", or_dash(&object.cid), or_dash(&object.version)))
+    if !shows_ids() {
+        totals.add(&name, Some(object.size));
+        return None;
+    }
+    Some(plain(&format!("{}  {name}  version {}", or_dash(&object.cid), or_dash(&object.version))))
 }
 
 #[cfg(test)]

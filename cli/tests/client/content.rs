@@ -400,7 +400,7 @@ fn usage_errors_exit_with_status_2() {
     ] {
         assert_exit(&run(args), 2, "see --help");
     }
-    assert!(peer.state.lock().unwrap().requests.is_empty());
+    assert_eq!(peer.requests_with(""), peer.requests_with("/bucket?"), "only `bucket/` is listed");
     for args in [&["--help"][..], &["upload", "--help"], &["cluster", "status", "--help"]] {
         let help = run(args);
         assert_exit(&help, 0, "");

@@ -181,7 +181,7 @@ fn buckets_named_shared_and_home_stay_usable() {
 #[test]
 fn hints_name_options_that_any_user_can_use() {
     let f = trip();
-    assert_exit(&f.run("restore Shared/Trip/one"), 2, "-r restores a deleted file");
+    assert_exit(&f.run("cp Shared/Trip mine/"), 2, "`shoal cp Shared/Trip mine/ -r`");
     let (status, body) = refused(404, "not_found", "user crew does not exist");
     f.peer.script("POST /api/v1/file-grants", &[(status, &body)]);
     assert_exit(&f.run("share create b/p/ --user crew"), 3, "for a group, use --group");

@@ -9,13 +9,13 @@ use super::login::{Laptop, address, assert_fails};
 use super::process::Daemon;
 
 /// A cluster of one peer, and a client that is logged in to it.
-struct Home {
+pub(super) struct Home {
     daemon: Daemon,
-    laptop: Laptop,
+    pub(super) laptop: Laptop,
 }
 
 impl Home {
-    fn start() -> Self {
+    pub(super) fn start() -> Self {
         let laptop = Laptop::new();
         let daemon = Daemon::start(laptop.home.path(), "true", &[]);
         daemon.retry("GET /readyz", "");
@@ -25,14 +25,14 @@ impl Home {
 
     /// Runs a command that must succeed, and returns both of its outputs.
     #[track_caller]
-    fn run(&self, line: &str) -> String {
+    pub(super) fn run(&self, line: &str) -> String {
         let output = self.laptop.run(line);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     }
 
     #[track_caller]
-    fn fails(&self, line: &str, status: i32, message: &str) {
+    pub(super) fn fails(&self, line: &str, status: i32, message: &str) {
         assert_fails(&self.laptop.run(line), status, message);
     }
 
@@ -42,7 +42,7 @@ impl Home {
         });
     }
 
-    fn put(&self, name: &str, content: &str) {
+    pub(super) fn put(&self, name: &str, content: &str) {
         self.daemon.retry(&format!("PUT /api/v1/objects/{name}"), content);
     }
 
@@ -196,6 +196,7 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
     assert!(!ann.run("rm docs/trip/photo.gif").contains("no longer published"));
     let said = ann.run("mv -r docs/trip docs/journey");
     assert!(said.contains("docs/trip/ is no longer published"), "{said}");
+    assert!(said.contains("`shoal publish --folder docs/journey/`"), "{said}");
     ben.wait_for("doctor --json", "The origin publishes nothing in this folder");
     ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
 }
@@ -208,7 +209,7 @@ fn a_file_that_stays_public_does_not_hide_the_end_of_a_publication() {
     let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB";
     ben.run(add);
     ben.wait_for("follow ls", "Up to date: 2 files");
-    ann.run("unpublish --folder docs/trip");
+    assert!(ann.run("unpublish --folder docs/trip").contains("friends keep the copies"));
     ben.wait_for("doctor --json", "The origin no longer publishes this folder");
     ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
 

@@ -17,6 +17,7 @@ mod friends;
 mod https_settings;
 mod login;
 mod memory;
+mod paths;
 pub(crate) mod process;
 mod remedies;
 mod removed;

@@ -1,0 +1,78 @@
+//! Writes the commands that messages suggest, so that they run as printed on the same cluster.
+
+use std::ffi::OsString;
+
+use cli_base::output;
+use protocol_api::doctor::text::shell_word;
+
+use crate::args::parse;
+
+/// The options that select a cluster. A token is a secret, so no suggestion repeats it.
+const CLUSTER_OPTIONS: [&str; 3] = ["--profile", "--endpoint", "--ca-cert"];
+
+/// Returns another command, for the cluster that the running one uses.
+pub(crate) fn command(words: &[&str]) -> String {
+    let (options, _) = split_options(typed(), &CLUSTER_OPTIONS);
+    line(words.iter().copied().chain(options.iter().map(String::as_str)))
+}
+
+/// Returns the running command with changed arguments, if it is still valid.
+pub(super) fn edited(edit: impl FnOnce(&mut Vec<String>)) -> Option<String> {
+    let (_, mut words) = split_options(typed(), &["--token"]);
+    edit(&mut words);
+    let words = || words.iter().map(String::as_str);
+    let argv: Vec<OsString> = ["shoal"].into_iter().chain(words()).map(OsString::from).collect();
+    parse::parse(&argv).is_ok().then(|| line(words()))
+}
+
+/// Returns the running command with `-r`, unless one of its options excludes that.
+pub(super) fn recursive() -> Option<String> {
+    edited(|words| words.push("-r".to_owned()))
+}
+
+fn typed() -> impl Iterator<Item = String> {
+    std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned())
+}
+
+/// Separates the options `names` and their values from the other words.
+fn split_options(
+    mut words: impl Iterator<Item = String>,
+    names: &[&str],
+) -> (Vec<String>, Vec<String>) {
+    let (mut options, mut others) = (Vec::new(), Vec::new());
+    while let Some(word) = words.next() {
+        if names.contains(&word.as_str()) {
+            options.extend([word].into_iter().chain(words.next()));
+        } else if word.split_once('=').is_some_and(|(name, _)| names.contains(&name)) {
+            options.push(word);
+        } else {
+            others.push(word);
+        }
+    }
+    (options, others)
+}
+
+fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
+    words.fold("shoal".to_owned(), |line, word| format!("{line} {}", quoted(word)))
+}
+
+/// Messages show a control character as a space, which would name another file, and they enclose
+/// commands in backticks. Both are therefore escaped.
+fn quoted(word: &str) -> String {
+    if output::plain(word) == word && !word.contains('`') {
+        return shell_word(word);
+    }
+    format!("$'{}'", word.as_bytes().escape_ascii().to_string().replace('`', r"\x60"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::quoted;
+
+    #[test]
+    fn quoting_keeps_every_character_of_a_name() {
+        assert_eq!(super::shell_word("a\n'"), r"$'a\012\047'");
+        assert_eq!(quoted("b/写真 1"), "'b/写真 1'");
+        assert_eq!(quoted("b/a\n'`\u{202e}"), r"$'b/a\n\'\x60\xe2\x80\xae'");
+    }
+}
