@@ -44,6 +44,7 @@ fn main() -> ExitCode {
             return ExitCode::from(Kind::Invalid.exit_status());
         }
     };
+    output::set_shows_ids(cli.common.shows_ids);
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for warning in parse::misspelled_variables(&variables.collect::<Vec<_>>()) {
         output::warning(&warning);
@@ -72,6 +73,7 @@ fn main() -> ExitCode {
     });
     // Do not wait for a thread that is blocked on standard input.
     runtime.shutdown_background();
+    output::Progress::finish_all();
     if std::env::var_os(HASHED_BYTES_VARIABLE).is_some() {
         output::warning(&format!("hashed {} bytes", sha256::hashed_bytes()));
     }

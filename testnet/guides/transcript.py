@@ -26,7 +26,7 @@ VARYING = [
     (r"\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::[\d.]*\d)?Z?)?", "<time>"),
     (r"\b(?:yesterday|today|tomorrow|\d\d? [A-Z][a-z]{2}) (?:\d\d:\d\d|\d{4})\b", "<time>"),
     (r"\b\d+d(?: \d+h)? left", "<time> left"),
-    (r"\b(version|index:|share|receiver|alert test) \d+", r"\1 <id>"),
+    (r"\b(version|index:|[Ll]ink|shoal restore \S+|share|receiver|alert test) \d+", r"\1 <id>"),
     (r"^\s*\d+(?=  )", "<id>"),
     # The width of a column depends on all of the above.
     (r"\s+", " "),

@@ -60,7 +60,11 @@ async fn export(
     if json {
         return output::json(&json!({ "cid": cid, "path": path, "bytes_written": bytes }));
     }
-    output::line(&output::plain(&format!("{cid}  {path}")))
+    let line = match output::shows_ids() {
+        true => format!("{cid}  {path}"),
+        false => format!("Exported {text} to {path} ({})", output::bytes_text(bytes)),
+    };
+    output::line(&output::plain(&line))
 }
 
 /// Prints every root that was pinned, even if a later one fails.

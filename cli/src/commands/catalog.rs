@@ -4,7 +4,7 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{Clusters, KnownCluster, SearchState};
+use protocol_api::{Clusters, FriendInfo, KnownCluster, SearchState};
 
 use crate::args::CatalogCommand;
 
@@ -21,27 +21,38 @@ pub(crate) async fn run(
         return output::json(&found);
     }
     if output::is_terminal() {
-        return show(&found);
+        // Older peers have no friends.
+        let friends = super::friend::fetch(endpoints).await.map(|list| list.friends);
+        return show(&found, &friends.unwrap_or_default());
     }
     lines(&found).iter().try_for_each(|line| output::line(&output::plain(line)))
 }
 
-fn show(found: &Clusters) -> Result<(), Failure> {
+fn show(found: &Clusters, friends: &[FriendInfo]) -> Result<(), Failure> {
     let own = &found.own;
+    let id = if output::shows_ids() { format!(" ({})", own.id) } else { String::new() };
     let note = if own.told { "" } else { " (no catalog is announced until you publish)" };
     output::fields(&[
-        ("This cluster", format!("{} ({})", own.name, own.id)),
+        ("This cluster", format!("{}{id}", own.name)),
         ("Public objects", format!("{}{note}", own.entries)),
     ])?;
     output::line("")?;
     if found.clusters.is_empty() {
         return output::line("No other clusters have been discovered.");
     }
-    let rows = found.clusters.iter().map(cells);
-    output::table(
-        ["CLUSTER", "ID", "PEERS", "ENTRIES", "CACHED", "AGE", "STATE"],
-        &rows.collect::<Vec<_>>(),
-    )
+    let rows = found.clusters.iter().map(|cluster| {
+        let [name, id, _, entries, held, age, state] = cells(cluster);
+        // Commands need the id of a cluster that is not a friend.
+        let (name, id) = match friends.iter().find(|friend| friend.id == id) {
+            Some(friend) if output::shows_ids() => (friend.name.clone(), id),
+            Some(friend) => (friend.name.clone(), "(friend)".to_owned()),
+            None => (name, id),
+        };
+        let files = if held == entries { entries } else { format!("{held} of {entries}") };
+        let is_old = !cluster.reachable && cluster.age_ms.is_some();
+        [name, id, files, if is_old { format!("{state}, {age} old") } else { state }]
+    });
+    output::table(["CLUSTER", "ID", "FILES", "STATE"], &rows.collect::<Vec<_>>())
 }
 
 /// Returns the piped format, which scripts rely on.

@@ -72,7 +72,12 @@ fn print_change(bucket: &str, change: &ObjectChange, json: bool) -> Result<(), F
         let row = json!({ "event": event, "bucket": bucket, "key": key, "object": object });
         return output::json_line(&row);
     }
-    output::line(&output::plain(&format!("{event}  {bucket}/{key}")))
+    let mut line = format!("{event}  {bucket}/{key}");
+    if let Some(object) = object.as_ref().filter(|_| output::is_terminal()) {
+        let (size, time) = (output::bytes_text(object.size), output::time_text(&object.modified));
+        line += &format!("  ({size}, {time}, by {})", object.owner);
+    }
+    output::line(&output::plain(&line))
 }
 
 fn print_reset(FeedReset { reason, detail }: &FeedReset, json: bool) -> Result<(), Failure> {

@@ -12,6 +12,7 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 
 use crate::args::friend::FollowCommand;
+use crate::render::listing;
 
 pub(super) async fn run(
     endpoints: &Endpoints,
@@ -113,5 +114,9 @@ fn table(follows: &[FollowInfo]) -> Result<(), Failure> {
         ]
     };
     let rows: Vec<_> = follows.iter().map(row).collect();
-    output::table(["ID", "ORIGIN", "COPY", "SIZE", "STATE"], &rows)
+    listing::named_table(
+        ["ID", "ORIGIN", "COPY", "SIZE", "STATE"],
+        &rows,
+        "No folders are followed",
+    )
 }

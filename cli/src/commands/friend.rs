@@ -3,21 +3,23 @@
 use std::time::Duration;
 
 use cli_base::failure::Failure;
-use cli_base::output;
 use cli_base::target::segment;
+use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::{
-    AddFriend, AddedFriend, Audience, FriendInfo, FriendList, FriendTicket, InviteFriend,
+    AddFriend, AddedFriend, Audience, FriendInfo, FriendList, FriendTicket, InviteFriend, Invited,
     RenameFriend,
 };
 use protocol_base::invite::REPLY_PREFIX;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::friends::FriendName;
 use reqwest::Method;
 use serde_json::json;
 
 use super::cluster::{list_tickets, revoke_ticket};
 use crate::args::friend::FriendCommand;
+use crate::render::listing;
 
 /// Longer than a peer tries to reach the inviter, so that its explanation arrives.
 const REDEEM_TIMEOUT: Duration = Duration::from_secs(90);
@@ -38,12 +40,7 @@ pub(super) async fn run(
             if json {
                 return output::json(&ticket);
             }
-            // Print only the ticket, so that a script can capture it.
-            output::line(&output::plain(&ticket.invited.ticket))?;
-            output::warning(&format!(
-                "send this privately; until {}, your friend can run: shoal friend add TICKET --as NAME",
-                ticket.invited.expires
-            ));
+            print_ticket(endpoints, &ticket.invited).await?;
             ticket.warning.iter().for_each(|text| output::warning(text));
             Ok(())
         }
@@ -83,6 +80,29 @@ pub(super) async fn run(
     }
 }
 
+async fn print_ticket(endpoints: &Endpoints, invited: &Invited) -> Result<(), Failure> {
+    let until = human::time(&invited.expires);
+    if !output::is_terminal() {
+        // A script captures the ticket, which must not reach a log of standard error.
+        output::whole_line(&output::plain(&invited.ticket))?;
+        output::warning(&format!(
+            "send this ticket privately; until {until}, your friend can run `shoal friend add TICKET --as NAME`"
+        ));
+        return Ok(());
+    }
+    // The friend can choose any name. The ticket is valid even if this cluster's is unknown.
+    let status = Box::pin(cli_client::status::fetch(endpoints)).await.ok();
+    let name = status.map(|it| it.status.cluster_name).filter(|name| FriendName::new(name).is_ok());
+    output::suggestion(
+        &format!("Send your friend this command privately. It works once, until {until}:"),
+        &format!(
+            "shoal friend add {} --as {}",
+            invited.ticket,
+            name.as_deref().unwrap_or("friend")
+        ),
+    )
+}
+
 async fn add(endpoints: &Endpoints, body: AddFriend, json: bool) -> Result<(), Failure> {
     let action = format!("add friend {}", body.name);
     let request = ApiRequest::write(Method::POST, "friends", action.trim_end().to_owned());
@@ -96,7 +116,7 @@ async fn add(endpoints: &Endpoints, body: AddFriend, json: bool) -> Result<(), F
             let (problem, command) = fault.detail.split_at(start + 1);
             output::warning(problem);
             let words: Vec<_> = command.split_whitespace().take(4).collect();
-            output::line(&output::plain(&words.join(" ")))?;
+            output::whole_line(&output::plain(&words.join(" ")))?;
             return Err(Failure::Status(fault.kind.exit_status()));
         }
     };
@@ -121,9 +141,11 @@ fn print_named(friend: &FriendInfo, json: bool) -> Result<(), Failure> {
         return output::json(friend);
     }
     let FriendInfo { name, id, .. } = friend;
-    output::line(&output::plain(&format!(
-        "cluster {id} is your friend {name}; `shoal ls {name}:` lists what it publishes"
-    )))
+    let news = match output::shows_ids() {
+        true => format!("cluster {id} is your friend {name}"),
+        false => format!("{name} is your friend"),
+    };
+    output::line(&output::plain(&format!("{news}; `shoal ls {name}:` lists what it publishes")))
 }
 
 fn print_list(list: FriendList, json: bool) -> Result<(), Failure> {
@@ -132,7 +154,9 @@ fn print_list(list: FriendList, json: bool) -> Result<(), Failure> {
     }
     let FriendList { own, friends, .. } = list;
     let row = |it: &FriendInfo| [it.name.clone(), it.id.clone(), it.connectivity.summary.clone()];
-    output::table(["FRIEND", "ID", "CONNECTION"], &friends.iter().map(row).collect::<Vec<_>>())?;
+    let rows: Vec<_> = friends.iter().map(row).collect();
+    let if_empty = "No friends yet; `shoal friend invite` invites one";
+    listing::named_table(["FRIEND", "ID", "CONNECTION"], &rows, if_empty)?;
     for FriendInfo { name, connectivity, .. } in &friends {
         if let Some(advice) = &connectivity.advice {
             output::warning(&format!("{name}: {advice}"));

@@ -15,7 +15,8 @@ use protocol_api::{Bucket, Buckets, Listing, Object, SharedItem, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::{self, List};
-use crate::commands::{home, share_people, trash};
+use crate::commands::{home, share_people, trash_list};
+use crate::render::files::{FileTable, VersionTable, page_text, version_text};
 use crate::render::visibility;
 
 /// Lists buckets, objects or pins.
@@ -60,7 +61,13 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &List, json: bool) -> Resul
     if json {
         return output::json(&page);
     }
-    output::text(&page_text(&as_shared(page, Some(share)), true, output::is_terminal()))
+    let page = as_shared(page, Some(share));
+    if !output::is_terminal() {
+        return output::text(&page_text(&page, true, false));
+    }
+    let mut table = FileTable::new(Some(""));
+    table.add(&page)?;
+    table.finish()
 }
 
 /// Replaces the keys of a page with their paths in `Shared`, if the page is from a share.
@@ -82,15 +89,19 @@ async fn list(
     share: Option<&SharedItem>,
     json: bool,
 ) -> Result<(), Failure> {
-    if let Some(location) = place.filter(|_| args.deleted) {
-        return trash::list(endpoints, location, args, json).await;
+    if args.deleted {
+        return Box::pin(trash_list::run(endpoints, place, args, json)).await;
     }
     let request = match (place, &args.owner) {
         (Some(location), owner) => list_request(location, !args.recursive && !args.public)
             .parameter_if("owner", owner.as_ref()),
         (None, Some(owner)) => ApiRequest::get("objects", format!("list the objects of {owner}"))
             .parameter("owner", owner),
-        (None, None) if args.pinned => ApiRequest::get("content", "list content"),
+        (None, None) if args.pinned => {
+            // The CID is a pin's only name.
+            output::set_shows_ids(true);
+            ApiRequest::get("content", "list content")
+        }
         (None, None) => {
             if args.public {
                 let detail = "--public needs a bucket, --owner or --pinned; `shoal ls` shows which buckets are public";
@@ -106,14 +117,15 @@ async fn list(
     let has_bucket = place.is_some();
     let mut prefixes = Vec::new();
     let mut rows = json.then(|| JsonRows::open("objects"));
-    // Piped output ends each line with the name.
-    let with_labels = args.public || output::is_terminal();
+    let is_for_person = !json && output::is_terminal();
+    let mut table = FileTable::new(place.map(|place| place.prefix.as_str()));
     let mut print = |page: Listing| match &mut rows {
         Some(rows) => {
             prefixes.extend(page.prefixes);
             rows.rows(&page.objects)
         }
-        None => output::text(&page_text(&as_shared(page, share), has_bucket, with_labels)),
+        None if is_for_person => table.add(&page),
+        None => output::text(&page_text(&as_shared(page, share), has_bucket, args.public)),
     };
     while let Some(mut page) = pages.next::<Listing>().await? {
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
@@ -128,6 +140,9 @@ async fn list(
             objects.retain(|info| owner.is_none_or(|owner| info.owner == *owner));
             print(Listing { objects, prefixes: Vec::new(), next: None })?;
         }
+    }
+    if is_for_person {
+        table.finish()?;
     }
     match rows {
         Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.cursor())]),
@@ -196,7 +211,8 @@ fn bucket_table(buckets: &[Bucket]) -> Result<(), Failure> {
         cells.extend(shows_contents.then(|| contents.to_owned()));
         cells
     };
-    output::variable_table(&headings, &buckets.iter().map(row).collect::<Vec<_>>())
+    let rows: Vec<_> = buckets.iter().map(row).collect();
+    output::narrowing_table(&headings, &rows, &["CREATED", "VERSIONS", "VERSIONING", "OWNER"])
 }
 
 fn bucket_row(info: &Bucket) -> [String; 10] {
@@ -212,7 +228,18 @@ fn bucket_row(info: &Bucket) -> [String; 10] {
         output::bytes_text(conversion.pending_bytes) + state
     });
     let (versioning, class) = (info.versioning.clone(), info.class.clone());
-    [name, owner, objects, versions, size, created, public, versioning, class, left]
+    [
+        name,
+        owner,
+        objects,
+        versions,
+        size,
+        output::time_text(&created),
+        public,
+        versioning,
+        class,
+        left,
+    ]
 }
 
 /// Lists the versions of an object. Errors as [`run()`].
@@ -225,60 +252,19 @@ pub(crate) async fn versions(
     let request = ApiRequest::get(args.name.path("versions"), operation);
     let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
     let mut rows = json.then(|| JsonRows::open("versions"));
+    let (is_for_person, mut table) = (!json && output::is_terminal(), VersionTable::new());
     while let Some(page) = pages.next::<Versions>().await? {
         match &mut rows {
             Some(rows) => rows.rows(&page.versions)?,
+            None if is_for_person => page.versions.iter().try_for_each(|it| table.add(it))?,
             None => output::text(&page.versions.iter().map(version_text).collect::<String>())?,
         }
+    }
+    if is_for_person {
+        table.finish(&args.name)?;
     }
     match rows {
         Some(rows) => rows.close(&[("next", pages.cursor())]),
         None => pages.print_cursor(),
     }
-}
-
-fn version_text(object: &Object) -> String {
-    let version = object.version.as_deref().unwrap_or("-");
-    let content = object.cid.as_deref().unwrap_or("deleted");
-    let current = if object.current { "  current" } else { "" };
-    let size = output::bytes_text(object.size);
-    let line = format!(
-        "{version:>12}  {size:>11}  {:<30}  {:<12}  {content}{current}{}",
-        object.modified,
-        object.owner,
-        labels_text(object)
-    );
-    output::plain(&line) + "\n"
-}
-
-fn labels_text(info: &Object) -> String {
-    let labels = visibility::labels(info);
-    if labels.is_empty() { String::new() } else { format!("  [{}]", labels.join(", ")) }
-}
-
-fn page_text(page: &Listing, has_bucket: bool, with_labels: bool) -> String {
-    let row = |size: &str, modified: &str, name: &str| {
-        output::plain(&format!("{size:>11}  {modified:<30}  {name}")) + "\n"
-    };
-    let mut lines: Vec<(&str, String)> = Vec::new();
-    for object in &page.objects {
-        let key = object.key.as_deref().unwrap_or_default();
-        let name = match (&object.bucket, &object.cid) {
-            (Some(_), _) if has_bucket => key.to_owned(),
-            (Some(bucket), _) => format!("{bucket}/{key}"),
-            (None, cid) => cid.clone().unwrap_or_default(),
-        };
-        let name = match object.version.as_ref().filter(|_| !object.current) {
-            Some(version) => format!("{name}  (version {version})"),
-            None => name,
-        };
-        let name = if with_labels { name + &labels_text(object) } else { name };
-        lines.push((key, row(&output::bytes_text(object.size), &object.modified, &name)));
-    }
-    lines.extend(page.prefixes.iter().map(|prefix| (prefix.as_str(), row("-", "", prefix))));
-    if has_bucket {
-        // Merge the page's sorted objects and sorted prefixes.
-        lines.sort_by(|a, b| a.0.cmp(b.0));
-    }
-    lines.into_iter().map(|(_, line)| line).collect()
 }

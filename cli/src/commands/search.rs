@@ -1,33 +1,25 @@
 //! `shoal search`: searches names, tags and contents, and prints the hits and any gaps in them.
 
 use cli_base::failure::Failure;
+use cli_base::human::count;
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{
-    ContentCoverage, Hit, Holder, Marked, Match, SearchPage, SearchState, Searched, Snippet,
-};
+use protocol_api::{Buckets, ContentCoverage, Match, SearchPage, SearchState, Searched};
 use protocol_base::limits::SEARCH_HITS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_federation::catalog::refresh_period;
 
+use super::friend;
 use crate::args::Search;
 use crate::render::highlight::Highlighter;
+use crate::render::hits;
 
 /// A cached catalog is reported as old once it has missed this many refresh periods.
 const STALE_REFRESH_PERIODS: u32 = 2;
 
-/// The length of the id prefix that distinguishes clusters with the same name.
-const ID_PREFIX_LENGTH: usize = 8;
-
 /// The most clusters in one state that get their own warning.
 const WARNINGS_PER_STATE_MAX: usize = 3;
-
-/// Aligns a snippet with the second column of its hit.
-const SNIPPET_INDENT: usize = 13;
-
-/// The most missing words that a partial hit names.
-const MISSING_WORDS_MAX: usize = 5;
 
 /// Runs the search on the first peer that responds.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
@@ -37,7 +29,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     // Scripts expect every word to match, and every copy as a hit of its own.
     let is_for_person = !json && output::is_terminal();
     let mut is_best = args.best.unwrap_or(is_for_person);
-    let mut folds = args.fold.unwrap_or(is_for_person);
+    let mut folds = args.fold.unwrap_or(is_for_person && args.folder.is_none());
     loop {
         let query = query(args, is_best)?;
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
@@ -51,7 +43,8 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             .parameter_if("fold", folds.then_some(true))
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
-        let request = if args.local { request.flag("local") } else { request };
+        let is_local = args.local || args.folder.is_some();
+        let request = if is_local { request.flag("local") } else { request };
         let page = match request.send::<SearchPage>(endpoints).await {
             // A peer names the first unknown parameter and lists the known ones, so `mode` goes first.
             Err(fault) if is_best && rejects(&fault, "mode") => {
@@ -82,8 +75,12 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
-        hits.extend(page.hits);
-        all = SearchPage { hits, took_ms, ..page };
+        // A query can name a bucket, but not a folder.
+        hits.extend(page.hits.into_iter().filter(|hit| {
+            args.folder.as_ref().is_none_or(|folder| super::trash::covers(folder, true, &hit.key))
+        }));
+        let total = if args.folder.is_some() { hits.len() as u64 } else { page.total };
+        all = SearchPage { hits, took_ms, total, ..page };
         if after.is_none() || all.hits.len() as u64 >= args.limit {
             break;
         }
@@ -91,34 +88,63 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
     if json {
         return output::json(&all);
     }
-    let highlighter = Highlighter::for_stdout(args.no_color.as_deref());
-    // Scripts expect one line per hit.
-    let shows_snippets = args.contents || output::is_terminal();
-    for hit in &all.hits {
-        output::line(&row(hit, &cluster(hit, &all), highlighter))?;
-        if shows_snippets && let Some(snippet) = &hit.snippet {
-            output::line(&snippet_line(snippet, highlighter))?;
-        }
-        for holder in hit.holders.iter().skip(1) {
-            let Holder { bucket, key, .. } = holder;
-            let line = format!("{:SNIPPET_INDENT$}also {}{bucket}/{key}", "", qualifier(holder));
-            output::line(&output::plain(&line))?;
-        }
+    if is_for_person {
+        Box::pin(name_friends(endpoints, &mut all)).await;
+        hits::show(&all, Highlighter::for_stdout(args.no_color.as_deref()))?;
+    } else {
+        // Scripts expect one line per hit.
+        hits::print(&all, args.contents)?;
     }
-    let is_partial = |hit: &Hit| hit.matched == Some(Match::Partial);
-    let lacks_match = all.hits.iter().all(is_partial);
+    let lacks_match = all.hits.iter().all(|hit| hit.matched == Some(Match::Partial));
     if lacks_match && !all.hits.is_empty() {
         output::warning("these results have only some of the words");
     }
+    let mut coverage = all.contents.unwrap_or_default();
+    let mut unindexed = "BUCKET".to_owned();
+    if is_for_person && lacks_match && coverage.unindexed_buckets > 0 {
+        match Box::pin(unindexed_bucket(endpoints)).await {
+            Some(bucket) => unindexed = bucket,
+            None => coverage.unindexed_buckets = 0,
+        }
+    }
+    let mut hints = content_warnings(coverage, args, lacks_match, &unindexed);
     if lacks_match && all.other_homes > 0 {
-        output::warning("other people's homes were not searched; --all-homes includes them");
+        hints.push("other people's homes were not searched; --all-homes includes them".to_owned());
     }
-    let gaps = content_warnings(all.contents.unwrap_or_default(), args, lacks_match);
-    warnings(&all).iter().chain(&gaps).for_each(|warning| output::warning(warning));
-    if all.hits.is_empty() && args.best.is_none() && !is_for_person {
-        output::warning("add --best to include word forms, extensions and partial matches");
+    if all.hits.is_empty() {
+        if args.best.is_none() && !is_for_person {
+            hints.push("add --best to include word forms, extensions and partial matches".into());
+        }
+        // Only the first hint is shown, because a list of them would bury the answer.
+        let hint = std::mem::take(&mut hints).into_iter().next().or_else(|| index_lag(&all));
+        output::warning(&hint.map_or("no results".to_owned(), |it| format!("no results; {it}")));
     }
+    warnings(&all).iter().chain(&hints).for_each(|warning| output::warning(warning));
     Ok(())
+}
+
+/// Replaces the names that friends gave their clusters with the user's names for them.
+async fn name_friends(endpoints: &Endpoints, found: &mut SearchPage) {
+    if found.clusters_total <= 1 {
+        return;
+    }
+    // Older peers have no friends, and the results are of use without these names.
+    let Ok(list) = friend::fetch(endpoints).await else { return };
+    for friend in list.friends {
+        for part in found.clusters.iter_mut().filter(|part| part.id == friend.id) {
+            part.name.clone_from(&friend.name);
+        }
+        for hit in found.hits.iter_mut().filter(|hit| hit.cluster_id == friend.id) {
+            hit.cluster.clone_from(&friend.name);
+        }
+    }
+}
+
+/// Returns a bucket whose contents the user could have indexed.
+async fn unindexed_bucket(endpoints: &Endpoints) -> Option<String> {
+    let page: Buckets = ApiRequest::get("buckets", "list buckets").send(endpoints).await.ok()?;
+    let mut buckets = page.buckets.into_iter();
+    Some(buckets.find(|it| !it.index_contents && it.objects > 0 && it.access == "manage")?.name)
 }
 
 /// Returns whether the peer is too old to know a parameter. The wording of the error
@@ -147,83 +173,18 @@ fn query(args: &Search, is_best: bool) -> Result<String, Fault> {
         // The filters go first, where a stray quote in pasted text cannot turn them into a phrase.
         words.rotate_right(args.tags.len());
     }
+    words.splice(..0, args.folder.iter().map(|folder| format!("bucket:{}", folder.bucket)));
     Ok(words.join(" "))
-}
-
-/// Returns the `NAME:` with which commands address a holder. It is never a name that a stranger chose.
-fn qualifier(holder: &Holder) -> String {
-    if holder.local {
-        return String::new();
-    }
-    format!("{}:", holder.friend.as_ref().unwrap_or(&holder.cluster_id))
-}
-
-/// Returns the name of a hit's cluster. Names are not unique, so an ambiguous one gets an id
-/// prefix.
-fn cluster(hit: &Hit, found: &SearchPage) -> String {
-    if let Some(holder) = hit.holders.first().filter(|holder| !holder.local) {
-        return qualifier(holder);
-    }
-    let is_other = |id: &str, name: &str| name == hit.cluster && id != hit.cluster_id;
-    let is_shared = found.clusters.iter().any(|other| is_other(&other.id, &other.name))
-        || found.hits.iter().any(|other| is_other(&other.cluster_id, &other.cluster));
-    let id = hit.cluster_id.get(..ID_PREFIX_LENGTH).unwrap_or(&hit.cluster_id);
-    if is_shared { format!("{} ({id})", hit.cluster) } else { hit.cluster.clone() }
-}
-
-/// Formats a hit as one line. Its only control characters are the highlighting.
-fn row(hit: &Hit, cluster: &str, highlighter: Highlighter) -> String {
-    let marked = |text: &str, part: Marked, tag: Option<&str>| {
-        let marks = hit.marks.iter().filter(|mark| mark.part == part && mark.tag.as_deref() == tag);
-        highlighter.text(text, &marks.map(|mark| (mark.start, mark.end)).collect::<Vec<_>>())
-    };
-    let tags = hit.tags.iter().map(|(name, value)| {
-        let tag = Some(name.as_str());
-        let (name, value) =
-            (marked(name, Marked::TagName, tag), marked(value, Marked::TagValue, tag));
-        format!("  {name}={value}")
-    });
-    let (size, cid) = if hit.folder {
-        ("folder".to_owned(), String::new())
-    } else {
-        (output::bytes_text(hit.size), format!("  {}", output::plain(&hit.cid)))
-    };
-    format!(
-        "{size:>11}  {:<10}  {}/{}{cid}{}{}",
-        output::plain(cluster),
-        marked(&hit.bucket, Marked::Bucket, None),
-        marked(&hit.key, Marked::Key, None),
-        tags.collect::<String>(),
-        partial_note(hit),
-    )
-}
-
-/// Returns the end of the line of a hit that has only some of the words.
-fn partial_note(hit: &Hit) -> String {
-    if hit.matched != Some(Match::Partial) {
-        return String::new();
-    }
-    let (named, others) = hit.missing.split_at(hit.missing.len().min(MISSING_WORDS_MAX));
-    let words = output::plain(&named.join(", "));
-    match (named.len(), others.len()) {
-        (0, _) => "  [missing: some words]".to_owned(),
-        (_, 0) => format!("  [missing: {words}]"),
-        (_, more) => format!("  [missing: {words} and {more} more]"),
-    }
-}
-
-/// Formats a snippet as one line. Its only control characters are the highlighting.
-fn snippet_line(snippet: &Snippet, highlighter: Highlighter) -> String {
-    let marks: Vec<_> = snippet.marks.iter().map(|mark| (mark.start, mark.end)).collect();
-    let page = snippet.page.map(|page| format!("page {page}: ")).unwrap_or_default();
-    format!("{}{page}{}", " ".repeat(SNIPPET_INDENT), highlighter.text(&snippet.text, &marks))
 }
 
 /// Returns warnings about contents that were not searched. A search with a full match reports only
 /// the gaps that are temporary.
-fn content_warnings(coverage: ContentCoverage, args: &Search, lacks_match: bool) -> Vec<String> {
-    let count =
-        |number: u64, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
+fn content_warnings(
+    coverage: ContentCoverage,
+    args: &Search,
+    lacks_match: bool,
+    unindexed: &str,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     if coverage.pending > 0 {
         warnings.push(format!(
@@ -235,13 +196,13 @@ fn content_warnings(coverage: ContentCoverage, args: &Search, lacks_match: bool)
     }
     if lacks_match && coverage.unindexed_buckets > 0 {
         warnings.push(format!(
-            "the contents of {} are not indexed; run `shoal bucket set BUCKET --index-contents true`",
+            "the contents of {} are not indexed; run `shoal bucket set {unindexed} --index-contents true`",
             count(coverage.unindexed_buckets, "bucket")
         ));
     }
     if lacks_match && coverage.skipped > 0 {
         warnings.push(format!(
-            "no text could be read from {}; `shoal unreadable` lists the documents among them",
+            "no text could be read from {}; see `shoal unreadable`",
             count(coverage.skipped, "file")
         ));
     }
@@ -260,9 +221,6 @@ fn content_warnings(coverage: ContentCoverage, args: &Search, lacks_match: bool)
 /// Returns warnings about further results, and about clusters whose results are missing or old.
 fn warnings(found: &SearchPage) -> Vec<String> {
     let mut warnings: Vec<String> = found.notice.iter().cloned().collect();
-    if found.hits.is_empty() {
-        warnings.push(no_results_message(found));
-    }
     let shown = found.hits.len();
     if let Some(next) = &found.next {
         warnings.push(format!(
@@ -332,31 +290,28 @@ fn cluster_warning(part: &Searched, shown: usize, stale_ms: u64) -> Option<Strin
     })
 }
 
-/// Returns the message for no results, which mentions that recent writes may not be indexed yet.
-fn no_results_message(found: &SearchPage) -> String {
+/// Returns a hint if recent writes may not be indexed yet.
+fn index_lag(found: &SearchPage) -> Option<String> {
     let searched = found.clusters.iter().filter(|part| part.state == SearchState::Searched);
     // Older catalogs get their own warning.
     let ages =
         searched.filter_map(|part| part.age_ms).filter(|age| (1..stale_ms(found)).contains(age));
-    match ages.max() {
-        Some(age) => {
-            let seconds = age.div_ceil(1000);
-            format!("no results; objects written in the last {seconds} s may not be indexed yet")
-        }
-        None => "no results".to_owned(),
-    }
+    let seconds = ages.max()?.div_ceil(1000);
+    Some(format!("objects written in the last {seconds} s may not be indexed yet"))
 }
 
 #[cfg(test)]
 mod tests {
     use protocol_api::{Hit, Mark, Marked, SearchPage, SearchState, Searched};
 
-    use super::{cluster, query, row, warnings};
+    use super::{index_lag, query, warnings};
     use crate::args::Search;
     use crate::render::highlight::Highlighter;
+    use crate::render::hits::{cluster, row, terminal_row};
 
     fn args(words: &[&str], tags: &[&str]) -> Search {
         Search {
+            folder: None,
             query: words.iter().map(|word| (*word).to_owned()).collect(),
             best: None,
             all_homes: false,
@@ -407,14 +362,15 @@ mod tests {
                 Mark { part: Marked::TagValue, tag: Some("place".to_owned()), start: 0, end: 4 },
             ],
         };
-        let marked = row(&hit, &hit.cluster, Highlighter::ON);
+        let (name, details) = terminal_row(&hit, &SearchPage::default(), Highlighter::ON);
+        let marked = name + &details;
         let count = |text: &str| marked.matches(text).count();
         assert_eq!(
             (count("\x1b[4moslo\x1b[0m.jpg"), count("=\x1b[1m\x1b[4mOslo")),
             (1, 1),
             "{marked}"
         );
-        let shown = row(&hit, &hit.cluster, Highlighter::OFF);
+        let shown = row(&hit, &hit.cluster);
         assert!(shown.ends_with("home        photos/oslo.jpg  bafy  place=Oslo"), "{shown}");
         let of =
             |age_ms, state| Searched { id: String::new(), name: "home".to_owned(), age_ms, state };
@@ -441,7 +397,6 @@ mod tests {
         ] {
             assert!(messages.contains(part), "{messages}");
         }
-        assert_eq!(warnings(&SearchPage::default()), ["no results"]);
         // Anyone can create many clusters and give them any name.
         let clusters = vec![of(None, SearchState::Unreachable); 5];
         let many = SearchPage { clusters, clusters_total: 90, ..found.clone() };
@@ -463,10 +418,7 @@ mod tests {
             of(Some(1_001), SearchState::Searched),
             of(Some(9_000), SearchState::Asked),
         ];
-        let messages = warnings(&SearchPage { clusters, ..SearchPage::default() });
-        assert_eq!(
-            messages,
-            ["no results; objects written in the last 2 s may not be indexed yet"]
-        );
+        let hint = index_lag(&SearchPage { clusters, ..SearchPage::default() });
+        assert_eq!(hint.unwrap(), "objects written in the last 2 s may not be indexed yet");
     }
 }

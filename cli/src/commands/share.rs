@@ -2,7 +2,7 @@
 
 use cli_base::failure::Failure;
 use cli_base::target::{BucketPrefix, segment};
-use cli_base::{output, reach};
+use cli_base::{human, output, reach};
 use cli_client::discovery::{base_text, link_base};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
@@ -97,8 +97,15 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
     if json {
         return output::json(&link);
     }
-    // Print only the URL, so that a script can capture it.
-    output::line(&output::plain(&link.url.unwrap_or_default()))
+    if output::is_terminal() {
+        let ShareInfo { id, bucket, key, .. } = &link.info;
+        let action = if args.upload { "add files to" } else { "read" };
+        let line =
+            format!("Anyone with link {id} can {action} {bucket}/{key} ({}):", terms(&link.info));
+        output::line(&output::plain(&line))?;
+    }
+    // A pipe gets only the URL, so that a script can capture it.
+    output::whole_line(&output::plain(&link.url.unwrap_or_default()))
 }
 
 async fn list(
@@ -118,15 +125,57 @@ async fn list(
     if json {
         return output::json(&json!({ "shares": links }));
     }
-    let rows: Vec<_> = links.into_iter().map(row).collect();
-    let headings =
-        ["ID", "KIND", "STATE", "EXPIRES", "PASSWORD", "USED", "CREATOR", "URL", "TARGET", "LABEL"];
-    output::table(headings, &rows)?;
-    if !rows.is_empty() {
+    let has_links = !links.is_empty();
+    if output::is_terminal() {
+        show(&links)?;
+    } else {
+        let rows: Vec<_> = links.into_iter().map(row).collect();
+        let headings = [
+            "ID", "KIND", "STATE", "EXPIRES", "PASSWORD", "USED", "CREATOR", "URL", "TARGET",
+            "LABEL",
+        ];
+        output::table(headings, &rows)?;
+    }
+    if has_links {
         output::warning(&reach::note(&base));
     }
-    output::warning("--people lists shares with users and groups, and --received those with you");
+    output::warning(
+        "`shoal share ls --people` lists shares with users and groups, and `shoal share ls --received` those with you",
+    );
     Ok(())
+}
+
+/// Prints a paragraph for each link, because a table would break its URL.
+fn show(links: &[Link]) -> Result<(), Failure> {
+    for Link { url, info } in links {
+        let ShareInfo { id, bucket, key, creator, .. } = info;
+        output::line(&output::plain(&format!("Link {id} to {bucket}/{key}")))?;
+        output::line(&output::plain(&format!("    by {creator}, {}", terms(info))))?;
+        if let Some(url) = url {
+            output::whole_line(&output::plain(&format!("    {url}")))?;
+        }
+    }
+    match links.len() {
+        0 => output::line("No links"),
+        count => output::line(&human::count(count as u64, "link")),
+    }
+}
+
+/// Describes a link's state, limits and purpose.
+fn terms(info: &ShareInfo) -> String {
+    let expiry = info.expires.as_ref().map(|time| format!("until {}", human::time(time)));
+    let terms = [
+        (info.state != "active").then(|| info.state.clone()),
+        expiry.or_else(|| Some("no expiry".to_owned())),
+        info.password.then(|| "with a password".to_owned()),
+        info.fixed.then(|| "fixed content".to_owned()),
+        info.upload.as_ref().map(|it| {
+            let [used, limit] = [it.bytes, it.max_bytes].map(output::bytes_text);
+            format!("drop box with {used} of {limit}")
+        }),
+        (!info.label.is_empty()).then(|| format!("\"{}\"", info.label)),
+    ];
+    terms.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 fn row(Link { url, info }: Link) -> [String; 10] {

@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::grant::access_text;
 use crate::args::share::NewShare;
+use crate::render::listing;
 
 pub(super) async fn create(
     endpoints: &Endpoints,
@@ -81,7 +82,8 @@ pub(super) async fn list_given(
         [grant.id, with, access_text(grant.access).to_owned(), grant.state, grant.creator, target]
     };
     let rows: Vec<_> = grants.into_iter().map(row).collect();
-    output::table(["ID", "WITH", "ACCESS", "STATE", "CREATOR", "TARGET"], &rows)
+    let headings = ["ID", "WITH", "ACCESS", "STATE", "CREATOR", "TARGET"];
+    listing::table(headings, &rows, "Nothing is shared with users or groups")
 }
 
 pub(super) async fn hide(
@@ -118,7 +120,7 @@ pub(super) async fn list_received(
         [share.id, share.owner, format!("{}{mark}", access_text(share.access)), name]
     };
     let rows: Vec<_> = shared.into_iter().map(row).collect();
-    output::table(["ID", "OWNER", "ACCESS", "NAME"], &rows)
+    listing::table(["ID", "OWNER", "ACCESS", "NAME"], &rows, "Nothing is shared with you")
 }
 
 fn recipient(grant: &FileGrantInfo) -> String {

@@ -129,10 +129,8 @@ async fn version_before(
 }
 
 fn show(row: &ObjectRow) -> Result<(), Failure> {
-    let mut lines = Vec::new();
-    let mut add = |label: &str, text: String| {
-        lines.push(output::plain(&format!("{label:<14} {text}")) + "\n");
-    };
+    let mut fields = Vec::new();
+    let mut add = |label: &'static str, text: String| fields.push((label, text));
     let size = |bytes: u64| format!("{} ({bytes} bytes)", output::bytes_text(bytes));
     let blocks = |count: Option<u64>, bytes: Option<u64>| {
         count.zip(bytes).map(|(count, bytes)| format!("{count}, {}", size(bytes)))
@@ -157,7 +155,7 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         ("size", Some(size(row.size))),
         ("content type", row.content_type.clone()),
         ("owner", row.owner.clone()),
-        ("modified", row.modified.clone()),
+        ("modified", row.modified.as_deref().map(output::time_text)),
         ("public", yes(is_published, "")),
         ("public bucket", yes(status.public_bucket, "")),
         ("public-read", yes(status.public_read, ": anyone can download it over S3")),
@@ -166,7 +164,10 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
             yes(status.public_policy, ": the bucket's policy lets anyone download it over S3"),
         ),
         ("public CID", yes(is_public_elsewhere, ": a published object or pin has this content")),
-        ("retention", retention.map(|period| format!("{} until {}", period.mode, period.until))),
+        (
+            "retention",
+            retention.map(|it| format!("{} until {}", it.mode, output::time_text(&it.until))),
+        ),
         ("legal hold", yes(status.legal_hold, "")),
         ("customer key", yes(status.customer_key, ": only an S3 client with the key can read it")),
         ("links", row.links.map(|links| links.to_string())),
@@ -182,7 +183,12 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
     for (name, value) in &row.tags {
         add("tag", format!("{name}={value}"));
     }
-    output::text(&lines.concat())
+    if output::is_terminal() {
+        return output::fields(&fields);
+    }
+    let line =
+        |(label, text): &(&str, String)| output::plain(&format!("{label:<14} {text}")) + "\n";
+    output::text(&fields.iter().map(line).collect::<String>())
 }
 
 /// Describes `cid`, and returns its blocks if it is a file that is not too large.

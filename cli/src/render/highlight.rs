@@ -13,7 +13,6 @@ pub(crate) struct Highlighter {
 
 impl Highlighter {
     /// Never highlights.
-    #[cfg(test)]
     pub(crate) const OFF: Self = Self { is_on: false };
     /// Always highlights.
     #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Labels for the public access and object lock of versions and buckets.
 
+use cli_base::output::time_text;
 use protocol_api::{Bucket, Object};
 
 /// Returns a short label for each way in which a version is public.
@@ -21,7 +22,7 @@ pub(crate) fn public_labels(object: &Object) -> Vec<&'static str> {
 pub(crate) fn labels(info: &Object) -> Vec<String> {
     let mut labels: Vec<_> = public_labels(info).into_iter().map(str::to_owned).collect();
     let retention = info.status.retention.as_ref();
-    labels.extend(retention.map(|period| format!("{}-until={}", period.mode, period.until)));
+    labels.extend(retention.map(|it| format!("{}-until={}", it.mode, time_text(&it.until))));
     labels.extend(info.status.legal_hold.then(|| "legal-hold".to_owned()));
     labels.extend(info.status.customer_key.then(|| "customer-key".to_owned()));
     labels

@@ -5,6 +5,7 @@ use std::path::Path;
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_sync::two_way::status::{Activity, FolderStatus};
+use protocol_api::doctor::text::shell_word;
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
 use serde_json::json;
@@ -114,12 +115,18 @@ impl FolderRow {
             fields.push(("progress", format!("{done} of {total}; files remaining: {pending}")));
         }
         fields.push(("files", status.files.to_string()));
-        fields.push(("last synced", status.last_synced.as_deref().unwrap_or("never").to_owned()));
+        fields.push((
+            "last synced",
+            output::time_text(status.last_synced.as_deref().unwrap_or("never")),
+        ));
+        let argument =
+            if output::is_terminal() { shell_word(&self.directory) } else { "DIR".into() };
+        let see_all = format!("; see `shoal folder ls {argument}`");
         let mut add_items = |label: &'static str, items: &[String], count: u64| {
             fields.extend(items.iter().take(items_max).map(|item| (label, item.clone())));
             let omitted = count.saturating_sub(items.len().min(items_max) as u64);
             if omitted > 0 {
-                let hint = if items.len() > items_max { "; see `shoal folder ls DIR`" } else { "" };
+                let hint = if items.len() > items_max { see_all.as_str() } else { "" };
                 fields.push(("", format!("and {omitted} more{hint}")));
             }
         };

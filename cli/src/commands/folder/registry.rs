@@ -13,6 +13,7 @@ use cli_sync::two_way::status::synced_remote;
 use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
+use protocol_api::doctor::text::shell_word;
 use protocol_base::{Fault, Kind};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -101,8 +102,8 @@ impl Registry {
         }
         for RegisteredFolder { directory, remote, .. } in &self.folders {
             if new == directory {
-                let reason =
-                    format!("already syncs with {remote}; `shoal folder rm` unregisters it");
+                let command = format!("shoal folder rm {}", shell_word(&new.to_string_lossy()));
+                let reason = format!("already syncs with {remote}; `{command}` unregisters it");
                 return refuse(Kind::Conflict, &reason);
             }
             if new.starts_with(directory) || directory.starts_with(new) {

@@ -41,6 +41,18 @@ pub fn shell_word(word: &str) -> String {
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
     }
+    // Output replaces control and bidirectional characters, so the command would name another file.
+    let is_hidden = |c: char| {
+        c.is_control()
+            || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    if word.contains(is_hidden) {
+        let escaped = |c: char| match is_hidden(c) || "'\\".contains(c) {
+            true => c.to_string().bytes().map(|byte| format!("\\{byte:03o}")).collect(),
+            false => c.to_string(),
+        };
+        return format!("$'{}'", word.chars().map(escaped).collect::<String>());
+    }
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 

@@ -1,0 +1,202 @@
+//! `shoal ls --deleted`: lists the trash of one folder, or all of the user's deletions.
+
+use cli_base::failure::Failure;
+use cli_base::output::{self, JsonRows};
+use cli_base::target::BucketPrefix;
+use cli_client::endpoint::Endpoints;
+use cli_client::listing::Pages;
+use cli_client::request::ApiRequest;
+use cli_client::shared::{is_folder, received};
+use protocol_api::{Buckets, GrantAccess, TrashEntry, TrashList};
+use protocol_base::{Fault, Kind};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::account::whoami;
+use super::suggest;
+use super::trash::listing;
+use crate::args::List;
+use crate::render::listing::{LongTable, Totals};
+
+/// Prints the deleted objects in `location`, or else all of the user's.
+pub(super) async fn run(
+    endpoints: &Endpoints,
+    location: Option<&BucketPrefix>,
+    args: &List,
+    json: bool,
+) -> Result<(), Failure> {
+    let mut printer = Printer::new(json, location.is_none());
+    let Some(location) = location else {
+        if args.limit.is_some() || args.after.is_some() {
+            let detail = "with --deleted, --limit and --after need a bucket";
+            return Err(Fault::new(Kind::Invalid, detail).into());
+        }
+        list_own(endpoints, &mut printer).await?;
+        return printer.finish(Value::Null);
+    };
+    let request = listing(location)
+        .parameter("prefix", &location.prefix)
+        .parameter_if("delimiter", (!args.recursive).then_some("/"));
+    let mut pages = Pages::new(endpoints, request, args.limit, args.after.clone());
+    while let Some(page) = pages.next().await? {
+        printer.add(&location.bucket, page)?;
+    }
+    printer.finish(pages.cursor())?;
+    if json { Ok(()) } else { pages.print_cursor() }
+}
+
+/// Lists the trash of the user's buckets, and what they deleted in other places.
+async fn list_own(endpoints: &Endpoints, printer: &mut Printer) -> Result<(), Failure> {
+    let user = whoami(endpoints).await?.name;
+    for (place, is_own) in writable_places(endpoints, &user).await? {
+        let request = listing(&place).parameter("prefix", &place.prefix);
+        let mut pages = Pages::new(endpoints, request, None, None);
+        loop {
+            match pages.next::<TrashList>().await {
+                Ok(Some(mut page)) => {
+                    page.objects.retain(|entry| is_own || entry.deleted_by == user);
+                    printer.add(&place.bucket, page)?;
+                }
+                Ok(None) => break,
+                // One bucket's policy must not hide the other places.
+                Err(fault) if fault.kind == Kind::Denied => {
+                    output::fault(&fault);
+                    break;
+                }
+                Err(fault) => return Err(fault.into()),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the buckets and shared folders in which `user` can delete, and whether they own each.
+async fn writable_places(
+    endpoints: &Endpoints,
+    user: &str,
+) -> Result<Vec<(BucketPrefix, bool)>, Fault> {
+    let mut places = Vec::new();
+    let mut pages = Pages::new(endpoints, ApiRequest::get("buckets", "list buckets"), None, None);
+    while let Some(page) = pages.next::<Buckets>().await? {
+        for bucket in page.buckets.into_iter().filter(|bucket| bucket.access != "read") {
+            let is_own = bucket.owner == user;
+            places.push((BucketPrefix { bucket: bucket.name, prefix: String::new() }, is_own));
+        }
+    }
+    for share in received(endpoints).await? {
+        if share.access == GrantAccess::Write && is_folder(&share) {
+            places.push((BucketPrefix { bucket: share.bucket, prefix: share.key }, false));
+        }
+    }
+    places.sort_by_cached_key(|(place, _)| place.to_string());
+    places.dedup_by(|(inner, _), (outer, _)| inner.to_string().starts_with(&outer.to_string()));
+    Ok(places)
+}
+
+#[derive(Serialize)]
+struct JsonEntry<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bucket: Option<&'a str>,
+    #[serde(flatten)]
+    entry: &'a TrashEntry,
+}
+
+/// Prints pages of the trash as JSON, as a table for a terminal, or as lines for a pipe.
+struct Printer {
+    json_rows: Option<JsonRows>,
+    json_prefixes: Vec<String>,
+    shows_buckets: bool,
+    table: LongTable<4>,
+    totals: Totals,
+    /// The time and name of the latest deletion that can be restored.
+    latest: Option<(String, String)>,
+}
+
+impl Printer {
+    fn new(json: bool, shows_buckets: bool) -> Self {
+        Self {
+            json_rows: json.then(|| JsonRows::open("objects")),
+            json_prefixes: Vec::new(),
+            shows_buckets,
+            table: LongTable::new(["SIZE", "DELETED", "EXPIRY", "NAME"]),
+            totals: Totals::default(),
+            latest: None,
+        }
+    }
+
+    fn add(&mut self, bucket: &str, page: TrashList) -> Result<(), Failure> {
+        let shown_bucket = self.shows_buckets.then_some(bucket);
+        if let Some(rows) = &mut self.json_rows {
+            self.json_prefixes.extend(page.prefixes);
+            let entries =
+                page.objects.iter().map(|entry| JsonEntry { bucket: shown_bucket, entry });
+            return rows.rows(&entries.collect::<Vec<_>>());
+        }
+        let objects = page.objects.iter().map(|entry| (&entry.key, Some(entry)));
+        let mut entries: Vec<_> =
+            page.prefixes.iter().map(|it| (it, None)).chain(objects).collect();
+        entries.sort_by_key(|(key, _)| *key);
+        for (key, entry) in entries {
+            let name = shown_bucket.map_or_else(|| key.clone(), |it| format!("{it}/{key}"));
+            let deleted = entry.map(|entry| output::time_text(&entry.deleted)).unwrap_or_default();
+            let left = entry.map(|entry| time_left(entry.left_ms)).unwrap_or_default();
+            let restorable = entry.filter(|entry| entry.version.is_some());
+            if !output::is_terminal() {
+                let size = restorable.map_or("-".into(), |entry| output::bytes_text(entry.size));
+                let line = format!("{size:>11}  {deleted:<24}  {left:>13}  {name}");
+                output::whole_line(&output::plain(&line))?;
+                continue;
+            }
+            let file = entry.filter(|_| !key.ends_with('/'));
+            if let Some(file) = file.and(restorable) {
+                let deletion = (file.deleted.clone(), format!("{bucket}/{key}"));
+                self.latest = self.latest.take().max(Some(deletion));
+            }
+            self.table.add([self.totals.add(file.map(|file| file.size)), deleted, left, name])?;
+        }
+        Ok(())
+    }
+
+    fn finish(self, cursor: Value) -> Result<(), Failure> {
+        if let Some(rows) = self.json_rows {
+            return rows.close(&[("prefixes", self.json_prefixes.into()), ("next", cursor)]);
+        }
+        if !output::is_terminal() {
+            return Ok(());
+        }
+        self.table.finish(self.totals.text().as_deref().unwrap_or("No deleted files"))?;
+        let Some((_, name)) = self.latest else { return Ok(()) };
+        let command = suggest::command(&["restore", &name]);
+        output::suggestion("To bring back the file that was deleted last:", &command)
+    }
+}
+
+/// Rounds down, so that the object is never gone sooner than stated.
+fn time_left(left_ms: Option<u64>) -> String {
+    let Some(seconds) = left_ms.map(|millis| millis / 1000) else { return "no limit".to_owned() };
+    let (minutes, hours) = (seconds / 60, seconds / 3600);
+    match seconds {
+        0..60 => format!("{seconds}s left"),
+        60..3600 => format!("{minutes}m left"),
+        3600..86_400 => format!("{hours}h {}m left", minutes % 60),
+        _ => format!("{}d {}h left", hours / 24, hours % 24),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::time_left;
+
+    #[test]
+    fn time_left_is_rounded_down() {
+        for (millis, text) in [
+            (999, "0s left"),
+            (119_999, "1m left"),
+            (3_600_000, "1h 0m left"),
+            (30 * 86_400_000 - 1, "29d 23h left"),
+        ] {
+            assert_eq!(time_left(Some(millis)), text);
+        }
+        assert_eq!(time_left(None), "no limit");
+    }
+}
