@@ -245,11 +245,12 @@ e2e() { # SUITE [ARGUMENT...]
 }
 
 # One short pass over each way in which people reach their files. The extended steps run the whole suites.
-parts_surfaces() { echo friends browser s3 webdav two_way mount; }
+parts_surfaces() { echo friends browser terminal s3 webdav two_way mount; }
 step_surfaces() {
     case $1 in
         friends) e2e machines behind_routers ;;
         browser) testnet/browser/run "$bin" family.spec.js ;;
+        terminal) e2e terminal ;;
         s3) e2e s3-clients rclone ;;
         webdav) e2e webdav rclone ;;
         two_way) e2e two-way native_bucket both_edit ;;

@@ -18,6 +18,7 @@ SUITES = {
     "webdav": "clients.webdav",
     "oidc": "clients.oidc",
     "off-site": "clients.off_site",
+    "terminal": "terminal.suite",
     "two-way": "two_way.suite",
     "mount": "mount.suite",
     "machines": "machines.suite",
