@@ -9,6 +9,7 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use protocol_api::doctor::text::is_terminal_control;
 use protocol_base::Fault;
 use serde::Serialize;
 
@@ -260,16 +261,6 @@ pub fn plain_lines(text: &str) -> String {
         _ => c,
     };
     text.chars().map(shown).collect()
-}
-
-/// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional
-/// formatting character (Unicode Standard Annex 9, table 1).
-fn is_terminal_control(c: char) -> bool {
-    c.is_control()
-        || matches!(
-            c,
-            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
-        )
 }
 
 /// Formats a size in binary units: `1.5 GiB`.

@@ -6,24 +6,35 @@ use std::time::Duration;
 
 use cli_base::{human, output};
 use protocol_api::doctor::text::shell_word;
-use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket};
+use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket, NOT_HOME_HEADER};
 use reqwest::header::HeaderMap;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Prints a notice if a response reports a new bucket.
+/// Prints a notice if a response reports a new bucket, or one that could be taken for the home.
 pub(crate) fn notice_in(headers: &HeaderMap) {
     let value = headers.get(CREATED_BUCKET_HEADER);
     if let Some(created) = value.and_then(|value| serde_json::from_slice(value.as_bytes()).ok()) {
         announce(&created);
     }
+    if let Some(name) = headers.get(NOT_HOME_HEADER).and_then(|value| value.to_str().ok()) {
+        let text = format!(
+            "{name} is not your home, so other users may read it; `shoal home --create` names yours"
+        );
+        warn_once(name, &text);
+    }
 }
 
-/// Prints the notice once, although concurrent first writes all report the bucket.
+/// Prints the notice about a new bucket.
 pub fn announce(bucket: &CreatedBucket) {
+    warn_once(&bucket.name, &notice(bucket));
+}
+
+/// Prints one notice for each bucket, although many writes report it.
+fn warn_once(bucket: &str, text: &str) {
     static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.name.clone()) {
-        output::warning(&notice(bucket));
+    if ANNOUNCED.lock().unwrap_or_else(PoisonError::into_inner).insert(bucket.to_owned()) {
+        output::warning(text);
     }
 }
 

@@ -7,9 +7,11 @@ use clap::Subcommand;
 #[derive(Debug, Subcommand)]
 pub(crate) enum CarCommand {
     /// Write a file or directory tree as a CARv1, verifying every block
-    #[command(after_help = "Examples:\n  shoal car export home-admin/Photos/oslo.jpg -o oslo.car\n  \
+    #[command(
+        after_help = "Examples:\n  shoal car export home-admin/Photos/oslo.jpg -o oslo.car\n  \
         shoal car export bafy... | ipfs dag import\n\n\
-        The root is written in the CID version that you give. An output file appears only once it is complete.")]
+        The root is written in the CID version that you give. An output file appears only once it is complete."
+    )]
     Export {
         /// BUCKET/KEY or a CID
         #[arg(value_name = "TARGET")]

@@ -11,9 +11,11 @@ use super::sync::rate;
 #[derive(Debug, Subcommand)]
 pub(crate) enum FolderCommand {
     /// Register a folder, and install the per-user service that syncs it
-    #[command(after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents\n\n\
+    #[command(
+        after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents\n\n\
                       The folder uses a profile that `shoal login` saved. A missing directory or bucket is \
-                      created, and files that exist on either side are merged.")]
+                      created, and files that exist on either side are merged."
+    )]
     Add(AddFolder),
     /// Show each folder's state, progress, waiting files, conflicts and errors
     #[command(after_help = "Examples:\n  shoal folder ls\n  shoal folder ls ~/Documents --json")]

@@ -51,7 +51,6 @@ const IMPLIED: &[(&str, &[&str])] = &[
     ("ls", &["-l", "-a", "-h", "--long"]),
     ("du", &["-s", "-h"]),
     ("mkdir", &["-p", "--parents"]),
-    ("add", &["--restricted"]),
 ];
 
 /// Returns `argv` with each guessed command and option replaced. Other words are kept.
@@ -169,9 +168,15 @@ mod tests {
 
     #[test]
     fn a_guess_that_could_do_harm_is_refused() {
-        for line in
-            ["share lst", "user revoke ann", "revoke b/k", "rms b/k", "rm -Rf b", "cluster new"]
-        {
+        for line in [
+            "share lst",
+            "user revoke ann",
+            "revoke b/k",
+            "rms b/k",
+            "rm -Rf b",
+            "cluster new",
+            "user add ann --admin --restricted",
+        ] {
             assert_eq!(parsed(line), None, "{line}");
         }
     }

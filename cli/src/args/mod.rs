@@ -111,7 +111,10 @@ pub(crate) enum Action {
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalCommand {
     /// Keep folders in sync on all your computers, in the background
-    #[command(subcommand, after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents")]
+    #[command(
+        subcommand,
+        after_help = "Example: shoal folder add ~/Documents shoal://home-admin/Documents"
+    )]
     Folder(folder::FolderCommand),
     /// Log in with a token or a password, and save a token and the endpoints as a profile
     #[command(
@@ -204,10 +207,12 @@ pub(crate) enum Command {
                       It deletes nothing.")]
     Backup(shortcut::BackupArgs),
     /// Show a remote folder as a local one, fetching files when they are read (Linux)
-    #[command(after_help = "Examples:\n  shoal mount shoal://home-admin/Photos ~/Photos --read-only\n  \
+    #[command(
+        after_help = "Examples:\n  shoal mount shoal://home-admin/Photos ~/Photos --read-only\n  \
                       shoal mount shoal://home-admin ~/Shoal --keep Documents\n\n\
                       The command runs until it is interrupted or the folder is unmounted. A successful close or \
-                      fsync means that the cluster has the file. Changes that could not be sent are kept and retried.")]
+                      fsync means that the cluster has the file. Changes that could not be sent are kept and retried."
+    )]
     Mount(mount::MountArgs),
     /// Write a file to standard output, verifying every block
     #[command(
@@ -305,8 +310,10 @@ pub(crate) enum Command {
     )]
     Mv(Move),
     /// Atomically replace an object's content, keeping its tags and media type
-    #[command(after_help = "Example: shoal update photo.jpg home-admin/Photos/oslo.jpg --if-match 17\n\n\
-                      The object must exist. Use `shoal upload` to create one.")]
+    #[command(
+        after_help = "Example: shoal update photo.jpg home-admin/Photos/oslo.jpg --if-match 17\n\n\
+                      The object must exist. Use `shoal upload` to create one."
+    )]
     Update(Update),
     /// Overwrite a byte range, creating a version that shares unchanged blocks
     #[command(after_help = "Example: printf 2025 | shoal write home-admin/todo.txt --offset 100")]
@@ -331,12 +338,17 @@ pub(crate) enum Command {
     )]
     Restore(Restore),
     /// Show, set or remove an object's tags
-    #[command(after_help = "Examples:\n  shoal tag home-admin/Photos/oslo.jpg place=Oslo year=2024\n  \
+    #[command(
+        after_help = "Examples:\n  shoal tag home-admin/Photos/oslo.jpg place=Oslo year=2024\n  \
                       shoal tag home-admin/Photos/oslo.jpg --remove year\n\n\
-                      Changing tags renumbers the current version, as `publish` does. Older versions are unaffected.")]
+                      Changing tags renumbers the current version, as `publish` does. Older versions are unaffected."
+    )]
     Tag(Tags),
     /// Share files and folders with users, with groups or by link
-    #[command(subcommand, after_help = "Example: shoal share create home-admin/Photos/2024/ --expires 7d")]
+    #[command(
+        subcommand,
+        after_help = "Example: shoal share create home-admin/Photos/2024/ --expires 7d"
+    )]
     Share(share::ShareCommand),
     /// Make objects searchable and readable by other clusters, and print their public links
     #[command(
@@ -364,7 +376,10 @@ pub(crate) enum Command {
     #[command(subcommand, after_help = "Example: shoal follow ls")]
     Follow(friend::FollowCommand),
     /// Exchange content with IPFS tools as CAR files
-    #[command(subcommand, after_help = "Example: shoal car export home-admin/Photos/oslo.jpg -o oslo.car")]
+    #[command(
+        subcommand,
+        after_help = "Example: shoal car export home-admin/Photos/oslo.jpg -o oslo.car"
+    )]
     Car(CarCommand),
     /// Inspect the catalogs that other clusters publish
     #[command(subcommand, after_help = "Example: shoal catalog clusters")]

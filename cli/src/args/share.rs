@@ -22,9 +22,11 @@ pub(crate) enum ShareCommand {
                       current content unless it is --fixed, and it stops working if you lose access.")]
     Create(NewShare),
     /// List links, with the URLs of your own, or shares with people
-    #[command(after_help = "Examples:\n  shoal share ls\n  shoal share ls home-admin/Photos/oslo.jpg\n  \
+    #[command(
+        after_help = "Examples:\n  shoal share ls\n  shoal share ls home-admin/Photos/oslo.jpg\n  \
                       shoal share ls --people\n  shoal share ls --received\n\n\
-                      Administrators see all links. The owner of a bucket sees other users' links into it by naming it.")]
+                      Administrators see all links. The owner of a bucket sees other users' links into it by naming it."
+    )]
     Ls {
         /// Only the shares in this bucket, or those that reach this file or folder
         #[arg(value_name = "BUCKET[/KEY]")]

@@ -149,11 +149,17 @@ pub(super) async fn check_destination(endpoints: &Endpoints, file: &Name, source
         return;
     }
     let name = source.file_name().and_then(|it| it.to_str()).filter(|it| *it != "-");
-    let inside = format!("{file}/{}", name.unwrap_or(own_name));
+    let inside =
+        BucketPrefix { prefix: format!("{}/{}", file.key, name.unwrap_or(own_name)), ..path };
+    let effect = match place::resolve(endpoints, &inside).await {
+        Ok(Place::File | Place::Both) => format!("{inside} exists already; to replace it"),
+        Ok(_) => "to move the file there".to_owned(),
+        Err(_) => "to move the file there, replacing any file of its name".to_owned(),
+    };
     output::warning(&format!(
         "{file} is now a file beside the folder of that name; a destination in the folder needs \
-         the slash, as in {file}/; to move the file there, run `{}`",
-        suggest::command(&["mv", &file.to_string(), &inside])
+         the slash, as in {file}/; {effect}, run `{}`",
+        suggest::command(&["mv", &file.to_string(), &inside.to_string()])
     ));
 }
 

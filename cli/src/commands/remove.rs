@@ -56,8 +56,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
         totals: Totals::of(&verb),
         last_name: String::new(),
     };
+    let mut result = Ok(());
     for (job, target) in jobs.iter().zip(&args.targets) {
-        let result = match job {
+        result = match job {
             Job::Object(name) => remove_object(endpoints, name, args, &mut report).await,
             Job::Content(cid) => remove_pin(endpoints, *cid, &mut report).await,
             Job::Folder(location) => remove_folder(endpoints, location, &mut report).await,
@@ -67,11 +68,14 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Remove, json: bool) -> Res
             }
         };
         if let Err(Failure::Error(fault)) = result {
-            return Err(explain(endpoints, target, args, fault).await);
+            result = Err(explain(endpoints, target, args, fault).await);
         }
-        result?;
+        if result.is_err() {
+            break;
+        }
     }
-    report.rows.map_or(Ok(()), JsonRows::close_array)
+    // The array ends after a failure too, so that a script can read what was removed.
+    result.and(report.rows.map_or(Ok(()), JsonRows::close_array))
 }
 
 /// Suggests a command for this target alone, because the earlier ones may be removed already.

@@ -8,6 +8,7 @@ use cli_client::endpoint::Endpoints;
 use protocol_base::{Fault, Kind};
 
 use super::confirm::confirm;
+use super::place::{self, Place};
 use super::{home, sync};
 use crate::args::shortcut::{BackupArgs, TrashCommand, arguments};
 use crate::args::{Command, Common};
@@ -27,20 +28,27 @@ pub(super) async fn backup(options: &Common, args: &BackupArgs) -> Result<(), Fa
 /// Returns the command that does the work, after any confirmation.
 pub(super) async fn trash(endpoints: &Endpoints, command: &TrashCommand) -> Result<Command, Fault> {
     let (TrashCommand::Ls { place } | TrashCommand::Empty { place, .. }) = command;
-    let place = match place {
-        Some(place) => place.to_string(),
+    let path = match place {
+        Some(path) => {
+            let text = path.to_string();
+            let is_file = !text.ends_with('/')
+                && place::resolve(endpoints, path).await? == Place::DeletedFile;
+            if is_file || text.ends_with('/') { text } else { format!("{text}/") }
+        }
         None if matches!(command, TrashCommand::Ls { .. }) => {
             return Ok(Command::Ls(arguments(&["--deleted", "--recursive"])?));
         }
-        None => home::name(endpoints).await?,
+        None => format!("{}/", home::name(endpoints).await?),
     };
-    let folder = format!("{}/", place.strip_suffix('/').unwrap_or(&place));
-    let words = ["--deleted", "--recursive", "--", &folder];
+    let (words, subject) = match path.ends_with('/') {
+        true => (vec!["--deleted", "--recursive", "--", &path], "all deleted files in"),
+        false => (vec!["--deleted", "--", &path], "the deleted file"),
+    };
     let TrashCommand::Empty { yes, .. } = command else {
         return Ok(Command::Ls(arguments(&words)?));
     };
     if !yes {
-        confirm(&format!("this permanently removes all deleted files in {folder}")).await?;
+        confirm(&format!("this permanently removes {subject} {path}")).await?;
     }
     Ok(Command::Rm(arguments(&words)?))
 }

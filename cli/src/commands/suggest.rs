@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 
-use cli_base::output;
 use protocol_api::doctor::text::shell_word;
 
 use crate::args::parse;
@@ -27,7 +26,10 @@ pub(super) fn edited(edit: impl FnOnce(&mut Vec<String>)) -> Option<String> {
 
 /// Returns the running command with `-r`, unless one of its options excludes that.
 pub(super) fn recursive() -> Option<String> {
-    edited(|words| words.push("-r".to_owned()))
+    edited(|words| {
+        let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.insert(options_end, "-r".to_owned());
+    })
 }
 
 fn typed() -> impl Iterator<Item = String> {
@@ -53,26 +55,5 @@ fn split_options(
 }
 
 fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    words.fold("shoal".to_owned(), |line, word| format!("{line} {}", quoted(word)))
-}
-
-/// Messages show a control character as a space, which would name another file, and they enclose
-/// commands in backticks. Both are therefore escaped.
-fn quoted(word: &str) -> String {
-    if output::plain(word) == word && !word.contains('`') {
-        return shell_word(word);
-    }
-    format!("$'{}'", word.as_bytes().escape_ascii().to_string().replace('`', r"\x60"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quoted;
-
-    #[test]
-    fn quoting_keeps_every_character_of_a_name() {
-        assert_eq!(super::shell_word("a\n'"), r"$'a\012\047'");
-        assert_eq!(quoted("b/写真 1"), "'b/写真 1'");
-        assert_eq!(quoted("b/a\n'`\u{202e}"), r"$'b/a\n\'\x60\xe2\x80\xae'");
-    }
+    words.fold("shoal".to_owned(), |line, word| format!("{line} {}", shell_word(word)))
 }

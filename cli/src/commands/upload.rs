@@ -144,7 +144,8 @@ impl UploadCommand<'_> {
             }),
             None => {
                 report.finish_progress();
-                let line = render::line_or_total(&object, &Totals::to("Uploaded"));
+                let line =
+                    render::line_or_total(&object, &Totals::of("Uploaded the directory tree"));
                 line.iter().for_each(|line| report.line(line));
             }
         }

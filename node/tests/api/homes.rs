@@ -40,6 +40,13 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
     let line = format!("sync --two-way {files} shoal://home-ann/Documents");
     let (_, errors) = shoal_output(&daemon, &ann.token, &line, 0).await;
     assert!(errors.contains("created your home home-ann"), "{errors}");
+
+    shoal(&daemon, "user create cy", 0).await;
+    let token = shoal(&daemon, "key create --user cy", 0).await;
+    shoal_output(&daemon, token.trim(), "bucket create home-cy", 0).await;
+    let line = format!("upload {files} --to home-cy/private/");
+    let (_, errors) = shoal_output(&daemon, token.trim(), &line, 0).await;
+    assert!(errors.lines().count() == 1 && errors.contains("home-cy is not your home"), "{errors}");
 }
 
 #[tokio::test]
@@ -68,7 +75,9 @@ async fn the_everyday_commands_act_on_the_home() {
         assert!(found.contains(&format!("home-admin/{folder}/")), "{found}");
     }
 
-    run("rm home-admin/Backups2/ski.txt", 0).await;
+    let removed = run("rm home-admin/Backups2/ski.txt home-admin/missing --json", 3).await;
+    assert_eq!(serde_json::from_str::<Vec<serde_json::Value>>(&removed).unwrap().len(), 1);
+    assert!(run("trash ls home-admin/Backups2/ski.txt", 0).await.contains("ski.txt"));
     run("trash empty", 2).await;
     assert!(run("trash ls", 0).await.contains("Backups2/ski.txt"));
     run("trash empty --yes", 0).await;

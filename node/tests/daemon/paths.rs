@@ -37,6 +37,7 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
         ("share create docs/Work --expires 1d", 3, "share create docs/Work/ --expires 1d"),
         ("publish docs/Work", 3, "publish -r docs/Work"),
         ("unpublish docs/", 2, "unpublish -r docs/"),
+        ("cp -- docs/Work docs/Other", 3, "cp -r -- docs/Work docs/Other"),
         ("cp docs/Work docs/Copy", 3, "cp docs/Work docs/Copy -r"),
         ("mv docs/Copy/ docs/Moved/", 2, "mv docs/Copy/ docs/Moved/ -r"),
         ("rm docs/one docs/Moved", 3, "rm -r docs/Moved"),
@@ -53,6 +54,7 @@ fn a_command_that_cannot_use_a_path_suggests_one_that_can() {
         follow(&home, line, status, suggestion);
     }
     assert_eq!(home.run("cat docs/Work/Old/plan"), "Work/plan");
+    home.fails("cp docs/two docs/Work", 0, "docs/Work/two exists already; to replace it, run");
     home.fails("cat docs/Wor", 3, "does not exist");
     home.put("docs/Work/", "");
     follow(&home, "rm docs/Work/", 0, "rm -r docs/Work/");

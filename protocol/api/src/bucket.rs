@@ -8,6 +8,10 @@ use super::Conversion;
 /// Response header with a [`CreatedBucket`] as JSON, if the request has created one.
 pub const CREATED_BUCKET_HEADER: &str = "x-shoal-created-bucket";
 
+/// Response header with the name of the bucket that a request wrote to, if that has the name of the
+/// caller's home but is another bucket.
+pub const NOT_HOME_HEADER: &str = "x-shoal-not-home";
+
 /// What a person should know about a new bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

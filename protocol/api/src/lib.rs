@@ -77,7 +77,7 @@ pub use accounts::{
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{
     Bucket, BucketUpdate, Buckets, CREATED_BUCKET_HEADER, CreatedBucket, DefaultRetentionInfo,
-    LifecycleRuleInfo,
+    LifecycleRuleInfo, NOT_HOME_HEADER,
 };
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog, RemoteListing};

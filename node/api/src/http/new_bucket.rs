@@ -9,7 +9,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
-use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket};
+use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket, NOT_HOME_HEADER};
 use protocol_base::Fault;
 use protocol_metadata::metadata::{
     BucketName, FeatureLevel, Op, SettingOp, Source, home, query, trash,
@@ -48,17 +48,23 @@ pub(super) enum Destination {
     Missing(BucketName),
     /// It has just been created as the caller's home.
     NewHome(BucketName),
+    /// It exists under the name of the caller's home, but is another bucket.
+    NotHome(BucketName),
 }
 
 impl Destination {
-    /// Adds the header to the write's response if the bucket is new.
-    pub(super) async fn report(self, api: &Api, response: Response) -> Response {
+    /// Adds a header to the write's response if the bucket is new, or could be taken for a home.
+    pub(super) async fn report(self, api: &Api, mut response: Response) -> Response {
         match self {
             Self::Missing(name) if response.status().is_success() => {
                 Box::pin(announce(api, name, response)).await
             }
             Self::NewHome(name) => Box::pin(announce(api, name, response)).await,
-            Self::Unchanged | Self::Missing(_) => response,
+            Self::NotHome(name) if response.status().is_success() => {
+                insert(&mut response, HeaderName::from_static(NOT_HOME_HEADER), name.as_str());
+                response
+            }
+            Self::Unchanged | Self::Missing(_) | Self::NotHome(_) => response,
         }
     }
 }
@@ -70,16 +76,26 @@ pub(super) async fn prepare(
     bucket: &str,
 ) -> Result<Destination, Fault> {
     let Ok(name) = BucketName::new(bucket) else { return Ok(Destination::Unchanged) };
-    // Another peer may just have created the bucket.
-    for freshness in [Freshness::Local, Freshness::Latest] {
-        let name = name.clone();
-        let exists = move |state: &dyn Source| Ok(query::bucket(state, &name)?.is_some());
-        if api.node.meta().read(freshness, exists).await? {
-            return Ok(Destination::Unchanged);
-        }
-    }
     let user = caller.user().name.clone();
     let is_named_as_home = bucket == home::preferred_name(user.as_str());
+    // Another peer may just have created the bucket.
+    for freshness in [Freshness::Local, Freshness::Latest] {
+        let (name, user) = (name.clone(), user.clone());
+        let existing = move |state: &dyn Source| {
+            if query::bucket(state, &name)?.is_none() {
+                return Ok(None);
+            }
+            let misleads = is_named_as_home && home::of(state, &user)?.as_ref() != Some(&name);
+            Ok(Some(if misleads {
+                Destination::NotHome(name.clone())
+            } else {
+                Destination::Unchanged
+            }))
+        };
+        if let Some(destination) = api.node.meta().read(freshness, existing).await? {
+            return Ok(destination);
+        }
+    }
     let lacks_home = move |state: &dyn Source| {
         Ok(query::level(state)? >= FeatureLevel::FILES && home::of(state, &user)?.is_none())
     };

@@ -41,19 +41,22 @@ pub fn shell_word(word: &str) -> String {
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
     }
-    // Output replaces control and bidirectional characters, so the command would name another file.
-    let is_hidden = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    if word.contains(is_hidden) {
-        let escaped = |c: char| match is_hidden(c) || "'\\".contains(c) {
-            true => c.to_string().bytes().map(|byte| format!("\\{byte:03o}")).collect(),
-            false => c.to_string(),
-        };
-        return format!("$'{}'", word.chars().map(escaped).collect::<String>());
+    // Messages show a control character as a space, which would name another file, and they enclose
+    // commands in backticks.
+    if word.contains(|c| c == '`' || is_terminal_control(c)) {
+        return format!("$'{}'", word.as_bytes().escape_ascii().to_string().replace('`', r"\x60"));
     }
     format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// Returns whether `c` is a control character, a line or paragraph separator, or a bidirectional
+/// formatting character (Unicode Standard Annex 9, table 1).
+pub fn is_terminal_control(c: char) -> bool {
+    c.is_control()
+        || matches!(
+            c,
+            '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+        )
 }
 
 /// Formats a duration approximately: `3 minutes`.
@@ -63,4 +66,15 @@ pub(crate) fn duration_text(millis: u64) -> String {
     let (unit, size) = fitting.unwrap_or(("second", 1000));
     let count = millis.saturating_add(size / 2) / size;
     format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shell_word;
+
+    #[test]
+    fn quoting_keeps_every_character_of_a_name() {
+        assert_eq!(shell_word("b/写真 1"), "'b/写真 1'");
+        assert_eq!(shell_word("b/a\n'`\u{202e}"), r"$'b/a\n\'\x60\xe2\x80\xae'");
+    }
 }
