@@ -99,6 +99,8 @@ prepare_inline() {
         'shoal upload'*) add scan.pdf --to docs/ ;;
         'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
         'shoal backup') add album --to home-admin/Backups/ ;;
+        'shoal share BUCKET/KEY') fill BUCKET/KEY photos/oslo.jpg ;;
+        'shoal sync --preserve ~/Photos '*) mkdir -p ~/Photos && cp scan.pdf ~/Photos/ ;;
         'shoal sync'*) add album shoal://album ;;
         *'publish CID') fill CID "$(shoal upload scan.pdf --json | grep -m 1 -oP '"cid": "\K[^"]+')" ;;
         *'share hide ID')

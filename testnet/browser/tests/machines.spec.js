@@ -19,7 +19,7 @@ twoPeers(
   async ({ ui, page, cluster, expectedErrors }) => {
     await cluster.api("PUT", "buckets/home");
     await ui.signIn("cluster");
-    await expect(ui.health).toContainText("run each peer on a machine of its own");
+    await expect(ui.health).toContainText("Copies of your files share one machine");
     await ui.click("Add a machine");
     await ui.submit("Show the command");
     await page.getByLabel("Add it as a witness").check();
