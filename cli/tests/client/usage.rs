@@ -13,7 +13,7 @@ fn a_usage_error_names_its_subject_or_suggests_a_fix() {
         ("peers", "`shoal cluster peers`"),
         ("machine stauts", "`shoal cluster status`"),
         ("sync . docs/a", "`shoal folder add . shoal://docs/a`"),
-        ("trash empty docs/a", "in docs/a/; add --yes"),
+        ("trash empty docs/a/", "in docs/a/; add --yes"),
         ("cluster stauts", "`shoal cluster status`"),
         ("ls --recursiv", "'--recursive'"),
         ("upload f --replicas -1", "'-1' for '--replicas"),
