@@ -250,7 +250,11 @@ step_surfaces() {
     case $1 in
         friends) e2e machines behind_routers ;;
         browser) testnet/browser/run "$bin" family.spec.js ;;
-        terminal) e2e terminal ;;
+        terminal)
+            # On a nearly full disk, `doctor` would add a warning to the expected output.
+            if [ "$(df --output=avail -BG /dev/shm | tr -dc 0-9)" -ge 4 ]; then export TMPDIR=/dev/shm; fi
+            e2e terminal
+            ;;
         s3) e2e s3-clients rclone ;;
         webdav) e2e webdav rclone ;;
         two_way) e2e two-way native_bucket both_edit ;;
