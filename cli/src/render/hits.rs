@@ -55,7 +55,8 @@ pub(crate) fn show(found: &SearchPage, highlighter: Highlighter) -> Result<(), F
     output::line(&human::count(found.hits.len() as u64, "result"))
 }
 
-/// Returns the `NAME:` with which commands address a holder. It is never a name that a stranger chose.
+/// Returns the `NAME:` with which commands address a holder. It is never the name that another
+/// cluster chose for itself.
 fn qualifier(holder: &Holder) -> String {
     if holder.local {
         return String::new();
