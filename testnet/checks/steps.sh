@@ -38,7 +38,7 @@ step_format() { cargo fmt --all --check; }
 step_shellcheck() {
     shellcheck --external-sources .ci/run testnet/{lib.sh,build,build-book,demo,edit,test,checks/*.sh,check-{docs,install,links}}
     shellcheck --external-sources testnet/{browser/run,e2e/ipfs/run,fuzz/run}
-    shellcheck --external-sources testnet/{arm64,build-release,source-times,api/regenerate,guides/{run,context.sh,inline.sh}}
+    shellcheck --external-sources testnet/{arm64,build-release,source-times,without-sha,api/regenerate,guides/{run,context.sh,inline.sh}}
     shellcheck --external-sources node/deploy/{package,docker/entrypoint,debian/{postinst,prerm,postrm}}
 }
 

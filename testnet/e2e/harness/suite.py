@@ -22,6 +22,8 @@ from unittest import SkipTest
 from harness.processes import Scope
 
 SKIPPED = 77
+# The last three are those of `testnet/without-sha`.
+KEPT_VARIABLES = ("LD_LIBRARY_PATH", "LD_PRELOAD", "OPENSSL_ia32cap", "GODEBUG")
 Tests = dict[str, Callable[..., Any]]
 
 
@@ -37,7 +39,7 @@ class Suite(Scope):
 
     def isolate(self) -> None:
         """Hides the user's credentials, configuration and proxies from every program that starts later."""
-        kept = {name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"}
+        kept = {name: value for name, value in os.environ.items() if name in KEPT_VARIABLES}
         path = f"{self.options.binaries}:{os.environ['PATH']}"
         os.environ.clear()
         os.environ.update(kept, PATH=path, HOME=str(self.directory), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")

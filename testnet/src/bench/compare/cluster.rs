@@ -15,6 +15,9 @@ use crate::process;
 /// Storage nodes, and also copies of each object.
 pub(super) const NODES: u8 = 3;
 
+/// The variables through which `testnet/without-sha` applies to every system.
+const SHA_MASK: [&str; 3] = ["LD_PRELOAD", "OPENSSL_ia32cap", "GODEBUG"];
+
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) name: String,
@@ -85,6 +88,7 @@ impl Cluster {
             cable.map_or_else(|| Command::new(program), |cable| cable.command(program));
         command.current_dir(self.dir()).stdin(Stdio::null()).env_clear();
         command.env("HOME", self.dir()).env("TMPDIR", self.dir());
+        command.envs(std::env::vars_os().filter(|(name, _)| SHA_MASK.iter().any(|it| name == it)));
         command
     }
 
