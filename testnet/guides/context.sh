@@ -73,7 +73,7 @@ prints() { # TEXT COMMAND
 
 create_clusters() {
     mkdir -p album public Documents /etc/wireguard /mnt/{usb,offsite,one,two,old,new,hdd}
-    echo 'A sample' | tee album/oslo.jpg public/index.html {report,scan}.pdf restic-password
+    echo 'A sample' | tee album/oslo.jpg public/index.html {report,scan}.pdf
     echo 'The notice period is three months.' >Documents/lease.txt
     echo 'Book the ferry to Oslo.' >holiday.txt
     sed -n '/^```json/,/^```/ { /```/!p }' "$repository/docs/using/applications.md" >media.json
@@ -155,10 +155,11 @@ prepare() {
             command="HOME=$HOME/machine6 SHOAL_HTTP=127.0.0.6:4780 SHOAL_S3=off SHOAL_LISTEN=/ip4/127.0.0.6/tcp/0 $command"
             command="prints 'daemon started' ${command@Q}"
             ;;
+        https:*--url*) command+=' && shoal cluster config --url https://home.local:4780' ;;
         installation:*recover) stop 5 ;;
         networks:*setup*) machine=7 && command+=' --cluster office && stop 7' ;;
        
-        operations:*'user quota'*) shoal upload report.pdf --to archive/ && shoal user create backup ;;
+        operations:*'user quota'*) shoal upload report.pdf --to archive/ && shoal user create ben ;;
         recovery:*FILE*) fill FILE report.pdf && fill BUCKET/KEY home-admin/report.pdf ;;
         leaving:*mountpoint*) mount -t tmpfs tmpfs /mnt/usb ;;
         leaving:*uninstall) machine=12 ;;

@@ -118,7 +118,6 @@ prepare_inline() {
         *'unpublish --folder'*) shoal upload scan.pdf --to docs/back/ && shoal publish --folder docs/back && add docs/back ;;
         *NAME:) fill NAME ann ;;
         *'follow confirm'*) follow && publish_notes && command="eventually $command copies/ann" ;;
-        *'follow set') follow && add copies/ann --max-size 80GB ;;
         *'follow rm') follow && add copies/ann ;;
         *'folder '@(run|rm))
             mkdir "folder-${1##* }" && shoal folder add "folder-${1##* }" "shoal://docs/${1##* }" --no-service
@@ -143,6 +142,9 @@ prepare_inline() {
             command="shoal cluster drain old$machine && shoal cluster remove old$machine"
             ;;
         *'setup --help') ;;
+        *--replace-disk*)
+            stopped_peer 0 && fill /var/lib/shoal "$HOME/machine$machine/.local/share/shoal" && fill /mnt/hdd1 "/mnt/$machine-new"
+            ;;
         *'shoald setup'*--join*) new_machine && fill SITE office ;;
         *'shoald setup'*)
             mkdir -p .cargo/bin && ln -sf "$(type -P shoald)" .cargo/bin/
@@ -166,7 +168,6 @@ prepare_inline() {
             fill FILE own.backup
             ;;
         *'shoald recover'*) stopped_peer 0 ;;
-        *--source-lost) stopped_peer 1 && rm -r "/mnt/$machine-1" && fill DIR "/mnt/$machine-new" ;;
         *move-blocks) stopped_peer 0 && add --to "/mnt/$machine-new" ;;
         *move-blocks*) stopped_peer 1 ;;
         *'DIR --lost') stopped_peer 2 && rm -r "/mnt/$machine-2" && fill DIR "/mnt/$machine-2" ;;
