@@ -78,6 +78,7 @@ test("a user's pages", async ({ ui, page, cluster }) => {
     ["folder", { bucket, prefix: ALBUM }],
     ["folder", { bucket: ben.home, prefix: "Projects/Garden/" }, "received"],
     ["object", { bucket, key: NOTES }],
+    ["trash", { bucket }, "folder-trash"],
     ["search", { q: "beach" }],
     ..."unreadable recent places photos shared links trash trashes settings devices account files"
       .split(" ")

@@ -47,6 +47,7 @@ test("a cluster in use gets a home only on request", async ({ ui, page, cluster 
   await expectNoHome();
   await ui.click("Set up My files");
   await expect(ui.dialog).toContainText("no longer see your pins");
+  await ui.inspect("new-home-dialog");
   await ui.complete("Set up");
   await expect(page.getByText("0 B used")).toBeVisible();
 
