@@ -7,6 +7,7 @@
 //! From feature level 4, pages may be compressed. The header is the same, so an older build reports
 //! that it does not support the level.
 
+pub mod appended;
 mod columns;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -225,7 +226,7 @@ impl BackupDecoder {
 mod tests {
     use super::*;
 
-    fn header(level: FeatureLevel) -> BackupHeader {
+    pub(super) fn header(level: FeatureLevel) -> BackupHeader {
         BackupHeader {
             level,
             cluster: ClusterId::from_bytes([7; 16]),
@@ -287,7 +288,7 @@ mod tests {
         [start, encoder.compressed_rows(rows).unwrap(), encoder.finish().unwrap()].concat()
     }
 
-    fn unhex(lines: &[&str]) -> Vec<u8> {
+    pub(super) fn unhex(lines: &[&str]) -> Vec<u8> {
         let hex = lines.concat();
         (0..hex.len())
             .step_by(2)

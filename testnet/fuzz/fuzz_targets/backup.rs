@@ -1,8 +1,9 @@
 //! `backup::BackupDecoder`: the result does not depend on how the input is split, and
-//! compressed pages round-trip.
+//! compressed pages round-trip. `backup::appended`: additions round-trip, and a cut one is ignored.
 #![no_main]
 
 use protocol_base::record::checksum;
+use protocol_metadata::backup::appended::{self, Additions, Changes};
 use protocol_metadata::backup::{
     BackupDecoder, BackupEncoder, BackupError, BackupHeader, MAGIC, Rows,
 };
@@ -40,7 +41,34 @@ fn round_trip(input: &[u8]) {
     assert_eq!(BackupDecoder::default().push(&[start, page].concat()), Ok(rows));
 }
 
+/// Appends the pieces between 0xfe bytes as keys and values, where an empty value is a removal.
+fn append(input: &[u8]) {
+    let base = read(&sealed(&[HEADER, &[1, 2]].concat()), usize::MAX).unwrap();
+    let added = |bytes: &[u8]| -> Option<Rows> {
+        let (_, pages) = Additions::decode(bytes, None).finish(base.clone(), Some(0)).ok()?;
+        Some(pages.flatten().collect())
+    };
+    let mut pieces = input.split(|byte| *byte == 0xfe);
+    let mut changes = Changes::new();
+    while let Some((key, value)) = pieces.next().zip(pieces.next()) {
+        changes.insert(
+            [b"o", key].concat().into(),
+            (!value.is_empty()).then(|| value.to_vec().into()),
+        );
+    }
+    let part = appended::encode(base.index, base.clone(), changes.clone(), None).unwrap();
+    let rows: Rows = changes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    assert_eq!(added(&part), Some(rows.clone()));
+    assert_eq!(added(&[&part[..], &part[..input.len() % part.len()]].concat()), Some(rows));
+    added(input);
+    for page in [[1, 1], [1, 3]] {
+        let backup = sealed(&[HEADER, &page, input, &[0xfe, 1, 2]].concat());
+        added(&[&part[..], &(backup.len() as u64).to_be_bytes(), &backup].concat());
+    }
+}
+
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    append(input);
     round_trip(input);
     let compressed_page = sealed(&[HEADER, &[1, 3], input].concat());
     for file in [input, &[MAGIC, input].concat(), &sealed(input), &compressed_page] {

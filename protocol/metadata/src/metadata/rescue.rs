@@ -1,7 +1,7 @@
 //! Selects the rows for a snapshot on an unencrypted blocks disk, and for an export.
 //!
 //! Such a snapshot has no secrets. Hashes of random tokens stay, because they cannot be reversed.
-//! A table that gains a secret must be added to [`omit_secrets`].
+//! A table that gains a secret must be added to [`omit_secrets`] or its list of prefixes.
 
 use bytes::Bytes;
 
@@ -10,16 +10,14 @@ use super::keys::table::{ATTRIBUTES, BUCKET, NOTIFICATION, OBJECT, PIN, S3_KEY};
 use super::share::{self, Share, ShareSecret};
 use super::{ApplyError, PasswordHash, keys, table};
 use crate::backup::Rows;
+use crate::backup::appended::Changes;
 
 /// Takes the place of the cluster's signing key.
 const BLANK_KEY: [u8; 32] = [0; 32];
 
-/// Drops the rows that hold secrets, or blanks the secret if other rows depend on the row.
-///
-/// # Errors
-/// A row is corrupt.
-pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
-    let dropped = [
+/// Returns the prefixes of the rows that are left out entirely.
+fn secret_prefixes() -> [Vec<u8>; 12] {
+    [
         vec![S3_KEY],
         vec![NOTIFICATION],
         keys::AUTHORITY.to_vec(),
@@ -32,7 +30,15 @@ pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
         Section::OidcRenewal.prefix().end(),
         Section::OidcRefreshToken.prefix().end(),
         share::keys::secrets().end(),
-    ];
+    ]
+}
+
+/// Drops the rows that hold secrets, or blanks the secret if other rows depend on the row.
+///
+/// # Errors
+/// A row is corrupt.
+pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
+    let dropped = secret_prefixes();
     let links = share::keys::shares().end();
     let mut kept = Rows::new();
     for (key, mut value) in rows {
@@ -50,6 +56,19 @@ pub fn omit_secrets(rows: Rows) -> Result<Rows, ApplyError> {
         kept.push((key, value));
     }
     Ok(kept)
+}
+
+/// Like [`omit_secrets`]. The removal of a dropped row is dropped too, because it would reveal the key.
+///
+/// # Errors
+/// A row is corrupt.
+pub fn omit_secret_changes(mut changes: Changes) -> Result<Changes, ApplyError> {
+    let dropped = secret_prefixes();
+    let rows = changes.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+    let kept = omit_secrets(rows.collect())?;
+    changes.retain(|key, value| value.is_none() && !dropped.iter().any(|it| key.starts_with(it)));
+    changes.extend(kept.into_iter().map(|(key, value)| (key, Some(value))));
+    Ok(changes)
 }
 
 /// Replaces the secrets that [`omit_secrets`] blanked, with bytes from `fill_random`.
