@@ -199,7 +199,7 @@ pub(super) const SCENARIOS: &[Scenario] = scenarios! { ctx:
     "slow-election" => real_disks::stuck_leader::slow_election(ctx),
     /// under load, released peers upgrade one at a time, the feature level rises and a bucket is coded
     "upgrade" => drills::reconfigure::upgrade(ctx),
-    /// peers upgrade one at a time under large and small uploads to replicated and 2+1 buckets
+    /// peers upgrade one at a time under deletes and large and small uploads in replicated and 2+1 buckets
     "upgrade-uploads" => drills::upgrade_data::under_uploads(ctx),
     /// backups and automatic snapshots from before and after an upgrade restore the cluster
     "upgrade-restores" => drills::upgrade_data::restores(ctx),

@@ -1,6 +1,7 @@
 //! Upgrades from the build in `SHOAL_RELEASED`, with a replicated and a coded bucket: under large
-//! uploads, and followed by restores of both builds' backups and snapshots.
+//! uploads and a stream of writes and deletes, and followed by restores of both builds' backups and snapshots.
 
+use std::cell::Cell;
 use std::fs;
 use std::time::Duration;
 
@@ -42,32 +43,30 @@ struct TestFile {
     content: Content,
 }
 
-/// Restarts each peer, and then raises the feature level, while uploads are in flight.
+/// What the cluster has acknowledged to a client that writes and deletes.
+#[derive(Default)]
+struct Churned {
+    kept: Vec<TestFile>,
+    deleted: Vec<TestFile>,
+}
+
+/// Upgrades the cluster while two clients write and delete. No request may fail, and each must last.
 pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
-    let Some(mut site) = start_released(ctx, &[]).await? else { return Ok(()) };
+    let Some(mut site) = start_released(ctx, &["--grace", "1s"]).await? else { return Ok(()) };
     let client = site.client.clone();
-    let mut written = Vec::new();
-    // The CLI uses its first endpoint until that fails, so both builds serve as gateways for each
-    // other. Block requests go to all endpoints, including the peer that restarts.
-    for (round, restarted) in (0..).zip([Some(1), Some(0), Some(2), None]) {
-        let files = [small_files(round), large_files(round)].concat();
-        let before = total(ctx, &site, RECEIVED).await?;
-        let change = Box::pin(async {
-            eventually(async || {
-                let received = total(ctx, &site, RECEIVED).await? - before;
-                ensure!(received > 8 * MIB, "the peers have received only {received} bytes");
-                Ok(())
-            })
-            .await?;
-            match restarted {
-                Some(peer) => restart(&mut site, peer, &[]).await,
-                None => raise_level(ctx, &site).await,
-            }
-        });
-        tokio::try_join!(upload(&client, &files), change)
-            .with_context(|| format!("round {round}"))?;
-        verify(&client, 2, &files).await.with_context(|| format!("after round {round}"))?;
-        written.extend(files);
+    let is_upgraded = Cell::new(false);
+    let upgrade = async {
+        let written = upgrade_in_rounds(ctx, &mut site).await;
+        is_upgraded.set(true);
+        written
+    };
+    let churns = [(REPLICATED, 100_000), (CODED, 200_000)]
+        .map(|(bucket, first_seed)| churn(&client, bucket, first_seed, &is_upgraded));
+    let (mut written, churned) = tokio::try_join!(Box::pin(upgrade), try_join_all(churns))?;
+    let mut deleted = Vec::new();
+    for one in churned {
+        written.extend(one.kept);
+        deleted.extend(one.deleted);
     }
     settle(&client).await?;
     // A gateway avoids a holder for a while after a timeout.
@@ -81,10 +80,72 @@ pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
         ensure!(round < 20, "no upload wrote fragments directly");
         pause(Duration::from_secs(4)).await;
     }
+    // A block that a delete wrongly releases is missing only after a collection.
+    client.run(&ALL, &["gc"]).await?.expect(0)?;
     settle(&client).await?;
     verify(&client, 1, &written).await?;
-    ctx.note(format!("{} uploads; none failed", written.len()));
+    for file in &deleted {
+        client.in_bucket(file.bucket).download(&[1], file.content).await?.expect(3)?;
+    }
+    let uploads = written.len() + deleted.len();
+    ctx.note(format!("{uploads} uploads and {} deletes; none failed", deleted.len()));
     Ok(())
+}
+
+/// Restarts each peer, and then raises the feature level, while large uploads are in flight.
+async fn upgrade_in_rounds(ctx: &Ctx, site: &mut Site) -> anyhow::Result<Vec<TestFile>> {
+    let client = site.client.clone();
+    let mut written = Vec::new();
+    // The CLI uses its first endpoint until that fails, so both builds serve as gateways for each
+    // other. Block requests go to all endpoints, including the peer that restarts.
+    for (round, restarted) in (0..).zip([Some(1), Some(0), Some(2), None]) {
+        let files = [small_files(round), large_files(round)].concat();
+        let before = total(ctx, site, RECEIVED).await?;
+        let change = Box::pin(async {
+            eventually(async || {
+                let received = total(ctx, site, RECEIVED).await? - before;
+                ensure!(received > 8 * MIB, "the peers have received only {received} bytes");
+                Ok(())
+            })
+            .await?;
+            match restarted {
+                Some(peer) => restart(site, peer, &[]).await,
+                None => raise_level(ctx, site).await,
+            }
+        });
+        tokio::try_join!(upload(&client, &files), change)
+            .with_context(|| format!("round {round}"))?;
+        verify(&client, 2, &files).await.with_context(|| format!("after round {round}"))?;
+        written.extend(files);
+    }
+    Ok(written)
+}
+
+/// Until `is_done` is set, uploads files of each small size in turn, and deletes every second one.
+async fn churn(
+    client: &Client,
+    bucket: &'static str,
+    first_seed: u32,
+    is_done: &Cell<bool>,
+) -> anyhow::Result<Churned> {
+    let mut churned = Churned::default();
+    for (seed, size) in (first_seed..).zip(SMALL_SIZES.into_iter().cycle()) {
+        let file = TestFile { bucket, content: Content { seed, size } };
+        upload(client, &[file]).await?;
+        churned.kept.push(file);
+        if seed % 2 == 1 {
+            // An older file, so that one build deletes what the other wrote.
+            let file = churned.kept.remove(churned.kept.len() / 2);
+            let name = format!("{bucket}/{}", file.content.seed);
+            client.run(&ALL, &["rm", &name]).await?.expect(0).context(name)?;
+            churned.deleted.push(file);
+        }
+        if is_done.get() {
+            break;
+        }
+        pause(Duration::from_millis(100)).await;
+    }
+    Ok(churned)
 }
 
 /// Restores a backup and an automatic snapshot from after the upgrade, and then two from before it.
