@@ -47,6 +47,19 @@ pub(crate) fn io_bytes(pid: u32, field: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse().ok()
 }
 
+/// Returns the id of each thread of a process, and how often it has blocked and so had to be woken.
+#[cfg(feature = "benchmarks")]
+pub(crate) fn wake_ups(pid: u32) -> std::collections::BTreeMap<std::ffi::OsString, u64> {
+    let of_thread = |thread: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(thread.path().join("status")).ok()?;
+        let count =
+            status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
+        Some((thread.file_name(), count.trim().parse().ok()?))
+    };
+    let threads = std::fs::read_dir(file(pid, "task")).into_iter().flatten();
+    threads.flatten().filter_map(of_thread).collect()
+}
+
 /// Returns whether a process has exited. A zombie counts as exited.
 #[cfg(any(test, feature = "benchmarks"))]
 pub(crate) fn has_ended(pid: u32) -> bool {

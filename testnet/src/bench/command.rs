@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use self::names::Bench;
 use super::compare::CompareArgs;
 use super::contents::ContentsArgs;
+use super::deferred::{self, DeferredArgs};
 use super::erasure::ErasurePart;
 use super::growth::GrowthArgs;
 use super::idle::IdleArgs;
@@ -70,6 +71,8 @@ pub struct BenchArgs {
     meta_baseline: Option<PathBuf>,
     #[command(flatten)]
     idle: IdleArgs,
+    #[command(flatten)]
+    deferred: DeferredArgs,
     /// Parent directory for temporary files and daemon data (default: `$TMPDIR`).
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -100,9 +103,10 @@ impl BenchArgs {
 /// Returns whether a selected benchmark needs virtual links or mounts, and so private namespaces.
 #[must_use]
 pub fn needs_cables(args: &BenchArgs) -> bool {
-    [Bench::Links, Bench::Slow, Bench::Seeks, Bench::StuckDisk, Bench::Wan, Bench::Catalogs]
-        .into_iter()
-        .any(|bench| args.wants(bench))
+    let with_links = [Bench::Links, Bench::Slow, Bench::Wan, Bench::Catalogs];
+    let with_mounts = [Bench::Seeks, Bench::StuckDisk, Bench::Deferred];
+    with_links.into_iter().chain(with_mounts).any(|bench| args.wants(bench))
+        || args.compare.sync_ms.is_some()
 }
 
 /// Prints each benchmark's tables, or collects its results for `--json`.
@@ -242,6 +246,10 @@ pub async fn main(args: &BenchArgs, out: &mut (impl Write + Send)) -> anyhow::Re
     if args.name.or(args.only) == Some(Bench::Idle) {
         let measured = idle::run(&scratch, args.idle).await?;
         output.add("idle", &measured, &measured.tables())?;
+    }
+    if args.name.or(args.only) == Some(Bench::Deferred) {
+        let measured = Box::pin(deferred::run(&scratch, args.deferred)).await?;
+        output.add("deferred", &measured, &[measured.table()])?;
     }
     if wants(Bench::Backup) {
         let measured = backup::run(&scratch, args.objects).await?;

@@ -1,5 +1,7 @@
-//! CPU time and disk reads of a small and a large idle cluster, measured over the same window.
+//! CPU time, wake-ups and disk reads of a small and a large idle cluster, measured over the same window.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -115,6 +117,26 @@ impl Cost {
     }
 }
 
+/// The wake-ups of each daemon's threads so far. A total would drop whenever a thread exits.
+struct WakeUps(Vec<(u32, BTreeMap<OsString, u64>)>);
+
+impl WakeUps {
+    fn of(net: &Testnet) -> Self {
+        Self(net.nodes().map(|node| (node.pid, process::wake_ups(node.pid))).collect())
+    }
+
+    /// Returns each daemon's wake-ups per second in the `window` that has passed since.
+    fn rates(self, window: Duration) -> Vec<f64> {
+        let rate = |(pid, before): (u32, BTreeMap<OsString, u64>)| {
+            let added = process::wake_ups(pid).into_iter().map(|(thread, count)| {
+                count.saturating_sub(before.get(&thread).copied().unwrap_or(0))
+            });
+            added.sum::<u64>() as f64 / window.as_secs_f64()
+        };
+        self.0.into_iter().map(rate).collect()
+    }
+}
+
 /// The results.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Idle {
@@ -123,6 +145,8 @@ pub(super) struct Idle {
     large_objects: u32,
     small: Cost,
     large: Cost,
+    /// Of each peer, in the small and in the large cluster.
+    wake_ups_per_s: [Vec<f64>; 2],
 }
 
 impl Idle {
@@ -141,6 +165,11 @@ impl Idle {
                 ratio,
             ]);
         }
+        let list = |rates: &[f64]| {
+            rates.iter().map(|it| format!("{it:.0}")).collect::<Vec<_>>().join(", ")
+        };
+        let [small, large] = &self.wake_ups_per_s;
+        table.row(["wake-ups per second of each peer".to_owned(), list(small), list(large)]);
         table.remark("reads by system calls include page cache hits");
         vec![table]
     }
@@ -169,7 +198,9 @@ async fn measure(small: &Testnet, large: &Testnet, args: IdleArgs) -> anyhow::Re
     pause(settle).await;
     let sample = async || tokio::try_join!(Cost::of(&http, small), Cost::of(&http, large));
     let before = sample().await?;
+    let threads = [small, large].map(WakeUps::of);
     pause(window).await;
+    let wake_ups_per_s = threads.map(|threads| threads.rates(window));
     let after = sample().await?;
     Ok(Idle {
         window_s: args.idle_window,
@@ -177,17 +208,22 @@ async fn measure(small: &Testnet, large: &Testnet, args: IdleArgs) -> anyhow::Re
         large_objects: args.idle_large,
         small: after.0.since(before.0),
         large: after.1.since(before.1),
+        wake_ups_per_s,
     })
 }
 
+pub(super) fn object_name(seed: u32) -> String {
+    format!("idle/{}/{seed}", seed / 1_000)
+}
+
 /// Uploads distinct objects and waits until every peer holds all of them.
-async fn load(http: &Http, net: &Testnet, objects: u32) -> anyhow::Result<()> {
+pub(super) async fn load(http: &Http, net: &Testnet, objects: u32) -> anyhow::Result<()> {
     let urls = dataset::urls(net);
     // The founder normally leads, which saves forwarding each commit.
     let gateway = urls.first().context("no peer is running")?;
     stream::iter(0..objects)
         .map(async |seed| {
-            let name = format!("idle/{}/{seed}", seed / 1_000);
+            let name = object_name(seed);
             let stored = http.put(gateway, &name, Content { seed, size: OBJECT_BYTES }).await;
             stored.with_context(|| format!("cannot store {name}"))
         })

@@ -13,6 +13,7 @@ mod compare;
 mod compress;
 mod contents;
 pub(crate) mod dataset;
+mod deferred;
 mod disk_sleep;
 mod encrypt;
 mod erasure;

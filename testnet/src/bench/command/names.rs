@@ -39,8 +39,10 @@ pub(super) enum Bench {
     Relevance,
     /// Federated search over five clusters: latency, freshness, recall, partitions and traffic.
     Catalogs,
-    /// CPU time and disk reads of a small and a large idle cluster. Runs only when named.
+    /// CPU time, wake-ups and disk reads of a small and a large idle cluster. Runs only when named.
     Idle,
+    /// Syncs to free deleted objects, and bytes to update the rescue copy. Needs root, and runs only when named.
+    Deferred,
     /// Time and memory to restore and back up the metadata.
     Backup,
     /// Time and client memory to export and import a CAR file.

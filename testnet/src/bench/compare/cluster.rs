@@ -1,13 +1,16 @@
 //! A running deployment of one system. Dropping it kills its processes and deletes its data.
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
 use crate::bench::s3::{self, Credentials, hex};
+use crate::chaos::real_disks::measured::MeasuredDisks;
 use crate::harness::cables::Cable;
 use crate::harness::{Testnet, UpOptions, log_tail};
 use crate::process;
@@ -33,6 +36,8 @@ pub(in crate::bench) struct Cluster {
     pub(super) servers: Vec<Server>,
     children: Vec<Child>,
     shoal: Option<Testnet>,
+    /// One for each node. Without them, the nodes share the disk of `dir`.
+    disks: Option<MeasuredDisks>,
     dir: TempDir,
 }
 
@@ -47,6 +52,7 @@ impl Cluster {
             servers: Vec::new(),
             children: Vec::new(),
             shoal: None,
+            disks: None,
             dir: tempfile::tempdir_in(parent.canonicalize()?)?,
         })
     }
@@ -55,7 +61,34 @@ impl Cluster {
         self.dir.path()
     }
 
+    /// Gives each node a disk whose syncs take `sync_time`. Call it before any server starts.
+    pub(super) async fn add_slow_disks(&mut self, sync_time: Duration) -> anyhow::Result<()> {
+        let disks = MeasuredDisks::new(self.dir(), NODES)?;
+        self.disks.insert(disks).slow_down_syncs(sync_time).await
+    }
+
+    /// Creates the directory `name` in the cluster's directory, as a link to the node's disk if it has one.
+    pub(super) fn create_dir(&self, node: usize, name: &str) -> anyhow::Result<PathBuf> {
+        let path = self.dir().join(name);
+        if let Some(disk) = self.disks.iter().flat_map(MeasuredDisks::paths).nth(node) {
+            fs::create_dir_all(disk.join(name))?;
+            symlink(disk.join(name), &path)?;
+        } else {
+            fs::create_dir(&path)?;
+        }
+        Ok(path)
+    }
+
+    /// Returns a path on each file system that the servers write to.
+    pub(super) fn file_systems(&self) -> Vec<&Path> {
+        self.disks.iter().flat_map(MeasuredDisks::paths).chain([self.dir()]).collect()
+    }
+
     pub(super) async fn start_shoal(&mut self, flags: &[String]) -> anyhow::Result<()> {
+        fs::create_dir(self.dir().join("net"))?;
+        for node in 0..usize::from(NODES) {
+            self.create_dir(node, &format!("net/a{node}"))?;
+        }
         let options =
             UpOptions { flags: flags.to_vec(), ..UpOptions::peers(NODES.into()).replicas(NODES) };
         let net = Testnet::up(&self.dir().join("net"), &options).await?;

@@ -229,8 +229,11 @@ impl<'a> Load<'a> {
 
     /// Writes back dirty pages, so that a cell does not compete with earlier unsynced writes.
     async fn flush(&self) -> anyhow::Result<()> {
-        let dir = File::open(self.cluster.dir())?;
-        Ok(tokio::task::spawn_blocking(move || rustix::fs::syncfs(dir)).await??)
+        for path in self.cluster.file_systems() {
+            let dir = File::open(path)?;
+            tokio::task::spawn_blocking(move || rustix::fs::syncfs(dir)).await??;
+        }
+        Ok(())
     }
 }
 

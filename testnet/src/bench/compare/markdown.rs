@@ -30,10 +30,13 @@ impl fmt::Display for Comparison {
 impl Comparison {
     /// Describes the run and the machine.
     pub(super) fn conditions(&self) -> String {
+        let disks = self
+            .sync_ms
+            .map(|ms| format!(" Each node had an emulated disk with syncs of {ms} ms."));
         format!(
             "Medians; rounds: {}, seconds per cell: {}, cores: {}. In the same run, the disk wrote {} MB/s and read \
              {} MB/s with direct I/O, loopback carried {} MB/s, and one core hashed {} MB/s with SHA-256 and \
-             {} MB/s with MD5.",
+             {} MB/s with MD5.{}",
             self.rounds,
             self.seconds_per_cell,
             self.cores,
@@ -42,6 +45,7 @@ impl Comparison {
             rounded(self.raw.loopback_mb_per_s),
             rounded(self.raw.sha256_mb_per_s),
             rounded(self.raw.md5_mb_per_s),
+            disks.unwrap_or_default(),
         )
     }
 

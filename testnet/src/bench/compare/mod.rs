@@ -47,6 +47,7 @@ pub(super) async fn run(
         cores: std::thread::available_parallelism()?.get(),
         rounds,
         seconds_per_cell: args.seconds.as_secs_f64(),
+        sync_ms: args.sync_ms,
         rows: args.cells().into_iter().map(Row::new).collect(),
         ..Comparison::default()
     };
@@ -60,7 +61,7 @@ pub(super) async fn run(
         for one in &installed {
             let label = format!("round {round}, {}", one.system.name());
             // Startup is not cancelled, because that could leave processes that nothing owns yet.
-            let started = one.start(scratch.path(), &args.flags).await;
+            let started = one.start(scratch.path(), args).await;
             let measured = async {
                 measure(one.system, &started?, &payloads, args, &label, &mut comparison).await
             };

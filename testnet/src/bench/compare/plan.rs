@@ -101,6 +101,9 @@ pub(in crate::bench) struct CompareArgs {
     /// How long clients start new requests in each cell. Also scales the number of first reads.
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = parse_seconds)]
     pub(super) seconds: Duration,
+    /// Give each node its own disk whose syncs take this long, such as 8 for a hard disk. Needs root.
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u16).range(0..=1_000))]
+    pub(in crate::bench) sync_ms: Option<u16>,
     /// Also write the chart, the tables and the JSON results to this directory.
     #[arg(long, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,

@@ -141,6 +141,8 @@ pub(in crate::bench) struct Comparison {
     pub(super) cores: usize,
     pub(super) rounds: u32,
     pub(super) seconds_per_cell: f64,
+    /// The time of a sync, if each node had its own emulated disk.
+    pub(super) sync_ms: Option<u16>,
     pub(super) raw: RawRates,
     pub(super) systems: BTreeMap<System, Deployment>,
     /// Systems that are not installed.

@@ -13,7 +13,7 @@ use protocol_api::S3_REGION;
 use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 
 use super::cluster::{Cluster, NODES, random_hex};
-use super::plan::System;
+use super::plan::{CompareArgs, System};
 use crate::harness::cables::Cable;
 use crate::harness::{self, find_on_path, free_ports};
 
@@ -87,10 +87,13 @@ impl Installed {
     }
 
     /// Starts the system in a new directory under `parent`. It may not serve requests yet.
-    pub(super) async fn start(&self, parent: &Path, flags: &[String]) -> anyhow::Result<Cluster> {
+    pub(super) async fn start(&self, parent: &Path, args: &CompareArgs) -> anyhow::Result<Cluster> {
         let mut cluster = Cluster::new(parent)?;
+        if let Some(millis) = args.sync_ms {
+            cluster.add_slow_disks(Duration::from_millis(millis.into())).await?;
+        }
         match self.system {
-            System::Shoal => cluster.start_shoal(flags).await?,
+            System::Shoal => cluster.start_shoal(&args.flags).await?,
             System::Seaweedfs | System::SeaweedfsFsync => {
                 let hosts = vec![SeaweedHost::default(); usize::from(NODES)];
                 let syncs = self.system == System::SeaweedfsFsync;
@@ -150,7 +153,7 @@ pub(in crate::bench) async fn start_seaweedfs(
     };
     let ports = seaweedfs_ports()?;
     let master = format!("-master={address}:{}", ports.0);
-    fs::create_dir(cluster.dir().join("master"))?;
+    cluster.create_dir(0, "master")?;
     let mut command = server(cluster, gateway, "master", ports);
     command.args(["-mdir=master", "-peers=none", "-telemetry=false"]);
     command.arg(if has_sites { "-defaultReplication=101" } else { "-defaultReplication=002" });
@@ -163,21 +166,23 @@ pub(in crate::bench) async fn start_seaweedfs(
 
     for (node, host) in hosts.iter().enumerate() {
         let name = format!("volume{node}");
-        fs::create_dir(cluster.dir().join(&name))?;
+        let dir = cluster.create_dir(node, &name)?;
         let mut command = server(cluster, *host, "volume", seaweedfs_ports()?);
         if has_sites {
             command.arg(if host.is_distant { "-dataCenter=distant" } else { "-dataCenter=home" });
         }
         if syncs {
-            make_synchronous(&cluster.dir().join(&name))?;
+            make_synchronous(&dir)?;
             // SeaweedFS's own fsync option covers only the volume file, and not its index.
             let index = format!("index{node}");
-            fs::create_dir(cluster.dir().join(&index))?;
+            cluster.create_dir(node, &index)?;
             command.arg(format!("-dir.idx={index}"));
         }
         cluster.spawn(&name, command.arg(&master).arg(format!("-dir={name}")).arg("-max=64"))?;
     }
 
+    // The filer's default store.
+    cluster.create_dir(0, "filerldb2")?;
     let mut command = server(cluster, gateway, "filer", seaweedfs_ports()?);
     let (s3, s3_grpc) = seaweedfs_ports()?;
     command.arg(&master).args(["-localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock"]);
@@ -226,6 +231,7 @@ async fn start_garage(cluster: &mut Cluster, garage: &Path) -> anyhow::Result<()
     };
     let rpc_secret = random_hex(32)?;
     for node in 0..NODES {
+        cluster.create_dir(node.into(), &format!("node{node}"))?;
         let (rpc, s3) = (free_port()?, free_port()?);
         let config = format!(
             "metadata_dir = 'node{node}/meta'\n\
@@ -269,7 +275,9 @@ fn start_minio(cluster: &mut Cluster, minio: &Path) -> anyhow::Result<()> {
     let endpoint = format!("127.0.0.1:{}", free_port()?);
     let mut command = cluster.command(minio);
     command.args(["server", "--address", &endpoint]);
-    command.args((0..NODES).map(|drive| cluster.dir().join(format!("drive{drive}"))));
+    for drive in 0..usize::from(NODES) {
+        command.arg(cluster.create_dir(drive, &format!("drive{drive}"))?.canonicalize()?);
+    }
     // Without `MINIO_CI_CD`, MinIO refuses drives on the root file system.
     command.env("MINIO_CI_CD", "1").env("MINIO_BROWSER", "off");
     command.env("MINIO_UPDATE", "off").env("MINIO_CALLHOME_ENABLE", "off");

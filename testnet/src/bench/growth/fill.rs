@@ -20,7 +20,7 @@ use crate::chaos::wait::{Stopwatch, pause};
 use crate::http::Http;
 
 /// The bucket that the S3 client uses.
-const BUCKET: &str = "bench";
+pub(in crate::bench) const BUCKET: &str = "bench";
 
 /// Objects between two progress lines and checks of the free space. Each batch has fresh signatures.
 const UPLOAD_BATCH: usize = 20_000;
@@ -101,8 +101,13 @@ async fn copy_all(
     Ok(retries)
 }
 
-/// Returns the number of retries.
-async fn copy(http: &Http, url: &str, from: String, to: String) -> anyhow::Result<usize> {
+/// Copies an object within [`BUCKET`]. Returns the number of retries.
+pub(in crate::bench) async fn copy(
+    http: &Http,
+    url: &str,
+    from: String,
+    to: String,
+) -> anyhow::Result<usize> {
     let url = format!("{url}/api/v1/objects/{BUCKET}/{to}");
     let from = Source { bucket: BUCKET.into(), key: from, version: None };
     let op = ObjectOp::Copy { from, tags: None, content_type: None };

@@ -15,7 +15,7 @@ const CLIENTS: u16 = 16;
 const LIST_PAGES: u64 = 51;
 
 /// Concurrent uploads share syncs and Raft round trips.
-pub(super) const FILL_CLIENTS: u16 = 128;
+pub(in crate::bench) const FILL_CLIENTS: u16 = 128;
 
 /// How long clients use one signature, which expires after 15 minutes.
 const SIGNATURE_TIME: Duration = Duration::from_secs(300);

@@ -9,6 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use anyhow::ensure;
 use node_fakes::lock::lock;
@@ -48,6 +49,7 @@ pub(super) enum CableFault {
 pub(super) struct Cable {
     fault: Arc<Mutex<Option<CableFault>>>,
     model: Arc<Mutex<HardDisk>>,
+    flush_delay: Arc<Mutex<Duration>>,
 }
 
 impl Cable {
@@ -70,6 +72,12 @@ impl Cable {
 
     pub(super) fn set(&self, fault: Option<CableFault>) {
         *lock(&self.fault) = fault;
+    }
+
+    /// Makes each flush take `time`, during which the disk serves no other request.
+    #[cfg(feature = "benchmarks")]
+    pub(super) fn delay_flushes(&self, time: Duration) {
+        *lock(&self.flush_delay) = time;
     }
 
     /// Returns what a hard disk would have done since the last [`Self::take_work`].
@@ -121,7 +129,12 @@ impl Cable {
             // Protocol 7.22, without read-ahead or optional features.
             (INIT, _) => Ok(words(&[7, 22, 0, 0, 0, WRITE_BYTES_MAX])),
             (OPEN, _) => Ok(words(&[0, 0, OPEN_DIRECT_IO, 0])),
-            (FSYNC, _) => Ok(Vec::new()),
+            (FSYNC, _) => {
+                let delay = *lock(&self.flush_delay);
+                #[expect(clippy::disallowed_methods, reason = "the device is slow in real time")]
+                std::thread::sleep(delay);
+                Ok(Vec::new())
+            }
             (GETATTR, _) => Ok(attributes(image.metadata().map_err(|_| Errno::IO)?.len())),
             (READ, _) => {
                 let mut bytes = vec![0; size() as usize];

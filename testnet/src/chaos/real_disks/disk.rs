@@ -80,6 +80,14 @@ impl Disk {
         self.mount().map(|()| cable)
     }
 
+    /// Mounts an ext4 disk again without its journal.
+    #[cfg(feature = "benchmarks")]
+    pub(super) async fn remove_journal(&self) -> anyhow::Result<()> {
+        self.unmount().await?;
+        output_of(Command::new("tune2fs").args(["-O", "^has_journal"]).arg(&self.image))?;
+        self.mount()
+    }
+
     /// Returns the mount point.
     pub(in crate::chaos) fn path(&self) -> &Path {
         &self.mount_point

@@ -12,6 +12,8 @@ pub(super) mod failed_syncs;
 pub(super) mod full_disk;
 mod hard_disk;
 pub(super) mod loose_cable;
+#[cfg(feature = "benchmarks")]
+pub(crate) mod measured;
 pub(super) mod mounts;
 mod pool;
 pub(super) mod power_cuts;
