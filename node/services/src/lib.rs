@@ -5,6 +5,7 @@
 mod compat;
 pub mod index;
 pub mod meta;
+pub mod pacing;
 pub mod peers;
 pub mod sessions;
 pub mod store;

@@ -14,8 +14,8 @@ use node_drivers::env::real::RealEnv;
 use node_peer::Node;
 use node_runtime::env::{Disk, Env};
 use node_services::meta::{Backup, Freshness};
+use node_services::pacing::WalkPacer;
 use protocol_base::Fault;
-use protocol_base::pacing::ScanPacer;
 use protocol_base::sealing::BackupEncryptor;
 use protocol_metadata::metadata::query;
 use tokio::io::AsyncWriteExt;
@@ -56,10 +56,10 @@ pub(crate) fn list(data_dir: &Path) -> Vec<PathBuf> {
 pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Duration) {
     let env = node.env();
     let started = env.now();
-    let mut pacer = ScanPacer::default();
+    let mut pacer = node.meta().walk_pacer();
     // Corruption is logged and latched by the read itself.
     if let Ok(mut backup) = node.meta().backup().await {
-        while let Ok(Some(_)) = next_chunk(env, &mut backup, &mut pacer).await {}
+        while let Ok(Some(_)) = next_chunk(&mut backup, &mut pacer).await {}
     }
     let age = list(&data_dir).pop().and_then(|path| path.metadata().ok()?.modified().ok());
     let age = age.and_then(|modified| modified.elapsed().ok()).unwrap_or(interval);
@@ -75,7 +75,7 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
             continue;
         }
         let started = env.now();
-        let mut pacer = ScanPacer::default();
+        let mut pacer = node.meta().walk_pacer();
         match save(&node, &data_dir, &mut pacer).await {
             Ok(path) => {
                 debug!(path = %path.display(), "metadata snapshot saved");
@@ -97,21 +97,18 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
 }
 
 /// Returns the pause after a read of all metadata that lasted for `took`.
-fn paced(interval: Duration, took: Duration, pacer: &ScanPacer) -> Duration {
+fn paced(interval: Duration, took: Duration, pacer: &WalkPacer<RealEnv>) -> Duration {
     interval.max(took.saturating_sub(pacer.rested()) * PAUSE_FACTOR)
 }
 
 /// Reads the next chunk of a backup, and rests if the pacer requires it.
 async fn next_chunk(
-    env: &RealEnv,
     backup: &mut Backup<RealEnv>,
-    pacer: &mut ScanPacer,
+    pacer: &mut WalkPacer<RealEnv>,
 ) -> Result<Option<Bytes>, Fault> {
-    let started = env.now();
+    pacer.begin_step();
     let chunk = backup.next().await?;
-    if let Some(rest) = pacer.rest_after(env.now().since(started)) {
-        tokio::time::sleep(rest).await;
-    }
+    pacer.rest().await;
     Ok(chunk)
 }
 
@@ -124,7 +121,7 @@ pub(super) async fn last_change(node: &Node<RealEnv>) -> u64 {
 async fn save(
     node: &Node<RealEnv>,
     data_dir: &Path,
-    pacer: &mut ScanPacer,
+    pacer: &mut WalkPacer<RealEnv>,
 ) -> anyhow::Result<PathBuf> {
     let directory = data_dir.join(DIRECTORY);
     let partial = directory.join(PARTIAL);
@@ -138,7 +135,7 @@ async fn save(
     let cipher = node.env().disk().cipher();
     let mut encryptor =
         cipher.map(|cipher| BackupEncryptor::with_data_key(cipher.data_key(), super::random()));
-    while let Some(chunk) = next_chunk(node.env(), &mut backup, pacer).await? {
+    while let Some(chunk) = next_chunk(&mut backup, pacer).await? {
         let free_bytes = node.env().disk().metadata_space().await?.free_bytes;
         ensure!(free_bytes > RESERVE_BYTES, "the file system is almost full");
         let chunk = encryptor.as_mut().map(|it| it.push(&chunk).into()).unwrap_or(chunk);

@@ -7,7 +7,6 @@ use std::time::Duration;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_base::pacing::ScanPacer;
 use protocol_base::{Cid, Fault, PeerId};
 use protocol_metadata::metadata::{Source, query};
 use tracing::debug;
@@ -91,12 +90,10 @@ pub(super) async fn search<E: Env>(
     context: &RepairContext<E>,
     only: Option<&BTreeSet<Cid>>,
 ) -> Result<SearchResult, Fault> {
-    let env = &context.env;
     let mut result = SearchResult::default();
-    let mut pacer = ScanPacer::default();
+    let mut pacer = context.meta.walk_pacer().urgent();
     let mut cursor = None;
     loop {
-        let started = env.now();
         let only = only.cloned();
         let read = move |state: &dyn Source| {
             let mut page =
@@ -126,8 +123,6 @@ pub(super) async fn search<E: Env>(
         }
         let Some(next) = page.next else { return Ok(result) };
         cursor = Some(next);
-        if let Some(rest) = pacer.rest_after(env.now().since(started)) {
-            env.sleep_until(env.now().after(rest)).await;
-        }
+        pacer.rest().await;
     }
 }

@@ -148,6 +148,7 @@ impl<E: Env> IndexUpdater<E> {
     /// index must have no uncommitted changes. `position` is that of its last commit.
     pub(super) async fn reindex_all(&self, position: u64) -> Result<(), Fault> {
         self.context.indexer_metrics.comparisons.inc();
+        let mut pacer = self.context.meta.walk_pacer();
         let mut written = 0;
         let (mut bucket, mut before): (Option<BucketName>, Option<Id>) = (None, None);
         loop {
@@ -173,13 +174,19 @@ impl<E: Env> IndexUpdater<E> {
                 let current: BTreeMap<Id, NamedObject> =
                     page.objects.into_iter().map(|named| (id_of(&named.name), named)).collect();
                 if let Some(last) = current.keys().next_back().cloned() {
-                    written += self.compare(before.take(), Some(last.clone()), current).await?;
+                    let touched = self.compare(before.take(), Some(last.clone()), current).await?;
+                    // Only the search for differences is paced, so that a rebuild runs at full speed.
+                    if touched == 0 {
+                        pacer.rest().await;
+                    }
+                    written += touched;
                     before = Some(last);
                 }
                 if written >= COMMIT_EVERY {
                     written = 0;
                     self.commit(position).await?;
                 }
+                pacer.begin_step();
                 after = page.next;
                 if after.is_none() {
                     break;

@@ -43,6 +43,7 @@ use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
 use super::types::{Raft, RaftNode};
 use super::watch::{FairSender, channel};
+use crate::pacing::{RestQueue, WalkPacer};
 
 /// How long a stopping leader waits for its successor to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -93,6 +94,7 @@ struct Inner<E: Env> {
     /// Identifies this process's monotonic clock. The Raft id and term cannot: a proposal that is
     /// stamped just after a restart can still have the previous process's term.
     clock_id: u64,
+    walk_rests: RestQueue,
 }
 
 impl<E: Env> Clone for Meta<E> {
@@ -118,6 +120,12 @@ impl<E: Env> Meta<E> {
     #[doc(hidden)]
     pub const fn client(&self) -> Option<&Arc<RequestContext>> {
         self.client.as_ref()
+    }
+
+    /// Returns the pacer for a walk that begins now. All walks of this peer share their time.
+    #[doc(hidden)]
+    pub fn walk_pacer(&self) -> WalkPacer<E> {
+        WalkPacer::new(self.env().clone(), self.inner.walk_rests.clone())
     }
 
     /// Opens the Raft state on disk, initialising a new disk if necessary, and starts the node.
@@ -194,6 +202,7 @@ impl<E: Env> Meta<E> {
             highest_level_seen: AtomicU32::new(FeatureLevel::RELEASED.0),
             has_cluster_time: AtomicBool::new(false),
             clock_id: env.prng().next_u64(),
+            walk_rests: RestQueue::default(),
             env,
         };
         let meta = Self { inner: Opaque::new(inner), client: None };

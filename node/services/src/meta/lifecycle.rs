@@ -59,7 +59,9 @@ async fn scan_due_buckets<E: Env>(meta: &Meta<E>, schedule: &mut Schedule) -> Re
 }
 
 async fn scan<E: Env>(meta: &Meta<E>, mut scan: LifecycleScan) -> Result<(), Fault> {
+    let mut pacer = meta.walk_pacer();
     while !scan.is_done() {
+        pacer.begin_step();
         let now = meta.env().wall();
         let step = meta.read(Freshness::Local, move |state| {
             let mut next = scan.clone();
@@ -67,6 +69,7 @@ async fn scan<E: Env>(meta: &Meta<E>, mut scan: LifecycleScan) -> Result<(), Fau
         });
         let (ops, next) = step.await?;
         scan = next;
+        pacer.rest().await;
         stream::iter(ops)
             .map(|op| meta.propose(Op::S3(op), Actor::System, PROPOSAL_TIMEOUT))
             .buffered(PROPOSALS_MAX)

@@ -258,7 +258,7 @@ async fn absent_blocks_do_not_keep_a_surplus_partition_from_being_deleted() {
     fixture.disk.change_volume(0, |it| it.is_broken = true);
     store.check_disks().await.unwrap();
     let summary = store
-        .summarize(StorageClass::Replicated, None, Bugs::NONE, &Counter::default())
+        .summarize(StorageClass::Replicated, None, Bugs::NONE, &Counter::default(), None)
         .await
         .unwrap();
     let partition = Partition::of(&cids[0]);

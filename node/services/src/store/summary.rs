@@ -12,6 +12,7 @@ use protocol_base::placement::Partition;
 use protocol_blocks::repair::Summary;
 
 use super::{InventoryPage, InventoryQuery, Store, StoreError};
+use crate::pacing::WalkPacer;
 
 /// Rows added to a summary at a time.
 const PAGE_ROWS: usize = 4096;
@@ -65,6 +66,15 @@ impl<E: Env> SummaryCache<E> {
     /// # Errors
     /// Returns the store's error. The next call repeats the work.
     pub async fn refresh(&mut self) -> Result<RefreshedSummary, StoreError> {
+        self.refresh_paced(None).await
+    }
+
+    /// Like [`Self::refresh`], with a pacer for a scan of the whole index.
+    #[doc(hidden)]
+    pub async fn refresh_paced(
+        &mut self,
+        pacer: Option<&mut WalkPacer<E>>,
+    ) -> Result<RefreshedSummary, StoreError> {
         let shared = &self.store.shared;
         shared.check()?;
         // Take the version first, so that a write during the read is reread next time.
@@ -72,14 +82,14 @@ impl<E: Env> SummaryCache<E> {
         let now = shared.env.now();
         let is_full_scan = self.scanned_at.is_none_or(|at| now.since(at) >= FULL_SCAN_INTERVAL);
         if is_full_scan {
-            self.summary =
-                Arc::new(self.store.summarize(self.class, None, self.bugs, &self.rows_read).await?);
+            let scan = self.store.summarize(self.class, None, self.bugs, &self.rows_read, pacer);
+            self.summary = Arc::new(scan.await?);
             self.scanned_at = Some(shared.env.now());
         } else if !changed.is_empty() {
             let changed: Arc<[Partition]> = changed.into();
             let wanted = Some(Arc::clone(&changed));
             let fresh =
-                self.store.summarize(self.class, wanted, self.bugs, &self.rows_read).await?;
+                self.store.summarize(self.class, wanted, self.bugs, &self.rows_read, None).await?;
             // A round may still be using the previous summary.
             let previous = Arc::clone(&self.summary);
             let updated = shared.env.compute(move || {
@@ -103,6 +113,7 @@ impl<E: Env> Store<E> {
         partitions: Option<Arc<[Partition]>>,
         bugs: Bugs,
         rows_read: &Counter,
+        mut pacer: Option<&mut WalkPacer<E>>,
     ) -> Result<Summary, StoreError> {
         let mut summary = Summary::with_bugs(bugs);
         let mut after = None;
@@ -119,6 +130,9 @@ impl<E: Env> Store<E> {
                 return Ok(summary);
             }
             after = next;
+            if let Some(pacer) = &mut pacer {
+                pacer.rest().await;
+            }
         }
     }
 }

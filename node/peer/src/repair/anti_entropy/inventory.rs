@@ -45,6 +45,8 @@ pub(super) struct InventorySnapshot {
     pub(super) summary: Arc<Summary>,
     /// Duration of the last full scan, which estimates how long another peer may need for its own.
     pub(super) full_scan: Duration,
+    /// How long the last refresh of the summary took, without its rests.
+    pub(super) work: Duration,
 }
 
 impl InventorySnapshot {
@@ -97,7 +99,7 @@ impl Inventory {
             metrics,
             latest: None,
             evictions: Arc::clone(&evictions),
-            age_max: AGE_MAX,
+            work: Duration::ZERO,
             assignment: VecDeque::new(),
         };
         context.env.spawn("heal.inventory", task.run(inbox));
@@ -137,7 +139,7 @@ struct InventoryTask<E: Env> {
     /// The latest summary, with the time and eviction count at the start of its refresh.
     latest: Option<(Instant, u64, Arc<Summary>)>,
     evictions: Arc<AtomicU64>,
-    age_max: Duration,
+    work: Duration,
     /// The cached replica assignments, oldest first.
     assignment: VecDeque<Arc<ReplicaAssignment>>,
 }
@@ -166,6 +168,7 @@ impl<E: Env> InventoryTask<E> {
             assignment,
             summary,
             full_scan: self.full_scan,
+            work: self.work,
         })
     }
 
@@ -201,11 +204,12 @@ impl<E: Env> InventoryTask<E> {
         if let Some((at, after, summary)) = &self.latest
             && age == SummaryAge::Recent
             && *after == evictions
-            && started.since(*at) <= self.age_max
+            && started.since(*at) <= AGE_MAX.max(self.work.min(SCAN_TIME_MAX) * AGE_SCANS)
         {
             return Ok(Arc::clone(summary));
         }
-        let refreshed = self.cache.refresh().await?;
+        let mut pacer = self.context.meta.walk_pacer().urgent();
+        let refreshed = self.cache.refresh_paced(Some(&mut pacer)).await?;
         let summary = refreshed.summary;
         let took = self.context.env.now().since(started);
         if refreshed.is_full_scan {
@@ -217,7 +221,7 @@ impl<E: Env> InventoryTask<E> {
                 "inventory scanned"
             );
         }
-        self.age_max = AGE_MAX.max(took.min(SCAN_TIME_MAX) * AGE_SCANS);
+        self.work = took.saturating_sub(pacer.rested());
         self.latest = Some((started, evictions, Arc::clone(&summary)));
         Ok(summary)
     }

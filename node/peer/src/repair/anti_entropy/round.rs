@@ -101,7 +101,7 @@ pub(super) struct RoundReport {
     pub(super) is_cut: bool,
     /// Coordinated partitions that were not fully examined.
     pub(super) rest: SurveyRemainder,
-    /// Duration of the local scan: the round's cost, excluding time spent waiting for peers.
+    /// Duration of the local scan: the round's cost, excluding its rests and time spent waiting for peers.
     pub(super) scan: Duration,
     /// What was evicted.
     pub(super) deleted: DeletedPartitions,
@@ -131,7 +131,7 @@ pub(super) async fn round<E: Env>(
         silent: BTreeSet::new(),
         is_cut: false,
         rest: if should_survey { SurveyRemainder::new(from) } else { SurveyRemainder::all(from) },
-        scan,
+        scan: snapshot.work,
         deleted: DeletedPartitions::default(),
         is_open: false,
     };

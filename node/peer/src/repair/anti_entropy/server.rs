@@ -80,6 +80,7 @@ async fn handle_request<E: Env>(
         assignment: Arc::new(ReplicaAssignment::new(placement, plain)),
         summary: Arc::new(summary),
         full_scan: Duration::ZERO,
+        work: Duration::ZERO,
     };
     let snapshot = match &request {
         InventoryRequest::All { scope, .. } | InventoryRequest::Groups { scope, .. }
@@ -92,7 +93,9 @@ async fn handle_request<E: Env>(
         InventoryRequest::Check { epoch: requests, sums } if *requests == epoch => {
             let partitions = Some(sums.iter().map(|(partition, _)| *partition).collect());
             let rows_read = &context.scan_metrics.summary_rows;
-            partial(context.store.summarize(class, partitions, context.bugs, rows_read).await?)
+            partial(
+                context.store.summarize(class, partitions, context.bugs, rows_read, None).await?,
+            )
         }
         // Rows come directly from the store. On an epoch mismatch, the response is only the epoch.
         InventoryRequest::Rows { .. }

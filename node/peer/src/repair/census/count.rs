@@ -7,7 +7,6 @@ use node_services::meta::Freshness;
 use node_services::peers::View;
 use protocol_api::CopyCount;
 use protocol_base::limits::LIST_ROWS_MAX;
-use protocol_base::pacing::ScanPacer;
 use protocol_base::{Cid, Fault, OwnerId, PeerId};
 use protocol_blocks::transfer::Margin;
 use protocol_metadata::metadata::{Source, query};
@@ -49,11 +48,10 @@ impl UploadCopies {
 ///
 /// It lists uploads instead of names, because a rename can move a name behind the cursor.
 pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCount, Fault> {
-    let env = &context.env;
     let mut total = CopyCount::default();
     total.margin = Margin::UNLIMITED;
     let mut unreadable = BTreeMap::new();
-    let mut pacer = ScanPacer::default();
+    let mut pacer = context.meta.walk_pacer().urgent();
     let mut cursor = None;
     loop {
         let read = move |state: &dyn Source| {
@@ -67,14 +65,10 @@ pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCoun
         let empty = UploadCopies { margin: Margin::UNLIMITED, lacking_zones: BTreeSet::new() };
         let mut copies = vec![empty; roots.len()];
         let mut survey = Survey::new(context, &roots, 1);
-        let mut started = env.now();
         while !survey.step().await?.is_empty() {
             let view = context.peers.view();
             survey.readable.iter().for_each(|it| copies[it.block.dag].add(&view, it));
-            if let Some(rest) = pacer.rest_after(env.now().since(started)) {
-                env.sleep_until(env.now().after(rest)).await;
-            }
-            started = env.now();
+            pacer.rest().await;
         }
         for index in still_referenced(context, uploads).await? {
             let findings = survey.findings[index];

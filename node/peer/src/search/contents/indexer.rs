@@ -12,6 +12,7 @@ use std::time::Duration;
 use node_runtime::env::Env;
 use node_services::index::ContentIndex;
 use node_services::meta::{Effects, Freshness};
+use node_services::pacing::WalkPacer;
 use protocol_base::{Fault, Instant, Kind};
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::{BucketName, Effect, ObjectName};
@@ -89,6 +90,7 @@ async fn run_until_failure<E: Env>(
         settings: context.meta.effects(|effect| *effect == Effect::SettingsChanged),
         settings_changed: false,
         comparison: Comparison::default(),
+        pacer: context.meta.walk_pacer(),
         missing,
         recent,
         background,
@@ -128,6 +130,8 @@ struct ContentIndexer<'a, E: Env> {
     settings: Effects,
     settings_changed: bool,
     comparison: Comparison,
+    /// Paces the pages of a comparison that find no difference.
+    pacer: WalkPacer<E>,
     /// Takes newly written objects whose texts must be requested.
     missing: mpsc::Sender<Vec<ObjectName>>,
     recent: ReadyQueue,
@@ -320,14 +324,19 @@ impl<E: Env> ContentIndexer<'_, E> {
         let was_comparing = !self.comparison.cursors.is_empty();
         // A page can add to the queue, so a long queue is written first.
         if self.background.names.len() <= BATCH_MAX {
+            self.pacer.begin_step();
             let found =
                 self.comparison.next_page(self.context, self.index, self.writer.tools).await?;
+            if was_comparing && found.outdated.is_empty() && found.texts.is_empty() {
+                self.background_at = self.pacer.end_step().unwrap_or(began);
+            }
             self.writer.write(&found.outdated, 0).await?;
             self.background.names.extend(found.texts);
         }
         let bytes = self.writer.write_slice(&mut self.background.names).await?;
         if self.context.texts.has_clients() {
-            self.background_at = self.now().after(pause_after(self.now().since(began), bytes));
+            let pause = pause_after(self.now().since(began), bytes);
+            self.background_at = self.background_at.max(self.now().after(pause));
         }
         // The backfill starts from the documents that a comparison has committed as pending.
         let has_ended = was_comparing && self.comparison.cursors.is_empty();
