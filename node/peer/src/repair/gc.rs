@@ -7,7 +7,7 @@
 //!
 //! An owner is checked when the metadata reports its death, when its session closes, and when it gains a
 //! reference, which may arrive after it died. A sweep checks all owners whenever such events may have been
-//! missed, and once a day. These automatic sweeps are paced.
+//! missed or were passed over during a pause of collection, and once a day. These automatic sweeps are paced.
 
 use std::mem;
 use std::pin::pin;
@@ -15,15 +15,14 @@ use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::meta::{EffectEvent, Effects, Freshness};
+use node_services::pacing::WalkPacer;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use protocol_base::fault_injection::Bug;
 use protocol_base::limits::{FULL_SCAN_INTERVAL, OWNERS_MAX};
-use protocol_base::pacing::ScanPacer;
 use protocol_base::{Fault, OwnerId};
-use protocol_metadata::metadata::GcBacklog;
 use protocol_metadata::metadata::query::{self, UploadState};
-use protocol_metadata::metadata::{session_of, upload_in};
+use protocol_metadata::metadata::{Effect, GcBacklog, session_of, upload_in};
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
@@ -68,7 +67,9 @@ impl GcMetrics {
 /// Collects garbage until the peer stops.
 pub(crate) async fn run_gc<E: Env>(context: RepairContext<E>) {
     // Subscribe before the first sweep, so that every death is seen by one or the other.
-    let effects = context.meta.effects(GcBacklog::is_relevant);
+    // A change of settings needs none: a check that meets a pause of collection requests the sweep.
+    let is_death = |it: &Effect| GcBacklog::is_relevant(it) && *it != Effect::SettingsChanged;
+    let effects = context.meta.effects(is_death);
     let sweep_requested = Notify::new();
     tokio::select! {
         biased; // both run concurrently, so that a long sweep does not overflow the event queues
@@ -118,15 +119,20 @@ async fn collect_batch<E: Env>(
     GcBacklog { mut uploads, sessions, needs_sweep }: GcBacklog,
 ) -> Result<bool, Fault> {
     let new_owners = context.store.take_new_owners();
-    let needs_sweep = needs_sweep || new_owners.is_none();
+    let mut needs_sweep = needs_sweep || new_owners.is_none();
     uploads.extend(new_owners.into_iter().flatten());
     let owners: Vec<OwnerId> = uploads.into_iter().collect();
     for page in owners.chunks(OWNERS_MAX) {
-        release(context, check(context, page.to_vec()).await?).await?;
+        let checked = check(context, page.to_vec()).await?;
+        release(context, &checked.dead).await?;
+        needs_sweep |= checked.is_paused;
     }
+    // A session lasts until its gateway stops, so it may own most of the store. Later deletions wait for this walk.
+    let mut pacer = context.meta.walk_pacer().urgent();
     for session in sessions {
         let after = session.checked_sub(1).map(|previous| upload_in(previous, u64::MAX));
-        collect_range(context, after, upload_in(session, u64::MAX), None).await?;
+        let last = upload_in(session, u64::MAX);
+        needs_sweep |= !collect_range(context, after, last, Some(&mut pacer)).await?;
     }
     Ok(needs_sweep)
 }
@@ -136,9 +142,14 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
     let env = &context.env;
     let mut is_periodic = false;
     loop {
+        until_resumed(context).await;
         let started = env.now();
-        let mut pacer = ScanPacer::default();
-        let mut outcome = sweep_with(context, Some(&mut pacer)).await;
+        let mut pacer = context.meta.walk_pacer();
+        let outcome = sweep_with(context, Some(&mut pacer)).await;
+        if matches!(outcome, Ok(false)) {
+            requested.notify_one();
+        }
+        let mut outcome = outcome.map(drop);
         if is_periodic && outcome.is_ok() {
             outcome = collect_unopened(context).await;
         }
@@ -154,27 +165,39 @@ async fn run_sweeps<E: Env>(context: &RepairContext<E>, requested: &Notify) {
     }
 }
 
-/// Checks every owner in the store and frees the blocks of dead ones.
-pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
-    sweep_with(context, None).await
+/// Waits while collection is paused. An error is left for the next check to report.
+async fn until_resumed<E: Env>(context: &RepairContext<E>) {
+    let mut changes = context.meta.effects(|effect| *effect == Effect::SettingsChanged);
+    while context.meta.read(Freshness::Local, query::gc_paused).await.unwrap_or(false)
+        && changes.next().await.is_some()
+    {}
 }
 
-async fn sweep_with<E: Env>(
-    context: &RepairContext<E>,
-    pacer: Option<&mut ScanPacer>,
-) -> Result<(), Fault> {
-    collect_range(context, None, upload_in(u64::MAX, u64::MAX), pacer).await?;
-    context.scan_metrics.gc_sweeps.inc();
+/// Checks every owner in the store and frees the blocks of dead ones. Waits while collection is paused.
+pub(super) async fn sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
+    while !sweep_with(context, None).await? {
+        until_resumed(context).await;
+    }
     Ok(())
 }
 
-/// Like [`sweep`], and also frees the owners whose session was never opened. A corrupt message can
-/// create such an owner, and no event ever reports its death.
+/// Returns `false` if it stopped because collection is paused.
+async fn sweep_with<E: Env>(
+    context: &RepairContext<E>,
+    pacer: Option<&mut WalkPacer<E>>,
+) -> Result<bool, Fault> {
+    let is_complete = collect_range(context, None, upload_in(u64::MAX, u64::MAX), pacer).await?;
+    context.scan_metrics.gc_sweeps.inc_by(is_complete.into());
+    Ok(is_complete)
+}
+
+/// Like [`sweep`] without the wait, and also frees the owners whose session was never opened. A corrupt
+/// message can create such an owner, and no event ever reports its death.
 ///
 /// # Errors
 /// Fails like [`sweep`], or if there are such owners and no quorum confirms them.
 pub(super) async fn full_sweep<E: Env>(context: &RepairContext<E>) -> Result<(), Fault> {
-    sweep(context).await?;
+    sweep_with(context, None).await?;
     collect_unopened(context).await
 }
 
@@ -195,60 +218,55 @@ async fn collect_unopened<E: Env>(context: &RepairContext<E>) -> Result<(), Faul
         });
         let opened = opened.await?;
         owners.retain(|owner| session_of(*owner) > opened);
-        release(context, owners).await?;
+        release(context, &owners).await?;
     }
 }
 
-/// Checks the store's owners that follow `after`, up to and including `last`.
+/// Checks the store's owners that follow `after`, up to and including `last`. Returns `false` if it stopped because
+/// collection is paused.
 async fn collect_range<E: Env>(
     context: &RepairContext<E>,
     mut after: Option<OwnerId>,
     last: OwnerId,
-    mut pacer: Option<&mut ScanPacer>,
-) -> Result<(), Fault> {
-    let env = &context.env;
+    mut pacer: Option<&mut WalkPacer<E>>,
+) -> Result<bool, Fault> {
     loop {
-        let started = env.now();
         let mut owners = context.store.owners_after(after, OWNERS_MAX).await?;
         owners.retain(|owner| *owner <= last);
         if owners.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         after = owners.last().copied();
-        let dead = check(context, owners).await?;
-        // Only the search is paced, so that a peer with much garbage frees it at full speed.
-        let took = env.now().since(started);
-        release(context, dead).await?;
-        if let Some(rest) = pacer.as_mut().and_then(|pacer| pacer.rest_after(took)) {
-            env.sleep_until(env.now().after(rest)).await;
+        let checked = check(context, owners).await?;
+        if checked.is_paused {
+            return Ok(false);
         }
+        // Only the search is paced, so that a peer with much garbage frees it at full speed.
+        let rest_end = pacer.as_mut().and_then(|pacer| pacer.end_step());
+        release(context, &checked.dead).await?;
+        if let Some(rest_end) = rest_end {
+            context.env.sleep_until(rest_end).await;
+        }
+        pacer.iter_mut().for_each(|pacer| pacer.begin_step());
     }
 }
 
-/// Like [`dead_owners`], and counts the owners as checked.
+/// Like [`owner_states`], and counts the owners as checked.
 async fn check<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,
-) -> Result<Vec<OwnerId>, Fault> {
+) -> Result<OwnerStates, Fault> {
     context.scan_metrics.gc_owners.inc_by(owners.len() as u64);
-    dead_owners(context, owners).await
+    owner_states(context, owners).await
 }
 
-async fn release<E: Env>(context: &RepairContext<E>, owners: Vec<OwnerId>) -> Result<(), Fault> {
-    for owner in owners {
-        // Every peer is notified of every dead owner. Skip the store's writer if this owner has no
-        // blocks here.
-        if context.store.owned_after(owner, None, 1).await?.is_empty() {
-            continue;
-        }
-        context.store.until_unheld().await;
-        let (blocks, bytes) = context.store.release(owner).await?;
-        if blocks > 0 {
-            debug!(%owner, blocks, bytes, "unreferenced blocks freed");
-        }
-        context.gc_metrics.collected_blocks.inc_by(blocks);
-        context.gc_metrics.collected_bytes.inc_by(bytes);
+async fn release<E: Env>(context: &RepairContext<E>, owners: &[OwnerId]) -> Result<(), Fault> {
+    let (blocks, bytes) = context.store.release_dead(owners).await?;
+    if blocks > 0 {
+        debug!(owners = owners.len(), blocks, bytes, "unreferenced blocks freed");
     }
+    context.gc_metrics.collected_blocks.inc_by(blocks);
+    context.gc_metrics.collected_bytes.inc_by(bytes);
     Ok(())
 }
 
@@ -258,7 +276,7 @@ pub(super) async fn dead_owners<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,
 ) -> Result<Vec<OwnerId>, Fault> {
-    Ok(dead_and_uncommitted(context, owners).await?.0)
+    Ok(owner_states(context, owners).await?.dead)
 }
 
 /// Like [`dead_owners`], and also returns the uploads that have yet to be committed.
@@ -266,23 +284,39 @@ pub(super) async fn dead_and_uncommitted<E: Env>(
     context: &RepairContext<E>,
     owners: Vec<OwnerId>,
 ) -> Result<(Vec<OwnerId>, Vec<OwnerId>), Fault> {
+    let states = owner_states(context, owners).await?;
+    Ok((states.dead, states.uncommitted))
+}
+
+/// What one read of the local metadata says about some owners.
+#[derive(Default)]
+struct OwnerStates {
+    dead: Vec<OwnerId>,
+    uncommitted: Vec<OwnerId>,
+    /// Whether collection is paused. Dead owners then count as uncommitted, and get no second event.
+    is_paused: bool,
+}
+
+async fn owner_states<E: Env>(
+    context: &RepairContext<E>,
+    owners: Vec<OwnerId>,
+) -> Result<OwnerStates, Fault> {
     let collects_uploads = context.bugs.has(Bug::CollectUploads);
     let is_restored = context.recovery.may_collect();
     let sorted = context.meta.read(Freshness::Local, move |state| {
-        let mut dead = Vec::new();
-        let mut uncommitted = Vec::new();
+        let mut states = OwnerStates { is_paused: query::gc_paused(state)?, ..Default::default() };
         if !is_restored && query::recovery(state)?.is_some() {
-            return Ok((dead, uncommitted));
+            return Ok(states);
         }
         for &owner in owners.iter().filter(|owner| **owner != OwnerId::REPAIR) {
             match query::upload_state(state, owner)? {
-                UploadState::Dead => dead.push(owner),
-                UploadState::InProgress if collects_uploads => dead.push(owner),
-                UploadState::InProgress => uncommitted.push(owner),
+                UploadState::Dead => states.dead.push(owner),
+                UploadState::InProgress if collects_uploads => states.dead.push(owner),
+                UploadState::InProgress => states.uncommitted.push(owner),
                 UploadState::Referenced => {}
             }
         }
-        Ok((dead, uncommitted))
+        Ok(states)
     });
     sorted.await
 }

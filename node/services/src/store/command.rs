@@ -1,6 +1,7 @@
 //! The commands that `Store` handles send to the writer task.
 
 use bytes::Bytes;
+use node_runtime::env::Durability;
 use protocol_base::index::{BlockEntry, BlockLocation, Gap};
 use protocol_base::wire::BlockOutcome;
 use protocol_base::{Cid, OwnerId};
@@ -19,7 +20,7 @@ pub(super) type ReplyTo<T> = oneshot::Sender<Result<T, StoreError>>;
 pub(super) enum Command {
     Put(Put),
     Claim(Claim),
-    Release { owner: OwnerId, reply: ReplyTo<Released> },
+    Release { owners: Vec<OwnerId>, durability: Durability, reply: ReplyTo<Released> },
     DeleteRanges { wanted: Vec<ConfirmedRange>, guard: DeletionGuard, reply: ReplyTo<DeletionStep> },
     SetAccepting { is_open: bool, reply: ReplyTo<()> },
     MarkCorrupt { cid: Cid, evidence: Evidence, reply: ReplyTo<()> },
@@ -76,6 +77,6 @@ impl Claim {
 pub(super) struct Released {
     pub(super) blocks: u64,
     pub(super) bytes: u64,
-    /// Whether the owner may have more references, so that another step is needed.
-    pub(super) more: bool,
+    /// How many of the owners, from the first, need no further step.
+    pub(super) finished_owners: usize,
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use lru::LruCache;
-use node_runtime::env::{Disk, DiskError, Env, Map, Opaque};
+use node_runtime::env::{Disk, DiskError, Durability, Env, Map, Opaque};
 use protocol_base::index;
 use protocol_base::limits::{
     BLOCK_BYTES_MAX, HAS_CIDS_MAX, STORE_FILES_OPEN_MAX, STORE_OWNERS_MAX, STORE_QUEUE_BYTES_MAX,
@@ -357,10 +357,10 @@ impl<E: Env> Store<E> {
         let mut blocks = 0;
         let mut bytes = 0;
         while !self.is_held() {
-            let step = self.call_writer(|reply| Command::Release { owner, reply }).await?;
+            let step = self.release_step(vec![owner], Durability::Synced).await?;
             blocks += step.blocks;
             bytes += step.bytes;
-            if !step.more {
+            if step.finished_owners > 0 {
                 break;
             }
         }

@@ -1,5 +1,5 @@
 //! Checks the store against a model under random operations and crashes: no acknowledged write may
-//! be lost.
+//! be lost, and no block may outlive its references.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -31,8 +31,10 @@ struct Run {
     settings: StoreSettings,
     /// References that were acknowledged.
     certain: BTreeSet<Reference>,
-    /// References whose put was interrupted by a crash.
+    /// References whose put was interrupted by a crash, or whose release a crash may have undone.
     possible: BTreeSet<Reference>,
+    /// References that were released without a sync since the last start.
+    undoable: BTreeSet<Reference>,
 }
 
 /// Returns a test block and its CID. They are cached because debug builds hash slowly.
@@ -76,7 +78,8 @@ impl Run {
         let store = start(env.clone(), settings.clone()).await.unwrap();
         let certain = BTreeSet::new();
         let possible = BTreeSet::new();
-        Self { prng: Prng::new(seed), disk, env, store, settings, certain, possible }
+        let undoable = BTreeSet::new();
+        Self { prng: Prng::new(seed), disk, env, store, settings, certain, possible, undoable }
     }
 
     fn reference(&mut self) -> Reference {
@@ -93,7 +96,7 @@ impl Run {
     }
 
     async fn step(&mut self) -> Result<(), String> {
-        match self.prng.below(12) {
+        match self.prng.below(14) {
             0..5 => self.put_some().await,
             5 => {
                 let reference = self.reference();
@@ -122,11 +125,32 @@ impl Run {
                 self.store.stop().await;
                 self.restart(false).await
             }
+            9 | 10 => self.release_dead().await,
             _ => {
                 let number = self.prng.below(BLOCKS);
                 self.check_block(number).await
             }
         }
+    }
+
+    /// Releases some owners as garbage collection does, and sometimes cuts the power soon after.
+    async fn release_dead(&mut self) -> Result<(), String> {
+        let dead: Vec<u64> = (0..OWNERS).filter(|_| self.prng.chance(1, 2)).collect();
+        let owners: Vec<OwnerId> = dead.iter().copied().map(owner).collect();
+        for page in owners.chunks(2) {
+            self.store.release_dead(page).await.map_err(|error| error.to_string())?;
+        }
+        for references in [&mut self.certain, &mut self.possible] {
+            self.undoable.extend(references.extract_if(.., |it| dead.contains(&it.owner)));
+        }
+        if self.prng.chance(1, 2) {
+            return Ok(());
+        }
+        // Compaction gets part of the way.
+        for _ in 0..self.prng.below(25) {
+            tokio::task::yield_now().await;
+        }
+        self.restart(true).await
     }
 
     /// Puts several blocks concurrently and waits for all of them.
@@ -177,7 +201,9 @@ impl Run {
         self.env.kill().await;
         if power_cut {
             self.disk.crash(&mut self.prng);
+            self.possible.append(&mut self.undoable);
         }
+        self.undoable.clear();
         let started = start(self.env.clone(), self.settings.clone()).await;
         self.store = started.map_err(|error| format!("start: {error}"))?;
         for number in 0..BLOCKS {
@@ -193,8 +219,8 @@ impl Run {
         check(has == [bytes.is_some()], "has and get disagree")?;
         check(!must || bytes.is_some(), "an acknowledged block is gone")?;
         check(may || bytes.is_none(), "a released block is still held")?;
-        if let Some(bytes) = bytes {
-            check(bytes == block(number), "a block has the wrong bytes")?;
+        if let Some(bytes) = &bytes {
+            check(*bytes == block(number), "a block has the wrong bytes")?;
         }
         let found = self.store.owners(cid(number)).await.map_err(|error| error.to_string())?;
         for owner_number in 0..OWNERS {
@@ -207,13 +233,16 @@ impl Run {
             let known = self.certain.contains(&reference) || self.possible.contains(&reference);
             check(known || !is_listed, "an unknown root reference is listed")?;
         }
-        Ok(())
+        let referrers =
+            self.store.referrers(cid(number), 1).await.map_err(|error| error.to_string())?;
+        check(referrers.is_empty() == bytes.is_none(), "a block and its references disagree")
     }
 
-    /// Releases every owner and checks that the space is reclaimed.
+    /// Releases every owner that a sweep finds after a restart, and checks that the space is reclaimed.
     async fn end(mut self) -> Result<(), String> {
-        for number in 0..OWNERS {
-            self.store.release(owner(number)).await.map_err(|error| error.to_string())?;
+        self.restart(true).await?;
+        for owner in self.store.owners_after(None, 100).await.map_err(|error| error.to_string())? {
+            self.store.release(owner).await.map_err(|error| error.to_string())?;
         }
         self.certain.clear();
         self.possible.clear();

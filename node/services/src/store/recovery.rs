@@ -66,6 +66,7 @@ impl<E: Env> Writer<E> {
             is_idle: false,
             is_draining: false,
             freed_small_bytes: 0,
+            unsynced_releases: 0,
             room: None,
         };
         let files = writer.segment_files().await?;

@@ -492,6 +492,37 @@ async fn releases_many_references_in_steps() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn dead_owners_share_syncs_and_a_power_cut_undoes_only_whole_steps() {
+    let fixture = Fixture::new();
+    let store = fixture.start().await;
+    let owner = |number: u64| OwnerId::from_bytes(u128::from(number + 1).to_be_bytes());
+    // Each block has two adjacent owners. The last owner has more references than one step removes.
+    let references = (0..2000).map(|it| (it / 2, it)).chain((1000..1600).map(|it| (it, 2000)));
+    let puts = references.map(|(number, of)| {
+        let (cid, bytes) = block(number, 20);
+        store.put(cid, bytes, owner(of), true)
+    });
+    futures::future::try_join_all(puts).await.unwrap();
+    put(&store, &block(0, 20), A).await.unwrap();
+    fixture.disk.take_index_syncs();
+
+    // One call for each, as after slow deletions.
+    for number in 0..100 {
+        store.release_dead(&[owner(number)]).await.unwrap();
+    }
+    assert_eq!((store.usage().blocks, fixture.disk.take_index_syncs()), (1551, 0));
+    let rest: Vec<OwnerId> = (100..=2000).map(owner).collect();
+    assert_eq!(store.release_dead(&rest).await.unwrap(), (1550, 1550 * 20));
+    assert_eq!(fixture.disk.take_index_syncs(), 4);
+
+    // The last 132 references were not synced.
+    let store = fixture.cut_power().await;
+    assert_eq!(store.owners_after(None, 10).await.unwrap(), [owner(2000), A]);
+    assert_eq!(store.release_dead(&[owner(2000)]).await.unwrap().0, 132);
+    assert_eq!(store.usage().blocks, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_block_beyond_the_limit_is_refused() {
     let store = Fixture::new().start().await;
     let bytes = Bytes::from(vec![0; (2 << 20) + 1]);

@@ -54,6 +54,8 @@ pub(super) struct Writer<E: Env> {
     pub(super) is_draining: bool,
     /// Bytes of freed small blocks that may still take space in the index.
     pub(super) freed_small_bytes: u64,
+    /// References that releases have removed since the last of them that was synced.
+    pub(super) unsynced_releases: usize,
     pub(super) room: Option<FreeSpace>,
     /// The volume for the next records. `None` if no volume takes any.
     pub(super) target: Option<usize>,
@@ -75,9 +77,9 @@ impl<E: Env> Writer<E> {
                 Command::Claim(claim) => {
                     next = self.perform_group(GroupWrite::Claim(claim), &mut queue).await;
                 }
-                Command::Release { owner, reply } => {
+                Command::Release { owners, durability, reply } => {
                     // The release happens even if its caller was cancelled.
-                    reply.send(self.release_step(&owner).await).ok();
+                    reply.send(self.release_step(owners, durability).await).ok();
                 }
                 Command::DeleteRanges { wanted, guard, reply } => {
                     reply.send(self.delete_step(&wanted, &guard).await).ok();

@@ -171,6 +171,7 @@ struct DiskState {
     device_bytes: u64,
     sync_fails: bool,
     settled: usize,
+    index_syncs: usize,
     misread: Option<(Misread, Range<u64>)>,
     /// Empty for a disk with one volume.
     volumes: Vec<MemoryVolume>,
@@ -272,6 +273,11 @@ impl MemoryDisk {
     /// Returns the number of [`Disk::settle`] calls.
     pub(crate) fn settled(&self) -> usize {
         self.lock().settled
+    }
+
+    /// Returns the synced batches since the last call of this method.
+    pub(crate) fn take_index_syncs(&self) -> usize {
+        std::mem::take(&mut self.lock().index_syncs)
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
@@ -408,6 +414,7 @@ impl Disk for MemoryDisk {
         {
             return Err(DiskError::Full);
         }
+        state.index_syncs += usize::from(durability == Durability::Synced);
         state.maps(database).submit(vec![batch]);
         state.maps(database).finish(durability == Durability::Synced);
         Ok(())

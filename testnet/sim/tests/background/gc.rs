@@ -187,6 +187,10 @@ fn an_idle_peer_reads_nothing_and_one_deletion_checks_one_owner() {
 
         peer.world.clock().sleep(10 * SETTLE).await;
         assert_eq!(peer.reads(), [sweeps, owners, rows]);
+        // These change the settings, and nothing dies in between.
+        for paused in [true, false] {
+            peer.propose(Op::Control(ControlOp::PauseGc { paused })).await;
+        }
         peer.propose(delete(0)).await;
         assert_eq!(peer.remaining().await.len(), 9);
         assert_eq!(peer.reads(), [sweeps, owners + 1, rows]);
@@ -200,6 +204,23 @@ fn owners_that_died_during_a_pause_are_collected_on_resume() {
         put(peer.store(), 0, upload_in(session, 0)).await;
         peer.propose(Op::Control(ControlOp::PauseGc { paused: true })).await;
         peer.propose(Op::CloseSession { session }).await;
+        assert_eq!(peer.remaining().await, [0]);
+        peer.propose(Op::Control(ControlOp::PauseGc { paused: false })).await;
+        assert!(peer.remaining().await.is_empty());
+    });
+}
+
+#[test]
+fn a_pause_that_outlasts_a_restart_delays_the_first_sweep() {
+    with_peer(async |peer| {
+        let session = peer.open_session().await;
+        put(peer.store(), 0, upload_in(session, 0)).await;
+        peer.propose(Op::Control(ControlOp::PauseGc { paused: true })).await;
+        peer.propose(Op::CloseSession { session }).await;
+        assert_eq!(peer.remaining().await, [0]);
+        let Peer { world, machine, .. } = peer;
+        machine.crash(CrashKind::Process);
+        let peer = Box::pin(Peer::start(world, machine)).await;
         assert_eq!(peer.remaining().await, [0]);
         peer.propose(Op::Control(ControlOp::PauseGc { paused: false })).await;
         assert!(peer.remaining().await.is_empty());
