@@ -16,6 +16,7 @@ use tantivy::schema::{Field, Schema};
 use tantivy::{HasLen, IndexWriter, Searcher, SegmentReader, Term};
 use tracing::debug;
 
+use super::listing::SegmentCounts;
 use super::schema::{ContentDocument, ContentFields};
 use crate::index::document::{Fields, Id};
 use crate::index::handle::{Index, failed};
@@ -46,6 +47,7 @@ pub struct ContentIndex {
     pub(super) queue_bytes_max: usize,
     /// The term dictionaries that may stay in memory between searches.
     pub(super) dictionary_bytes_max: usize,
+    pub(super) segment_counts: Arc<SegmentCounts>,
     writes: Arc<WriteState>,
 }
 
@@ -93,6 +95,7 @@ impl ContentIndex {
             fields,
             queue_bytes_max: memory.search_writer_bytes / 4,
             dictionary_bytes_max: usize::try_from(memory.total_bytes / 16).unwrap_or(usize::MAX),
+            segment_counts: Arc::default(),
             writes: Arc::default(),
         })
     }

@@ -1,10 +1,12 @@
 //! Lists and counts the documents and the published terms of the content index.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 
 use protocol_base::Fault;
 use tantivy::collector::DocSetCollector;
-use tantivy::query::{AllQuery, BooleanQuery, EnableScoring, Query, TermQuery};
+use tantivy::index::SegmentId;
+use tantivy::query::{AllQuery, BooleanQuery, EnableScoring, Query, TermQuery, Weight};
 use tantivy::schema::IndexRecordOption;
 use tantivy::{DocSet, SegmentReader, TERMINATED, Term};
 
@@ -26,6 +28,27 @@ pub struct ContentCounts {
     pub pending: u64,
     pub skipped: u64,
 }
+
+fn count_in(segment: &SegmentReader, weight: &dyn Weight) -> tantivy::Result<ContentCounts> {
+    let states = StateColumn::open(segment)?;
+    let mut counts = ContentCounts::default();
+    let mut docs = weight.scorer(segment, 1.0)?;
+    let mut doc = docs.doc();
+    while doc != TERMINATED {
+        if !segment.is_deleted(doc) {
+            match states.progress(doc)? {
+                Progress::Pending => counts.pending += 1,
+                Progress::Indexed => counts.indexed += 1,
+                Progress::Skipped => counts.skipped += 1,
+            }
+        }
+        doc = docs.advance();
+    }
+    Ok(counts)
+}
+
+/// The counts of whole segments, by their id and their number of deleted documents. Nothing else in a segment changes.
+pub(super) type SegmentCounts = Mutex<BTreeMap<(SegmentId, u32), ContentCounts>>;
 
 impl ContentIndex {
     /// Returns the stamp of a committed document.
@@ -96,7 +119,8 @@ impl ContentIndex {
         })
     }
 
-    /// Counts the `visible` documents of one bucket or of all. Cost: linear in their number.
+    /// Counts the `visible` documents of one bucket or of all. Cost: linear in their number. Without a
+    /// filter, only the segments that changed since the last such call are read.
     pub fn counts(
         &self,
         visible: Option<&Visible>,
@@ -108,23 +132,24 @@ impl ContentIndex {
         let query = BooleanQuery::intersection(filters);
         self.read(|searcher| {
             let weight = query.weight(EnableScoring::disabled_from_searcher(searcher))?;
-            let mut counts = ContentCounts::default();
+            let is_whole = visible.is_none() && bucket.is_none();
+            let cache = || self.segment_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut by_segment = BTreeMap::new();
             for segment in searcher.segment_readers() {
-                let states = StateColumn::open(segment)?;
-                let mut docs = weight.scorer(segment, 1.0)?;
-                let mut doc = docs.doc();
-                while doc != TERMINATED {
-                    if !segment.is_deleted(doc) {
-                        match states.progress(doc)? {
-                            Progress::Pending => counts.pending += 1,
-                            Progress::Indexed => counts.indexed += 1,
-                            Progress::Skipped => counts.skipped += 1,
-                        }
-                    }
-                    doc = docs.advance();
-                }
+                let key = (segment.segment_id(), segment.num_deleted_docs());
+                let cached = cache().get(&key).copied().filter(|_| is_whole);
+                by_segment.insert(key, cached.map_or_else(|| count_in(segment, &*weight), Ok)?);
             }
-            Ok(counts)
+            let mut total = ContentCounts::default();
+            for counts in by_segment.values() {
+                total.indexed += counts.indexed;
+                total.pending += counts.pending;
+                total.skipped += counts.skipped;
+            }
+            if is_whole {
+                *cache() = by_segment;
+            }
+            Ok(total)
         })
     }
 
