@@ -102,6 +102,15 @@ pub(super) const fn standing(catalog: &Catalog) -> CatalogVersion {
     CatalogVersion { epoch: catalog.epoch, sequence: catalog.sequence }
 }
 
+/// Returns whether entries were only added between two states of the catalog.
+pub(super) fn has_only_grown(before: &Catalog, after: &Catalog) -> bool {
+    // Only an addition raises both numbers, each by one.
+    let changes = after.sequence.checked_sub(before.sequence);
+    after.epoch == before.epoch
+        && changes.is_some()
+        && changes == after.entries.checked_sub(before.entries)
+}
+
 /// Signing time, catalog version and the signed head.
 type CachedHead = (Instant, CatalogVersion, Bytes);
 
@@ -131,7 +140,7 @@ impl LocalCatalog {
         }
         let mut entries = Vec::new();
         for read in 0..READS_MAX {
-            entries = read_all(context, catalog.epoch, known.clone()).await?;
+            entries = read_all(context, catalog, known.clone()).await?;
             let now = context.meta.read(Freshness::Local, query::catalog).await?;
             if now == catalog || read + 1 == READS_MAX {
                 // The list is at least as recent as `catalog`. If it is stale, the next call
@@ -258,16 +267,37 @@ pub(super) fn entry(
     Ok(object.and_then(|object| Entry::of(epoch, &published, &object)))
 }
 
-/// Reads all entries. IDs in `known` are reused, because a version and a sequence number identify
-/// an entry.
+/// Returns all entries, at least as recent as `catalog`. If only new versions were published since `known`, it reads
+/// only those.
 async fn read_all<E: Env>(
     context: &FederationContext<E>,
+    catalog: Catalog,
+    known: Option<Arc<EntryList>>,
+) -> Result<Vec<EntryRow>, Fault> {
+    if let Some(known) = known.as_ref().filter(|known| has_only_grown(&known.catalog, &catalog)) {
+        let newest = known.versions.iter().max().copied();
+        let mut rows = read_after(context, catalog.epoch, newest, None).await?;
+        let old = known.entries.iter().zip(&known.versions);
+        rows.extend(old.map(|(&(sequence, id), &version)| EntryRow { version, sequence, id }));
+        // The count falls short if an older version was published.
+        let found = rows.iter().filter(|row| row.sequence <= catalog.sequence).count();
+        if found as u64 == catalog.entries {
+            return Ok(rows);
+        }
+    }
+    read_after(context, catalog.epoch, None, known).await
+}
+
+/// Reads the entries whose versions follow `after`. IDs in `known` are reused, because a version and a
+/// sequence number identify an entry.
+async fn read_after<E: Env>(
+    context: &FederationContext<E>,
     epoch: u64,
+    mut after: Option<u64>,
     known: Option<Arc<EntryList>>,
 ) -> Result<Vec<EntryRow>, Fault> {
     let known = known.filter(|known| known.catalog.epoch == epoch);
     let mut all = Vec::new();
-    let mut after = None;
     loop {
         let known = known.clone();
         let page = context.meta.read(Freshness::Local, move |state| {

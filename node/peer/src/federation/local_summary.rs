@@ -20,7 +20,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
 
 use super::FederationContext;
-use super::local_catalog::{entry, standing};
+use super::local_catalog::{entry, has_only_grown, standing};
 use super::server::BUSY_MS;
 
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
@@ -50,12 +50,8 @@ struct CachedSummary {
 impl CachedSummary {
     /// Returns whether the summary may still be served, given the current `catalog`.
     fn is_fresh(&self, now: Instant, catalog: &Catalog, is_resuming: bool) -> bool {
-        // Every change adds or removes one entry, so equal deltas mean that there were no removals.
-        let changes = catalog.sequence.checked_sub(self.of.sequence);
-        let has_only_grown = catalog.epoch == self.of.epoch
-            && changes.is_some()
-            && changes == catalog.entries.checked_sub(self.of.entries);
-        let times = if has_only_grown { TTL_FACTOR } else { TTL_FACTOR_WITHDRAWN };
+        let times =
+            if has_only_grown(&self.of, catalog) { TTL_FACTOR } else { TTL_FACTOR_WITHDRAWN };
         now.since(self.at) < TTL_MIN.max(self.took * times)
             || is_resuming && now.since(self.served_at) < DOWNLOAD_GRACE
     }
