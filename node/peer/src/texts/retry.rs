@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
+use node_services::meta::Sweep;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, TextCall, TextRequest, TextState, Tools};
 use protocol_metadata::metadata::FeatureLevel;
@@ -43,11 +44,12 @@ impl<E: Env> Texts<E> {
     }
 
     /// Replaces cached failures with other peers' texts, in case this peer has missed a retry.
-    pub(super) async fn adopt_retried(&self) -> Result<(), Fault> {
+    pub(super) async fn adopt_retried(&self, sweep: &mut Sweep<E>) -> Result<(), Fault> {
         let mut sources = self.sources();
         let mut cursor = Some(TextCache::<E>::first_key());
         while cursor.is_some() && !sources.is_empty() {
             let roots = self.shared.cache.next_roots(&mut cursor).await?;
+            sweep.end_page(roots.len()).await;
             for roots in roots.chunks(REQUEST_ROOTS_MAX) {
                 let mut failed = self.failures_among(roots).await?;
                 for peer in sources.clone() {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use node_services::meta::{EffectEvent, Effects, Freshness};
+use node_services::meta::{EffectEvent, Effects, Freshness, Sweep};
 use protocol_base::limits::META_EFFECTS_MAX;
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{BucketName, Effect, ListQuery, query};
@@ -47,21 +47,27 @@ impl<E: Env> Texts<E> {
             env.sleep_until(env.now().after(SETTLE_DELAY)).await;
         }
         let mut pause = Duration::ZERO;
+        let mut last: Option<Sweep<E>> = None;
         loop {
             if self.is_following_members() || self.shared.metrics.cache_bytes.get() > 0 {
-                env.within(pause, buckets_changed.notified()).await;
+                let is_periodic = env.within(pause, buckets_changed.notified()).await.is_none();
+                if is_periodic && last.as_ref().is_some_and(|last| !last.is_worth_repeating()) {
+                    pause = INTERVAL;
+                    continue;
+                }
             } else {
                 buckets_changed.notified().await;
             }
             env.sleep_until(env.now().after(SETTLE_DELAY)).await;
-            let started = env.now();
-            match Box::pin(self.sweep()).await {
+            let sweep = last.insert(Sweep::begin(&self.context().meta));
+            match Box::pin(self.sweep(sweep)).await {
                 Ok(()) => {
-                    pause = INTERVAL.max(env.now().since(started) * PAUSE_FACTOR);
+                    pause = INTERVAL.max(sweep.worked() * PAUSE_FACTOR);
                     retry_delay = SETTLE_DELAY;
                 }
                 Err(fault) => {
                     debug!(err = %fault, "cannot sweep the text cache; will retry");
+                    last = None;
                     pause = retry_delay;
                     retry_delay = INTERVAL.min(retry_delay * 2);
                 }
@@ -69,25 +75,31 @@ impl<E: Env> Texts<E> {
         }
     }
 
-    async fn sweep(&self) -> Result<(), Fault> {
+    async fn sweep(&self, sweep: &mut Sweep<E>) -> Result<(), Fault> {
         let cache = &self.shared.cache;
         let mut cursor = Some(TextCache::<E>::first_key());
         while cursor.is_some() {
             let mut roots = BTreeSet::new();
             while cursor.is_some() && roots.len() < PASS_ROOTS_MAX {
-                roots.extend(cache.next_roots(&mut cursor).await?);
+                let page = cache.next_roots(&mut cursor).await?;
+                sweep.end_page(page.len()).await;
+                roots.extend(page);
             }
-            let unused = self.unused_among(roots).await?;
+            let unused = self.unused_among(roots, sweep).await?;
             if !unused.is_empty() {
                 cache.remove(&unused).await?;
                 cache.reclaim().await?;
                 debug!(texts = unused.len(), "removed unused texts");
             }
         }
-        self.adopt_retried().await
+        self.adopt_retried(sweep).await
     }
 
-    async fn unused_among(&self, unused: BTreeSet<Cid>) -> Result<Vec<Cid>, Fault> {
+    async fn unused_among(
+        &self,
+        unused: BTreeSet<Cid>,
+        sweep: &mut Sweep<E>,
+    ) -> Result<Vec<Cid>, Fault> {
         if unused.is_empty() {
             return Ok(Vec::new());
         }
@@ -100,7 +112,7 @@ impl<E: Env> Texts<E> {
         }
         let mut pass = SweepPass { texts: self.clone(), changes, buckets: buckets.clone(), unused };
         for bucket in &buckets {
-            pass.keep_listed(bucket).await?;
+            pass.keep_listed(bucket, sweep).await?;
         }
         for _ in 0..FINAL_ROUNDS_MAX {
             // This read also waits for the effects of every change that earlier reads saw.
@@ -126,7 +138,11 @@ struct SweepPass<E: Env> {
 
 impl<E: Env> SweepPass<E> {
     /// Keeps the texts of a bucket's objects.
-    async fn keep_listed(&mut self, bucket: &BucketName) -> Result<(), Fault> {
+    async fn keep_listed(
+        &mut self,
+        bucket: &BucketName,
+        sweep: &mut Sweep<E>,
+    ) -> Result<(), Fault> {
         let mut after = None;
         while !self.unused.is_empty() {
             let bucket = bucket.clone();
@@ -135,6 +151,7 @@ impl<E: Env> SweepPass<E> {
             let page = meta
                 .read(Freshness::Local, move |state| query::list(state, &bucket, &listed))
                 .await?;
+            sweep.end_page(page.objects.len()).await;
             for content in page.objects.into_iter().filter_map(|named| named.object.content) {
                 self.unused.remove(&content.root);
             }

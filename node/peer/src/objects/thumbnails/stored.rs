@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, Durability, Env, SideTable};
-use node_services::meta::Freshness;
+use node_services::meta::{Freshness, Sweep};
 use node_services::store::StoreSettings;
 use protocol_base::OwnerId;
 use protocol_metadata::metadata::query;
@@ -153,18 +153,28 @@ pub(crate) async fn sweep_thumbnails<E: Env>(context: Arc<ObjectContext<E>>, sto
     let store = context.state.thumbnails.stored.store.get_or_init(|| store);
     let env = &context.env;
     env.sleep_until(env.now().after(FIRST_SWEEP_DELAY)).await;
+    let mut last = None;
     loop {
-        if let Err(err) = Box::pin(sweep(&context, store)).await {
+        if let Err(err) = Box::pin(sweep(&context, store, &mut last)).await {
             debug!(%err, "cannot sweep the stored thumbnails; will retry");
         }
         env.sleep_until(env.now().after(SWEEP_INTERVAL)).await;
     }
 }
 
-async fn sweep<E: Env>(context: &ObjectContext<E>, store: &StoreSettings) -> Result<()> {
+/// Sweeps if the disk is nearly full, or the `last` complete sweep is worth repeating.
+async fn sweep<E: Env>(
+    context: &ObjectContext<E>,
+    store: &StoreSettings,
+    last: &mut Option<Sweep<E>>,
+) -> Result<()> {
     let disk = context.env.disk();
     let space = disk.metadata_space().await?;
     let has_room = space.free_bytes / RESERVES_TO_KEEP > store.reserve_on(space);
+    if has_room && last.as_ref().is_some_and(|last| !last.is_worth_repeating()) {
+        return Ok(());
+    }
+    let mut sweep = Sweep::begin(&context.meta);
     let mut after = Bytes::new();
     let mut has_removed = false;
     loop {
@@ -172,6 +182,7 @@ async fn sweep<E: Env>(context: &ObjectContext<E>, store: &StoreSettings) -> Res
         if page.is_empty() {
             break;
         }
+        sweep.end_page(page.len()).await;
         let unused = context.meta.read(Freshness::Local, move |state| {
             let mut batch = Batch::default();
             for header in &page {
@@ -190,6 +201,7 @@ async fn sweep<E: Env>(context: &ObjectContext<E>, store: &StoreSettings) -> Res
             has_removed = true;
         }
     }
+    *last = Some(sweep);
     if has_removed {
         disk.settle(SideTable::MAP.database()).await?;
     }
