@@ -122,6 +122,7 @@ fn build_runtime() -> std::io::Result<tokio::runtime::Runtime> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         builder.worker_threads(cores.div_ceil(2));
     }
+    node_drivers::env::start_timer_grid();
     builder.enable_all().build()
 }
 

@@ -23,11 +23,12 @@ use libp2p::swarm::{
     NetworkBehaviour, StreamUpgradeError, SubstreamProtocol, ToSwarm,
 };
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::connections::Connections;
 use super::discovery::{is_quic, is_relayed};
 use super::members::MemberSet;
+use crate::env::timers::sleep;
 
 /// Only the second failure in a row is reported, so a member's dead connection is detected after
 /// about twice the sum of this interval and the timeout.

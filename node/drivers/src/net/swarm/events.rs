@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, identify, kad, mdns, ping, request_response};
+use libp2p::{Multiaddr, PeerId, autonat, identify, kad, mdns, ping, request_response};
 use node_runtime::env::{GuestProtocol, NetEvent};
 use tracing::{debug, info, warn};
 
@@ -24,6 +24,16 @@ use crate::net::transport::{PunchPorts, is_wrong_peer};
 
 /// A second connection to a friend's peer closes after this long without a transfer.
 const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// Returns whether an event recurs on an idle peer, and leaves no work for the next tick.
+pub(super) fn is_routine(event: &SwarmEvent<ShoalBehaviourEvent>) -> bool {
+    let SwarmEvent::Behaviour(event) = event else { return false };
+    matches!(
+        event,
+        ShoalBehaviourEvent::Ping(ping::Event { result: Ok(_), .. })
+            | ShoalBehaviourEvent::Autonat(autonat::Event::OutboundProbe(_))
+    )
+}
 
 impl SwarmTask {
     pub(super) fn on_swarm(&mut self, event: SwarmEvent<ShoalBehaviourEvent>) {

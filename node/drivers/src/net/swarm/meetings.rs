@@ -67,6 +67,10 @@ pub(super) struct Meetings {
 }
 
 impl Meetings {
+    pub(super) fn is_any_missing(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
     pub(super) fn new(listen: &[Multiaddr]) -> Self {
         let quic = listen.iter().filter(|at| is_quic(at) && !is_loopback(at));
         Self {

@@ -8,6 +8,7 @@ mod events;
 mod meetings;
 mod non_members;
 mod relays;
+mod ticker;
 mod traversal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -52,6 +53,7 @@ use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, OffLinkFilter, PrivateAddresses, TransportOptions};
 use meetings::Meetings;
 use non_members::NonMembers;
+use ticker::Ticker;
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;
@@ -64,9 +66,6 @@ const DIAL_CONCURRENCY: NonZeroU8 = NonZeroU8::new(16).expect("16 is not zero");
 
 /// Closes connections that have no session or request streams. Most of these are to non-members.
 const IDLE_MAX: Duration = Duration::from_secs(300);
-
-/// Interval between checks for due dials and other periodic work.
-const TICK: Duration = Duration::from_millis(200);
 
 /// A command from a `RealNet` handle.
 #[derive(Debug)]
@@ -277,8 +276,7 @@ impl SwarmTask {
 
     /// Runs until the network is stopped or the last handle is dropped.
     pub(super) async fn run(mut self) {
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticker = Ticker::new();
         let events = self.parts.events.clone();
         let admission = Arc::clone(&self.parts.admission);
         let friends = Arc::clone(&self.parts.friends);
@@ -306,7 +304,13 @@ impl SwarmTask {
                     // The receiver was dropped.
                     Err(_) => self.backlog.clear(),
                 },
-                _ = tick.tick() => self.on_tick(),
+                () = ticker.tick() => {
+                    self.on_tick();
+                    // Both sides of a meeting must dial at the start of a time slot.
+                    if !self.meetings.is_any_missing() {
+                        continue;
+                    }
+                }
                 responded = self.guests.server.next(), if self.guests.server.has_pending() => {
                     guests::send(&mut self.swarm.behaviour_mut().guests, responded);
                 }
@@ -322,8 +326,15 @@ impl SwarmTask {
                     Some(command) => self.on_command(command),
                     None => break,
                 },
-                event = self.swarm.select_next_some(), if has_room => self.on_swarm(event),
+                event = self.swarm.select_next_some(), if has_room => {
+                    let is_routine = events::is_routine(&event);
+                    self.on_swarm(event);
+                    if is_routine {
+                        continue;
+                    }
+                }
             }
+            ticker.note_activity();
         }
         self.parts.links.clear();
     }
