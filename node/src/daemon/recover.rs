@@ -167,7 +167,7 @@ async fn names_in(config: &Config, path: &Path, keys: &BackupKeys) -> anyhow::Re
     let (_, last) = files.pop().with_context(|| format!("{shown} has lost its names"))?;
     for (_, path) in files {
         if let Ok(file) = File::open(&path)
-            && backup_file::read(&file, keys, async |_| Ok(())).await.is_ok()
+            && backup_file::read(&file, &path, keys, async |_| Ok(())).await.is_ok()
         {
             return Ok(path);
         }
@@ -216,7 +216,7 @@ async fn from_backup(
         members.extend(live_members::members_in(&rows)?);
         Ok(())
     };
-    let header = backup_file::read(&file, &keys, check).await.with_context(unusable)?;
+    let header = backup_file::read(&file, path, &keys, check).await.with_context(unusable)?;
     format::check_cluster(dir, "backup", header.cluster)?;
     adoption.iter().try_for_each(|it| it.check_cluster("backup", header.cluster))?;
     let was_member =
@@ -251,7 +251,7 @@ async fn from_backup(
         let store = async |rows: Rows| {
             Ok(recovery::restore_rows(&disk, reissue_secrets(rows, fill)?).await?)
         };
-        let restored = backup_file::read(&file, &keys, store).await.with_context(unusable)?;
+        let restored = backup_file::read(&file, path, &keys, store).await.with_context(unusable)?;
         ensure!(restored == header, "{} changed while it was being read", path.display());
         recovery::finish_restore(&disk, &header, survivor(settings, &disk, peer).await?).await?;
         data_dir.check_not_copied(true)

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::backup::{BackupDecoder, Rows, appended};
 use protocol_metadata::metadata::{UserName, accounts, https, query};
 
 use super::blocks_dir::{
@@ -14,6 +14,7 @@ use super::blocks_dir::{
 };
 use super::damage::{check_objects, json, put_objects, stop};
 use super::encryption::{WITH_KEY, workspace};
+use super::export::{names_files, start_appending};
 use super::login::{Laptop, address};
 use super::process::Daemon;
 
@@ -69,35 +70,60 @@ fn a_lone_peer_is_recovered_from_its_disk_with_or_without_a_backup() {
     }
 }
 
+/// Returns the rows in each part of a file with names, including the rows that later parts replace.
+fn parts_of(file: &[u8]) -> Vec<Rows> {
+    let (mut rest, mut parts) = (file.strip_prefix(appended::MAGIC).unwrap(), Vec::new());
+    while let Some((length, after)) = rest.split_first_chunk() {
+        let part;
+        (part, rest) = after.split_at(u64::from_be_bytes(*length).try_into().unwrap());
+        parts.push(BackupDecoder::default().push(part).unwrap());
+    }
+    parts
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn assert_has_no_secrets(dir: &Path, secrets: &[&str]) {
+    let files = tree(&dir.join("hdd/rescue")).into_keys();
+    let mut stored: String = files.map(|path| hex(&fs::read(path).unwrap())).collect();
+    let mut state = BTreeMap::<Bytes, Bytes>::new();
+    for rows in names_files(dir).iter().flat_map(|(path, _)| parts_of(&fs::read(path).unwrap())) {
+        stored.extend(rows.iter().map(|(key, value)| hex(key) + &hex(value)));
+        // The table of S3 keys, and a removal from it.
+        assert!(!rows.iter().any(|(key, _)| matches!(key[..], [b'3', ..] | [0, b'3', ..])));
+        state.extend(rows);
+        assert_eq!(query::catalog_key(&state), Ok(Some([0; 32])));
+        assert_eq!(https::authority(&state), Ok(None));
+        assert_eq!(accounts::query::password(&state, &UserName::admin()), Ok(None));
+    }
+    for secret in secrets {
+        assert!(!stored.contains(secret), "{secret}");
+    }
+}
+
 #[test]
 fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
     let dir = workspace();
     let dir = dir.path();
-    let daemon = Daemon::start(dir, "true", ON_HDD);
+    let daemon = start_appending(dir, ON_HDD);
     put_objects(&daemon, "box");
     let s3_secret = post(&daemon, "s3-keys", r#"{"user": "admin"}"#, "secret_key");
+    let revoked = post(&daemon, "s3-keys", r#"{"user": "admin"}"#, "id");
+    daemon.retry(&format!("DELETE /api/v1/tokens/{revoked}"), "");
     let link = post(&daemon, "shares", r#"{"bucket": "box", "key": "small"}"#, "path");
     let webhook = format!(r#"{{"name": "hook", "url": "http://{}/credential"}}"#, address(&daemon));
     daemon.retry("POST /api/v1/webhooks", &webhook);
     daemon.retry("PUT /api/v1/users/admin/password", r#"{"password": "long enough words"}"#);
     stop(daemon);
-    stop(Daemon::start(dir, "true", &[ON_HDD, &["--tls=auto"]].concat()));
-
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let (mut stored, mut state) = (String::new(), BTreeMap::<Bytes, Bytes>::new());
-    for file in tree(&dir.join("hdd/rescue")).keys().map(|path| fs::read(path).unwrap()) {
-        stored += &hex(&file);
-        state.extend(BackupDecoder::default().push(&file).unwrap_or_default());
-    }
-    stored.extend(state.values().map(|value| hex(value)));
     let link_secret = link.split('/').max_by_key(|part| part.len()).unwrap();
     let peer_key = hex(&fs::read(dir.join("data/key")).unwrap());
-    for secret in [link_secret, &s3_secret, &hex(b"/credential"), &peer_key] {
-        assert!(!stored.contains(secret), "{secret}");
-    }
-    assert_eq!(query::catalog_key(&state), Ok(Some([0; 32])));
-    assert_eq!(https::authority(&state), Ok(None));
-    assert_eq!(accounts::query::password(&state, &UserName::admin()), Ok(None));
+    let secrets = [link_secret, &s3_secret, &hex(b"/credential"), &peer_key];
+    assert!(parts_of(&fs::read(&names_files(dir)[0].0).unwrap()).len() > 1);
+    assert_has_no_secrets(dir, &secrets);
+    stop(Daemon::start(dir, "true", &[ON_HDD, &["--tls=auto"]].concat()));
+    assert_has_no_secrets(dir, &secrets);
 
     lose_data_dir(dir);
     assert!(offline(dir, &[RECOVER, ON_HDD].concat()).unwrap().contains("has no secrets"));

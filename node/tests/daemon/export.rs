@@ -36,6 +36,60 @@ fn copies_of(dir: &Path, text: &str) -> Vec<PathBuf> {
     paths.map(|entry| entry.unwrap().path()).filter(has_text).collect()
 }
 
+/// Returns the files with the names, and their metadata.
+pub(super) fn names_files(dir: &Path) -> Vec<(PathBuf, fs::Metadata)> {
+    let paths = fs::read_dir(dir.join("hdd/rescue")).into_iter().flatten();
+    let mut paths: Vec<_> = paths.map(|entry| entry.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|it| it == "backup"));
+    paths.sort();
+    paths.into_iter().filter_map(|path| Some((path.clone(), path.metadata().ok()?))).collect()
+}
+
+/// Starts a peer and waits until it has rewritten its names, so that it appends the changes that follow.
+pub(super) fn start_appending(dir: &Path, flags: &[&str]) -> Daemon {
+    let daemon = Daemon::start(dir, "rm -f hdd/rescue/names-*", flags);
+    daemon.wait_until("the names", || names_files(dir).len() == 2);
+    daemon
+}
+
+#[test]
+fn changes_are_appended_and_survive_damage_and_power_cuts() {
+    for key in [&[], WITH_KEY] {
+        let (dir, flags, source) = (workspace(), [ON_HDD, key].concat(), [&["hdd"], key].concat());
+        let dir = dir.path();
+        let daemon = Daemon::start(dir, "true", &flags);
+        daemon.retry("PUT /api/v1/objects/box/early", "early");
+        daemon.retry("PUT /api/v1/objects/box/small", "replaced");
+        stop(daemon);
+        let daemon = start_appending(dir, &flags);
+        let (old_path, old) = names_files(dir).remove(0);
+        let _keeps_the_inode = File::open(&old_path).unwrap();
+        put_objects(&daemon, "box");
+        daemon.retry("DELETE /api/v1/objects/box/early", "");
+        stop(daemon);
+        let [(path, new), (duplicate, _)] = &names_files(dir)[..] else { panic!("not two files") };
+        assert!(new.ino() == old.ino() && *path != old_path);
+        assert_exports_objects(dir, &source);
+
+        // A bad sector must not pass for a power cut, which would hide the newest files.
+        let (whole, old_bytes) = (fs::read(path).unwrap(), usize::try_from(old.len()).unwrap());
+        flip(path, old_bytes + 100);
+        assert_exports_objects(dir, &source);
+        fs::remove_file(duplicate).unwrap();
+        assert!(export(dir, &source, 1).contains("its last changes are damaged"));
+
+        // The tests of the format cut at every byte.
+        fs::remove_file(path).unwrap();
+        for cut in [old_bytes + 3, old_bytes + 100] {
+            fs::write(&old_path, &whole[..cut]).unwrap();
+            assert!(export(dir, &source, 0).contains("Exported 2 files"));
+            assert_eq!(fs::read_to_string(dir.join("out/box/small")).unwrap(), "replaced");
+        }
+        stop(Daemon::start(dir, "true", &flags));
+        assert_exports_objects(dir, &source);
+    }
+}
+
 #[test]
 fn a_blocks_disk_alone_is_exported_and_stays_unchanged() {
     let (dir, other) = (peer_with_objects(ON_HDD), peer_with_objects(ON_HDD));

@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use super::blocks_dir::{ON_HDD, assert_command_refused, offline, tree};
 use super::damage::{json, objects, stop};
 use super::encryption::{WITH_KEY, workspace};
+use super::export::start_appending;
 use super::login::{Laptop, address, assert_fails};
 use super::process::Daemon;
 
@@ -168,7 +169,7 @@ fn rolled_back_peer(flags: &[&str]) -> Machine {
     daemon.retry("PUT /api/v1/objects/old/file", "older");
     stop(daemon);
     machine.take_image();
-    let daemon = machine.start(&[]);
+    let daemon = start_appending(machine.path(), &machine.flags(&[]));
     put_newer_files(&daemon);
     stop(daemon);
     machine.roll_back();

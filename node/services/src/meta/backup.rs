@@ -79,6 +79,7 @@ fn bytes_of(rows: &Rows) -> usize {
 /// A backup in progress. It holds one of the disk's few snapshots until it is dropped.
 pub struct Backup<E: Env> {
     meta: Meta<E>,
+    index: u64,
     pages: BackupPages<<E::Disk as Disk>::View>,
     is_compressed: bool,
     has_secrets: bool,
@@ -124,24 +125,17 @@ impl<E: Env> Meta<E> {
         let view = self.env().disk().freeze(Database::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
-        // Read after taking the snapshot, so that the level is at least that of the rows.
-        let read = |state: &dyn Source| Ok((query::settings(state)?, query::level(state)?));
-        let (settings, level) = self.read(Freshness::Local, read).await?;
-        let (settings, applied) = settings.zip(progress.applied).ok_or(Refusal::NotFounded)?;
-        let header = BackupHeader {
-            level: level.min(level_max),
-            cluster: settings.cluster,
-            name: settings.name,
-            index: applied.index,
-            created: self.env().wall(),
-            grace_ms: settings.grace_ms,
-        };
+        let index = progress.applied.ok_or(Refusal::NotFounded)?.index;
+        let header = self.backup_header(index).await?;
+        let level = header.level;
+        let header = BackupHeader { level: level.min(level_max), ..header };
         let (encoder, start) = BackupEncoder::start(header).map_err(|error| unencodable(&error))?;
         let is_compressed = may_compress && level >= FeatureLevel::FILES;
         let aligned_tables: &[u8] = if is_compressed { &OBJECT_TABLES } else { &[] };
         let pages = BackupPages::new(&view, progress.generation, aligned_tables);
         Ok(Backup {
             meta: self.clone(),
+            index,
             pages,
             is_compressed,
             has_secrets: true,
@@ -149,9 +143,30 @@ impl<E: Env> Meta<E> {
             encoder: Some(encoder),
         })
     }
+
+    /// Call this after fixing the rows, so that the level is at least theirs.
+    pub(super) async fn backup_header(&self, index: u64) -> Result<BackupHeader, Fault> {
+        let read = |state: &dyn Source| Ok((query::settings(state)?, query::level(state)?));
+        let (settings, level) = self.read(Freshness::Local, read).await?;
+        let settings = settings.ok_or(Refusal::NotFounded)?;
+        Ok(BackupHeader {
+            level,
+            cluster: settings.cluster,
+            name: settings.name,
+            index,
+            created: self.env().wall(),
+            grace_ms: settings.grace_ms,
+        })
+    }
 }
 
 impl<E: Env> Backup<E> {
+    /// Returns the last log entry that the rows reflect.
+    #[doc(hidden)]
+    pub const fn index(&self) -> u64 {
+        self.index
+    }
+
     /// Leaves the secrets out of the rows that have not been returned yet.
     #[doc(hidden)]
     pub const fn omit_secrets(&mut self) {

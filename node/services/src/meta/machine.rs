@@ -27,6 +27,7 @@ use protocol_metadata::metadata::{
 use protocol_metadata::raft::{Content, Progress, Record, StoredConfiguration, encode};
 
 use super::change_feed::ChangeFeed;
+use super::changed_rows::RowCollectors;
 use super::convert;
 use super::effects::EffectPublisher;
 use super::flusher::{Failure, wait_for_room, write_retrying_if_full};
@@ -57,6 +58,7 @@ pub(super) struct MachineView {
     generations: Arc<AtomicU32>,
     publisher: EffectPublisher,
     feed: ChangeFeed,
+    collectors: RowCollectors,
     rows: Arc<RowCache>,
     stall_timer: StallTimer,
     retention: LogRetention,
@@ -108,6 +110,10 @@ impl MachineView {
 
     pub(super) fn feed(&self) -> &ChangeFeed {
         &self.feed
+    }
+
+    pub(super) fn collectors(&self) -> &RowCollectors {
+        &self.collectors
     }
 
     pub(super) fn publisher(&self) -> &EffectPublisher {
@@ -172,6 +178,7 @@ impl<E: Env> Machine<E> {
             generations: Arc::new(AtomicU32::new(progress.generation.saturating_add(1))),
             publisher: EffectPublisher::default(),
             feed: ChangeFeed::new(count),
+            collectors: RowCollectors::default(),
             rows: Arc::new(RowCache::new()),
             stall_timer: StallTimer::default(),
             retention,
@@ -228,8 +235,7 @@ impl<E: Env> Machine<E> {
             let timer = (tries == 0).then(|| self.view.stall_timer.clone());
             let change = move |reader: &dyn MapReader| {
                 let disk = Generation::new(reader, generation);
-                // This task is the only writer, so the snapshot is current.
-                Ok(match apply_all(&rows.over(&disk, rows.epoch()), &entries, timer.as_ref()) {
+                Ok(match apply_all(&rows.for_batch(&disk), &entries, timer.as_ref()) {
                     Ok(step) => {
                         rows.begin_write(&step.changes);
                         (batch_of(generation, &step.changes, encoded.clone()), Ok(step))
@@ -244,6 +250,7 @@ impl<E: Env> Machine<E> {
                 Ok(step) => break step?,
             }
         };
+        self.view.collectors.add(&step.changes, progress.applied.map_or(0, |id| id.index));
         self.view.rows.end_write(step.changes);
         let applied = progress.applied.map_or(0, |id| id.index + 1);
         *self.progress() = progress;
@@ -298,6 +305,7 @@ impl<E: Env> Machine<E> {
         *self.progress() = progress;
         self.metrics.snapshots_installed.inc();
         self.view.idle_from.store(applied, Ordering::Relaxed);
+        self.view.collectors.miss();
         self.view.publisher.publish_missed();
         self.view.feed.lock().skip_to(applied);
         self.applied.modify(|slot| {
@@ -318,7 +326,7 @@ async fn check_level<E: Env>(env: &E, generation: u32) -> Result<(), DiskError> 
 
 /// Returns the batch that writes `changes` to a generation, together with the applied position.
 pub(super) fn batch_of(generation: u32, changes: &Changes, progress: Bytes) -> Batch {
-    let mut batch = Batch::default();
+    let mut batch = Batch { changes: Vec::with_capacity(changes.len() + 1) };
     for (key, value) in changes {
         let key = key_in(generation, key);
         match value {

@@ -195,7 +195,7 @@ fn copy_backup(
             tally.add(&page);
             Ok(store(rows, &page)?)
         };
-        block_on(backup_file::read(&File::open(path)?, &keys, consume))
+        block_on(backup_file::read(&File::open(path)?, path, &keys, consume))
     };
     // A wrong key fails at the header, before any row is stored.
     let mut header = read(None, None);

@@ -80,7 +80,7 @@ async fn compare(
         lineage.extend(rows);
         Ok(())
     };
-    backup_file::read(&File::open(path)?, &keys, collect).await?;
+    backup_file::read(&File::open(path)?, path, &keys, collect).await?;
     let lineage = Arc::new(lineage);
 
     // An ordinary restart needs no quorum. A joining peer, or one that lost an unsynced tail, must catch up.
@@ -103,7 +103,7 @@ async fn compare(
         newest = newest.max(times.into_iter().max());
         Ok(())
     };
-    backup_file::read(&File::open(path)?, &keys, tally).await.context("it has changed")?;
+    backup_file::read(&File::open(path)?, path, &keys, tally).await.context("it has changed")?;
     let files = if count == 1 { "file or version" } else { "files or versions" };
     Ok(newest.map(|newest| {
         format!(

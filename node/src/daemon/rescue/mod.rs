@@ -7,8 +7,10 @@
 mod comparison;
 pub(super) mod guard;
 pub(super) mod import;
+mod listing;
 pub(super) mod manifest;
 pub(super) mod names;
+mod pacer;
 mod small_blocks;
 pub(super) mod task;
 
@@ -31,6 +33,9 @@ pub(super) const RESCUE: &str = "rescue";
 
 /// The extension of the files that hold small blocks.
 pub(super) const BLOCKS_EXTENSION: &str = "blocks";
+
+/// How long a file may keep deleted names or blocks before it is rewritten.
+const PURGE_DELAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Bytes written between checks of the free space.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -69,6 +74,15 @@ enum Headroom {
     Shrinking = 1,
 }
 
+impl Headroom {
+    /// Returns whether the disk of `path` can take this many bytes.
+    fn allows(self, path: &Path, bytes: u64) -> io::Result<bool> {
+        let space = space_at(path)?;
+        let kept_bytes = StoreSettings::with_capacity(0).reserve_on(space) / 4 * self as u64;
+        Ok(space.free_bytes >= kept_bytes + bytes)
+    }
+}
+
 /// A file that never fills its disk. Flushing it syncs it.
 struct BoundedFile {
     headroom: Headroom,
@@ -86,10 +100,7 @@ impl BoundedFile {
 
 impl Write for BoundedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let space = space_at(&self.path)?;
-        let kept_bytes =
-            StoreSettings::with_capacity(0).reserve_on(space) / 4 * self.headroom as u64;
-        if space.free_bytes < kept_bytes + bytes.len() as u64 {
+        if !self.headroom.allows(&self.path, bytes.len() as u64)? {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.file.write(bytes)

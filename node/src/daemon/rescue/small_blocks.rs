@@ -23,12 +23,11 @@ use protocol_base::limits::PARTITIONS;
 use protocol_base::placement::Partition;
 use protocol_base::record::StoredHeader;
 use protocol_base::{Cid, OwnerId};
-use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, StagedFile};
+use super::listing::{BlockKey, Listing, ListingFiles, Stamp};
+use super::{BLOCKS_EXTENSION, BoundedFile, Headroom, PURGE_DELAY_MS, StagedFile};
 use crate::daemon::file_system::{self, is_missing};
-use crate::daemon::leftovers::remove_if_present;
 use crate::daemon::now;
 use crate::daemon::startup_reserve::space_at;
 
@@ -36,63 +35,50 @@ use crate::daemon::startup_reserve::space_at;
 const SHARDS: usize = 64;
 const SHARD_PARTITIONS: usize = PARTITIONS as usize / SHARDS;
 
-/// After this long, the next update of a shard verifies its records and removes all its garbage.
-pub(super) const VERIFY_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
-
 /// A shard with no more live bytes than this is rewritten as soon as it has any garbage.
 const CHEAP_REWRITE_BYTES: u64 = 256 << 10;
 
 /// Index rows read at a time.
 const PAGE_ROWS: usize = 1_024;
 
-/// A block's key in the index.
-type BlockKey = Vec<u8>;
-
-/// What a shard's file contains. It is not synced, because it can be rebuilt from the file.
-#[derive(Default, Serialize, Deserialize)]
-struct Listing {
-    stamp: Stamp,
-    /// When the records were last verified, in Unix milliseconds.
-    verified_ms: u64,
-    /// The length of each record that is not garbage.
-    records: BTreeMap<BlockKey, u64>,
+/// One update of the small blocks in a directory.
+pub(super) struct Update<'a> {
+    pub(super) disk: &'a RealDisk,
+    pub(super) dir: &'a Path,
+    /// Whether to read every record of the changed shards, and replace the corrupt ones.
+    pub(super) verifies: bool,
+    /// Whether the feature level allows the amendments of a listing.
+    pub(super) may_amend: bool,
+    /// Gets a name for each damaged file.
+    pub(super) on_damage: &'a dyn Fn(&str),
+    /// Called between the steps of a walk.
+    pub(super) rest: &'a dyn Fn(),
 }
 
-/// Identifies one state of a file. A missing file has the default.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Stamp {
-    length: u64,
-    modified: (i64, i64),
-}
-
-/// Updates the copies of the `changed` partitions, which are sorted. Returns whether garbage remains.
-/// If it `verifies`, it reads every record of their shards, and replaces the corrupt ones.
-/// `on_damage` gets a name for each damaged file.
-pub(super) fn update(
-    disk: &RealDisk,
-    dir: &Path,
-    changed: &[Partition],
-    verifies: bool,
-    on_damage: &dyn Fn(&str),
-) -> anyhow::Result<bool> {
-    let shard_of = |partition: &Partition| partition.index() / SHARD_PARTITIONS;
-    let mut outcome = Ok(false);
-    // A failed shard does not stop the others, whose deletions may free the space that it needs.
-    for changed in changed.chunk_by(|a, b| shard_of(a) == shard_of(b)) {
-        let shard = Shard { disk, dir, number: shard_of(&changed[0]), on_damage };
-        let updated = shard
-            .update(changed, verifies)
-            .with_context(|| format!("cannot update {}", shard.path().display()));
-        outcome = outcome.and_then(|has_garbage| Ok(updated? || has_garbage));
+impl Update<'_> {
+    /// Updates the copies of the `changed` partitions, which are sorted. Returns the first partition of each
+    /// shard in which garbage remains.
+    pub(super) fn run(&self, changed: &[Partition]) -> anyhow::Result<Vec<Partition>> {
+        let shard_of = |partition: &Partition| partition.index() / SHARD_PARTITIONS;
+        let (mut with_garbage, mut outcome) = (Vec::new(), Ok(()));
+        // A failed shard does not stop the others, whose deletions may free the space that it needs.
+        for changed in changed.chunk_by(|a, b| shard_of(a) == shard_of(b)) {
+            let shard = Shard { update: self, number: shard_of(&changed[0]) };
+            let updated = shard
+                .update(changed)
+                .with_context(|| format!("cannot update {}", shard.path().display()));
+            if matches!(updated, Ok(true)) {
+                with_garbage.extend(partition_at(shard.partitions().start));
+            }
+            outcome = outcome.and(updated.map(drop));
+        }
+        outcome.map(|()| with_garbage)
     }
-    outcome
 }
 
 struct Shard<'a> {
-    disk: &'a RealDisk,
-    dir: &'a Path,
+    update: &'a Update<'a>,
     number: usize,
-    on_damage: &'a dyn Fn(&str),
 }
 
 impl Shard<'_> {
@@ -101,11 +87,7 @@ impl Shard<'_> {
     }
 
     fn path(&self) -> PathBuf {
-        self.dir.join(self.name())
-    }
-
-    fn listing_path(&self) -> PathBuf {
-        self.path().with_extension("listing")
+        self.update.dir.join(self.name())
     }
 
     fn stamp(&self) -> io::Result<Stamp> {
@@ -122,19 +104,22 @@ impl Shard<'_> {
         self.number * SHARD_PARTITIONS..(self.number + 1) * SHARD_PARTITIONS
     }
 
-    fn update(&self, changed: &[Partition], verifies: bool) -> anyhow::Result<bool> {
+    /// Returns whether garbage remains.
+    fn update(&self, changed: &[Partition]) -> anyhow::Result<bool> {
         let (stamp, now_ms) = (self.stamp()?, now().as_unix_millis());
-        let saved = fs::read(self.listing_path()).unwrap_or_default();
-        let decoded = super::decode::<Listing>(&saved).ok();
-        let listed_length = decoded.as_ref().map(|listing| listing.stamp.length);
-        let cached = decoded.filter(|listing| {
-            listing.stamp == stamp && now_ms.abs_diff(listing.verified_ms) < VERIFY_INTERVAL_MS
+        let mut files = ListingFiles::read(&self.path());
+        let saved = files.listing();
+        let listed_length = saved.as_ref().map(|listing| listing.stamp.length);
+        let cached = saved.filter(|listing| {
+            let is_recent = now_ms.abs_diff(listing.clean_ms) < PURGE_DELAY_MS;
+            listing.stamp == stamp && (is_recent || listing.garbage_bytes() == 0)
         });
+        let was_clean = cached.as_ref().is_some_and(|listing| listing.garbage_bytes() == 0);
         // A scrub that finds nothing must not write to the disk, so the listing keeps its time.
-        let verified_ms = cached.as_ref().map_or(now_ms, |listing| listing.verified_ms);
-        let cached = cached.filter(|_| !verifies);
+        let clean_ms = cached.as_ref().map_or(now_ms, |listing| listing.clean_ms);
+        let cached = cached.filter(|_| !self.update.verifies);
         let is_cached = cached.is_some();
-        let mut listing = cached.unwrap_or(Listing { verified_ms, ..Listing::default() });
+        let mut listing = cached.unwrap_or(Listing { stamp, clean_ms, ..Listing::default() });
         let mut missing = Vec::new();
         if is_cached {
             for run in changed.chunk_by(|a, b| a.index() + 1 == b.index()) {
@@ -150,31 +135,33 @@ impl Shard<'_> {
                 warn!(path = %self.path().display(), "repairing a damaged file of the rescue copy");
                 // A power cut during an append leaves another length, and is not the disk's fault.
                 if listed_length == Some(stamp.length) {
-                    (self.on_damage)(&format!("{} {:?}", self.name(), stamp.modified));
+                    (self.update.on_damage)(&format!("{} {:?}", self.name(), stamp.modified));
                 }
             }
             missing = self.compare(&mut listing, self.partitions())?;
         }
 
-        let live_bytes: u64 = listing.records.values().sum();
-        let garbage_bytes = stamp.length.saturating_sub(live_bytes);
+        let garbage_bytes = listing.garbage_bytes();
+        let live_bytes = stamp.length - garbage_bytes;
+        if was_clean && garbage_bytes > 0 {
+            listing.clean_ms = now_ms;
+        }
         let is_due = !is_cached || live_bytes <= CHEAP_REWRITE_BYTES.max(3 * garbage_bytes);
         if garbage_bytes > 0 && (is_due || self.is_short_of_space()?) {
-            self.remove_garbage(&mut listing)?;
+            self.remove_garbage(&mut listing, &mut files)?;
             missing = self.compare(&mut listing, self.partitions())?;
         }
         self.append(&mut listing, missing)?;
         listing.stamp = self.stamp()?;
-        let encoded = super::encode(&listing)?;
-        if listing.stamp.length > 0 && encoded != saved {
-            fs::write(self.listing_path(), encoded)?;
+        if listing.stamp.length > 0 {
+            files.save(&listing, self.update.may_amend)?;
         }
-        Ok(listing.stamp.length > listing.records.values().sum::<u64>())
+        Ok(listing.garbage_bytes() > 0)
     }
 
     /// The store counts garbage as room for new blocks, so a nearly full disk must have none.
     fn is_short_of_space(&self) -> io::Result<bool> {
-        let space = space_at(self.dir)?;
+        let space = space_at(self.update.dir)?;
         Ok(space.free_bytes < 2 * StoreSettings::with_capacity(0).reserve_on(space))
     }
 
@@ -198,8 +185,13 @@ impl Shard<'_> {
 
     /// Replaces the file with one that has only the listed records. Those that it cannot carry over leave
     /// the listing, provided that the index can supply them again.
-    fn remove_garbage(&self, listing: &mut Listing) -> anyhow::Result<()> {
-        let mut staged = StagedFile::create(&self.dir.join("blocks.new"), Headroom::Shrinking)?;
+    fn remove_garbage(
+        &self,
+        listing: &mut Listing,
+        files: &mut ListingFiles,
+    ) -> anyhow::Result<()> {
+        let mut staged =
+            StagedFile::create(&self.update.dir.join("blocks.new"), Headroom::Shrinking)?;
         let mut kept = BTreeMap::new();
         let is_whole = self.for_each_intact(|header, block| {
             let key = key_of(&header.record.cid);
@@ -211,7 +203,7 @@ impl Shard<'_> {
         if !is_whole && !self.is_index_intact()? {
             return Ok(());
         }
-        remove_if_present(&self.listing_path())?;
+        files.remove()?;
         if kept.is_empty() {
             fs::remove_file(self.path())?;
         } else {
@@ -249,20 +241,21 @@ impl Shard<'_> {
         }
         file.flush()?;
         if is_new {
-            File::open(self.dir)?.sync_all()?;
+            File::open(self.update.dir)?.sync_all()?;
         }
         Ok(())
     }
 
     /// Returns a small block from the index, if it matches its CID.
     fn original(&self, cid: &Cid) -> anyhow::Result<Option<Bytes>> {
-        let block = block_on(self.disk.get(Map::Small, index::block_key(cid)))?;
+        let block = block_on(self.update.disk.get(Map::Small, index::block_key(cid)))?;
         Ok(block.filter(|block| cid.matches(block)))
     }
 
     /// Returns the length of the record.
     fn write_record(&self, file: &mut impl Write, cid: Cid, block: &[u8]) -> io::Result<u64> {
-        let (sealed, seal) = self.disk.cipher().map(|it| it.seal_record(&cid, None, block)).unzip();
+        let (sealed, seal) =
+            self.update.disk.cipher().map(|it| it.seal_record(&cid, None, block)).unzip();
         let payload = sealed.as_deref().unwrap_or(block);
         let header = StoredHeader::of(cid, OwnerId::REPAIR, false, payload, None, seal)
             .map_err(io::Error::other)?;
@@ -281,13 +274,14 @@ impl Shard<'_> {
         };
         file.sync_all()?;
         file_system::evict(&file)?;
-        let (length, cipher) = (file.metadata()?.len(), self.disk.cipher().cloned());
+        let (length, cipher) = (file.metadata()?.len(), self.update.disk.cipher().cloned());
         let mut intact_bytes = 0;
         for record in RecordScan::new(&file, length).flatten() {
             if let Ok(Some(block)) = record.read(&file, cipher.as_slice()) {
                 intact_bytes += record.header.record_bytes();
                 visit(&record.header, &block)?;
             }
+            (self.update.rest)();
         }
         Ok(intact_bytes == length)
     }
@@ -300,8 +294,10 @@ impl Shard<'_> {
         let keys = key_range(partitions);
         let (mut from, until) = (Bytes::from(keys.start), Some(Bytes::from(keys.end)));
         loop {
-            let page = block_on(self.disk.scan(Map::Blocks, from, until.clone(), PAGE_ROWS))?;
+            let page =
+                block_on(self.update.disk.scan(Map::Blocks, from, until.clone(), PAGE_ROWS))?;
             page.iter().try_for_each(|(key, value)| visit(key, BlockLocation::decode(value)))?;
+            (self.update.rest)();
             let Some((last, _)) = page.get(PAGE_ROWS - 1) else { return Ok(()) };
             from = index::key_after(last);
         }
@@ -312,8 +308,12 @@ fn key_of(cid: &Cid) -> BlockKey {
     index::block_key(cid).to_vec()
 }
 
+fn partition_at(index: usize) -> Option<Partition> {
+    Partition::new(index.try_into().ok()?)
+}
+
 fn key_range(partitions: &Range<usize>) -> Range<BlockKey> {
-    let first_key = |index: usize| match u32::try_from(index).ok().and_then(Partition::new) {
+    let first_key = |index: usize| match partition_at(index) {
         Some(partition) => partition.first_digest().to_vec(),
         None => vec![u8::MAX; Cid::BYTES],
     };

@@ -3,11 +3,12 @@
 //! Each disk has its own task, so a hung disk delays no other. A *pass* touches its disk only if something
 //! has changed or a scrub has ended, and leaves no file open. It needs the permission of the disk's `guard`.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{io, mem};
 
 use anyhow::{Context, bail};
 use futures::future::join_all;
@@ -28,12 +29,14 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
 use super::guard::{Access, Guard};
 use super::manifest::Manifest;
-use super::names::{self, StagedNames};
-use super::{BLOCKS_EXTENSION, RESCUE, files_in, small_blocks};
+use super::names::{self, NamesWriter};
+use super::pacer::Pacer;
+use super::{BLOCKS_EXTENSION, PURGE_DELAY_MS, RESCUE, files_in, small_blocks};
 use crate::daemon::blocks_dir::{self, MARKER};
 use crate::daemon::{encryption, now, snapshots};
 
@@ -43,7 +46,7 @@ const INTERVAL: Duration = Duration::from_secs(300);
 /// The pause while the copy cannot be updated, and between checks for a full disk.
 const SHORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A pause is at least this many times as long as the last pass, up to [`PAUSE_MAX`].
+/// A pause is at least this many times as long as the last pass without its rests, up to [`PAUSE_MAX`].
 const PAUSE_FACTOR: u32 = 20;
 
 /// Leaves time for two passes within an hour of a write.
@@ -65,6 +68,7 @@ pub(crate) struct RescueCopies {
     disks: Vec<Arc<Mutex<RescueCopy>>>,
     accesses: Vec<watch::Receiver<Access>>,
     tasks: JoinSet<()>,
+    stopping: CancellationToken,
 }
 
 impl RescueCopies {
@@ -76,9 +80,10 @@ impl RescueCopies {
         let data_dir = &config.settings.data_dir;
         // The records are in the order of the volumes.
         let records = blocks_dir::read_records(data_dir)?;
-        let (disks, accesses, tasks) = Default::default();
-        let mut copies = Self { node: node.clone(), disks, accesses, tasks };
-        for (volume, record) in records.iter().enumerate() {
+        let (disks, accesses, tasks, stopping) = Default::default();
+        let mut copies = Self { node: node.clone(), disks, accesses, tasks, stopping };
+        let writers = NamesWriter::for_disks(node, records.len());
+        for (volume, (record, names)) in records.iter().zip(writers).enumerate() {
             let (sender, access) = watch::channel(Access::Comparing);
             let guard = Guard {
                 node: node.clone(),
@@ -101,7 +106,11 @@ impl RescueCopies {
                 verified_scrubs: node.scrub_passes(),
                 store_version: None,
                 names_position: None,
+                names,
+                with_garbage: BTreeSet::new(),
                 purge_at: None,
+                stopping: copies.stopping.clone(),
+                rested: Duration::ZERO,
                 last_error: None,
             }));
             copies.tasks.spawn(repeat(Arc::clone(&copy), config.snapshot_interval.min(INTERVAL)));
@@ -120,6 +129,7 @@ impl RescueCopies {
 
     /// Runs a last pass, unless the peer has failed. Call it after the last request and before the node stops.
     pub(crate) async fn stop(mut self, is_healthy: bool) {
+        self.stopping.cancel();
         if is_healthy {
             self.until_compared().await;
         }
@@ -146,7 +156,8 @@ async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
         // Renewals alone must not keep the disk awake.
         let is_current = run_pass(&copy, node.meta().idle_from()).await;
         let pause = if is_current { interval } else { interval.min(SHORT_INTERVAL) };
-        let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
+        let worked = started.elapsed().saturating_sub(mem::take(&mut copy.lock().await.rested));
+        let due = Instant::now() + (worked * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
         while Instant::now() < due && node.scrub_passes() == scrubs {
             tokio::time::sleep_until(due.min(Instant::now() + SHORT_INTERVAL)).await;
             // On a full disk, uploads are waiting for the space of the deleted blocks.
@@ -168,7 +179,9 @@ async fn run_pass(copy: &Arc<Mutex<RescueCopy>>, idle_from: u64) -> bool {
         return false;
     }
     let pass = move || {
-        let outcome = copy.update(idle_from);
+        let pacer = Pacer::new(copy.node.meta(), copy.stopping.clone());
+        let outcome = copy.update(idle_from, &pacer);
+        copy.rested = pacer.rested();
         let failure = outcome.as_ref().err().map(|error| format!("{error:#}"));
         if failure.is_some() && failure != copy.last_error {
             error!(
@@ -204,8 +217,14 @@ struct RescueCopy {
     store_version: Option<u64>,
     /// The log position that the names reflect.
     names_position: Option<u64>,
-    /// When to remove the deleted blocks that earlier passes left.
+    names: NamesWriter,
+    /// One partition of each shard in which earlier passes left deleted blocks.
+    with_garbage: BTreeSet<Partition>,
+    /// When to remove those blocks.
     purge_at: Option<WallTime>,
+    stopping: CancellationToken,
+    /// How long the last pass has rested.
+    rested: Duration,
     last_error: Option<String>,
 }
 
@@ -215,7 +234,7 @@ impl RescueCopy {
     }
 
     /// Blocks. Returns `false` if the peer may not write a copy yet.
-    fn update(&mut self, idle_from: u64) -> anyhow::Result<bool> {
+    fn update(&mut self, idle_from: u64, pacer: &Pacer) -> anyhow::Result<bool> {
         let (runtime, node) = (Handle::current(), self.node.clone());
         let position = runtime.block_on(snapshots::last_change(&node));
         let raft_id = node.meta().raft_id().0;
@@ -226,9 +245,7 @@ impl RescueCopy {
         if level < FeatureLevel::RESILIENCE || member.is_none() {
             return Ok(false);
         }
-        if self.purge_at.take_if(|at| *at <= now()).is_some() {
-            self.store_version = None;
-        }
+        let purges = self.purge_at.is_some_and(|at| at <= now());
         let scrubs = node.scrub_passes();
         let verifies = scrubs != self.verified_scrubs;
         if verifies {
@@ -236,34 +253,57 @@ impl RescueCopy {
             if !self.are_names_intact()? {
                 warn!(path = %self.record.path.display(), "repairing the names of the rescue copy");
                 self.names_position = None;
+                self.names.forget();
             }
         }
+        if self.names.is_purge_due() {
+            self.names_position = None;
+        }
         let has_new_names = self.names_position < Some(position.min(idle_from));
-        if !has_new_names && self.changes().1.is_empty() {
+        if !has_new_names && self.changes(purges).1.is_empty() {
             return Ok(true);
         }
 
         let (_mounted, dir) = self.open()?;
         self.note_copied_bytes(&dir)?;
         // The snapshot is taken before the blocks are copied, so it names no file that they lack.
+        let may_append = level >= FeatureLevel::EVIDENCE;
         let names = has_new_names.then(|| {
             self.write_identity(&dir, level)?;
-            StagedNames::write(&node, &dir)
+            self.names.stage(&dir, position, may_append, pacer)
         });
-        let (version, changed) = self.changes();
+        let (version, changed) = self.changes(purges);
         let (store, volume) = (&node.objects().store, Some(self.volume));
         let on_damage =
             |file: &str| store.count_disk_error(volume, file.as_bytes(), ReadFailure::Corrupt);
-        let blocks = small_blocks::update(node.env().disk(), &dir, &changed, verifies, &on_damage);
+        let is_full_walk = self.store_version.is_none();
+        let update = small_blocks::Update {
+            disk: node.env().disk(),
+            dir: &dir,
+            verifies,
+            may_amend: may_append,
+            on_damage: &on_damage,
+            rest: &|| {
+                if is_full_walk {
+                    pacer.rest()
+                }
+            },
+        };
+        let blocks = update.run(&changed);
         self.note_copied_bytes(&dir)?;
-        if let Ok(has_garbage) = blocks {
+        if let Ok(with_garbage) = &blocks {
             (self.store_version, self.verified_scrubs) = (Some(version), scrubs);
-            let purge_at = now().after_millis(small_blocks::VERIFY_INTERVAL_MS);
-            self.purge_at = self.purge_at.or(has_garbage.then_some(purge_at));
+            if purges {
+                (self.with_garbage, self.purge_at) = Default::default();
+            }
+            self.with_garbage.extend(with_garbage);
+            if !with_garbage.is_empty() {
+                self.purge_at.get_or_insert(now().after_millis(PURGE_DELAY_MS));
+            }
         }
         // Even if blocks are missing, current names let an export report the files that it lacks.
         if let Some(names) = names {
-            let published = names.and_then(|names| names.publish(&dir, position));
+            let published = names.and_then(|names| self.names.publish(&dir, names));
             published.context("cannot save the names")?;
             self.names_position = Some(position);
         }
@@ -293,9 +333,14 @@ impl RescueCopy {
     }
 
     /// Returns the store's change version, and the partitions that the copy may not reflect.
-    fn changes(&self) -> (u64, Vec<Partition>) {
+    fn changes(&self, purges: bool) -> (u64, Vec<Partition>) {
         let store = &self.node.objects().store;
-        let (version, changed) = store.partitions_since(self.store_version.unwrap_or(0));
+        let (version, mut changed) = store.partitions_since(self.store_version.unwrap_or(0));
+        if purges {
+            changed.extend(&self.with_garbage);
+            changed.sort();
+            changed.dedup();
+        }
         (version, if self.store_version.is_some() { changed } else { Partition::all().collect() })
     }
 

@@ -7,6 +7,8 @@ use node_runtime::env::Env as _;
 use node_services::meta::Meta;
 use protocol_base::timeouts::TimeoutPreset::{self, Lan, Wan};
 use protocol_base::{Fault, Kind, WallTime};
+use protocol_metadata::backup::BackupDecoder;
+use protocol_metadata::backup::appended::Changes;
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
 use testnet_sim::consensus::clients::{read, write};
 use testnet_sim::consensus::group::{Group, Host, run_on};
@@ -208,6 +210,50 @@ fn a_follower_catches_up_from_a_snapshot_under_steady_writes() {
         assert!(lag <= 10, "the follower lacks {lag} entries");
         let longest = add_tickets_every(&leader, 50, pause).await;
         assert!(longest < 50, "the log still has {longest} entries");
+    };
+    testnet_sim::run(1, false, test).expect("the runtime starts");
+}
+
+/// Returns the log index and the rows of a backup.
+async fn rows_of(meta: &Meta<SimEnv>) -> Result<(u64, Changes), Fault> {
+    let (mut backup, mut decoder) = (meta.backup().await?, BackupDecoder::default());
+    let mut rows = Changes::new();
+    while let Some(chunk) = backup.next().await? {
+        let page = decoder.push(&chunk).expect("the backup is intact");
+        rows.extend(page.into_iter().map(|(key, value)| (key, Some(value))));
+    }
+    Ok((backup.index(), rows))
+}
+
+#[test]
+fn changed_rows_bring_a_backup_up_to_date_unless_a_snapshot_is_installed() {
+    let test = async |world: World| {
+        let (group, leader, follower) = form_with_slow_follower(&world, 20, TWO_MBIT / 4).await;
+        follower.crash(CrashKind::Process);
+        let (source, collected) = (meta(&leader), meta(&leader).collect_changed_rows(usize::MAX));
+        let compare = run_on(&leader, async move {
+            source.env().sleep_until(source.env().now().after(Duration::from_secs(1))).await;
+            let (index, mut rows) = rows_of(&source).await?;
+            source.env().sleep_until(source.env().now().after(Duration::from_secs(20))).await;
+            let (header, changes) = source.take_changed_rows(&collected, index).await?.unwrap();
+            assert!(header.index > index);
+            rows.extend(changes);
+            rows.retain(|_, value| value.is_some());
+            assert!((header.index, rows) == rows_of(&source).await?);
+            Ok(())
+        });
+        let writes = add_tickets_every(&leader, 200, Duration::from_millis(20));
+        futures::join!(compare, writes).0.unwrap();
+
+        group.boot(&follower);
+        while follower.meta().is_none() {
+            world.clock().sleep(Duration::from_millis(1)).await;
+        }
+        let (source, index) = (meta(&follower), meta(&leader).applied() - 1);
+        let collected = source.collect_changed_rows(usize::MAX);
+        let taken =
+            run_on(&follower, async move { source.take_changed_rows(&collected, index).await });
+        assert_eq!(taken.await, Ok(None));
     };
     testnet_sim::run(1, false, test).expect("the runtime starts");
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use protocol_metadata::backup::appended;
 use rustix::process::Signal;
 
 use super::site::Site;
@@ -23,6 +24,7 @@ pub(in crate::chaos) async fn all(ctx: &Ctx) -> anyhow::Result<()> {
     for peer in 0..3 {
         site.stop(peer, Signal::TERM).await?;
         fs::remove_dir_all(site.data_dir(peer))?;
+        ensure!(has_appended_names(&site, peer)?, "peer {peer} rewrote all its names at the stop");
     }
     let disks = [0, 1, 2].map(|peer| site.blocks_dir(peer).display().to_string());
     for (first, second) in [(0, 1), (0, 2), (1, 2)] {
@@ -106,6 +108,17 @@ async fn filled(ctx: &Ctx, peers: usize, video_bytes: u64) -> anyhow::Result<Sit
     run(&site, "sync tree shoal://files --preserve").await?;
     wait_until_repaired(&site).await?;
     Ok(site)
+}
+
+fn has_appended_names(site: &Site, peer: usize) -> anyhow::Result<bool> {
+    for entry in fs::read_dir(site.blocks_dir(peer).join("rescue"))? {
+        let file = fs::read(entry?.path())?;
+        let parts = file.strip_prefix(appended::MAGIC).and_then(<[u8]>::split_first_chunk);
+        if let Some((base_bytes, rest)) = parts {
+            return Ok(u64::from_be_bytes(*base_bytes) < rest.len() as u64);
+        }
+    }
+    Ok(false)
 }
 
 async fn run(site: &Site, line: &str) -> anyhow::Result<String> {
