@@ -6,7 +6,8 @@
 //! A reader works on a disk snapshot, and the cache must not show it any other state. It therefore
 //! notes the [`Epoch`] before it takes the snapshot, and uses only rows that have not changed since.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -23,6 +24,8 @@ const CACHE_BYTES_MAX: usize = 4 << 20;
 const ROW_BYTES: usize = 128;
 /// Rows that one reader may insert, so that a listing or a batch of writes evicts few others.
 const INSERTS_MAX: usize = 32;
+/// Further rows that a batch of commands remembers for itself. An object write reads about fifteen.
+const BATCH_ROWS_MAX: usize = 64;
 
 /// Counts the starts and ends of the state machine's writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +63,8 @@ pub(super) struct CachedGeneration<'a> {
     rows: &'a RowCache,
     began: Epoch,
     inserts_left: Cell<usize>,
+    /// For a batch of commands, the last rows that it read and could not insert.
+    batch_rows: Option<RefCell<BTreeMap<Vec<u8>, Option<Bytes>>>>,
 }
 
 impl RowCache {
@@ -108,7 +113,14 @@ impl RowCache {
             (cache.generation, cache.bytes) = (disk.number(), 0);
             cache.rows.clear();
         }
-        CachedGeneration { disk, rows: self, began, inserts_left: Cell::new(INSERTS_MAX) }
+        let inserts_left = Cell::new(INSERTS_MAX);
+        CachedGeneration { disk, rows: self, began, inserts_left, batch_rows: None }
+    }
+
+    /// Returns the reader for a batch of commands, which read some rows more than once.
+    /// The state machine is the only writer, so its snapshot is current.
+    pub(super) fn for_batch<'a>(&'a self, disk: &'a Generation<'a>) -> CachedGeneration<'a> {
+        CachedGeneration { batch_rows: Some(RefCell::default()), ..self.over(disk, self.epoch()) }
     }
 
     /// Hides the rows that a write is about to change. A write that failed may begin again.
@@ -171,6 +183,10 @@ impl Source for CachedGeneration<'_> {
         {
             return Ok(row.value.clone());
         }
+        let mut batch_rows = self.batch_rows.as_ref().map(RefCell::borrow_mut);
+        if let Some(value) = batch_rows.as_ref().and_then(|rows| rows.get(key)) {
+            return Ok(value.clone());
+        }
         let value = self.disk.get(key)?;
         if let Some(left) = self.inserts_left.get().checked_sub(1)
             && let Some(mut cache) = self.cache()
@@ -179,6 +195,11 @@ impl Source for CachedGeneration<'_> {
         {
             self.inserts_left.set(left);
             cache.insert(Bytes::copy_from_slice(key), value.clone());
+        } else if let Some(rows) = &mut batch_rows {
+            if rows.len() == BATCH_ROWS_MAX {
+                rows.clear();
+            }
+            rows.insert(key.to_vec(), value.clone());
         }
         Ok(value)
     }

@@ -8,7 +8,7 @@ use protocol_base::Prng;
 use protocol_metadata::metadata::Source;
 use protocol_metadata::raft::{Progress, encode};
 
-use super::{CACHE_BYTES_MAX, Epoch, INSERTS_MAX, RowCache};
+use super::{BATCH_ROWS_MAX, CACHE_BYTES_MAX, Epoch, INSERTS_MAX, RowCache};
 use crate::meta::log::PROGRESS;
 use crate::meta::source::{Generation, key_in};
 
@@ -71,7 +71,8 @@ fn every_reader_sees_its_own_snapshot_however_the_steps_interleave() {
                 (1..=8, None) => {
                     let value = prng.chance(3, 4).then(|| Bytes::from(format!("value {step}")));
                     // The state machine always reads before it writes.
-                    rows.over(&Generation::new(&disk, generation), rows.epoch()).get(b"s").unwrap();
+                    let at = Generation::new(&disk, generation);
+                    assert_eq!(rows.for_batch(&at).get(&key), at.get(&key), "seed {seed}");
                     let changes = vec![(key, value)];
                     rows.begin_write(&changes);
                     write = Some((changes, false));
@@ -119,6 +120,19 @@ fn a_row_is_read_from_the_disk_once() {
         assert_eq!(state.get(b"nowhere"), Ok(None));
     }
     assert_eq!(disk.reads.get(), 2);
+}
+
+#[test]
+fn a_long_batch_reads_each_row_once_and_inserts_few() {
+    let rows = RowCache::new();
+    let disk = Counted::default();
+    let at = Generation::new(&disk, 0);
+    let batch = rows.for_batch(&at);
+    for number in (0..1_000_u32).flat_map(|number| [number; 3]) {
+        assert_eq!(batch.get(&number.to_be_bytes()), Ok(None));
+    }
+    assert_eq!((disk.reads.get(), rows.lock().rows.len()), (1_000, INSERTS_MAX));
+    assert!(batch.batch_rows.unwrap().borrow().len() <= BATCH_ROWS_MAX);
 }
 
 #[test]
