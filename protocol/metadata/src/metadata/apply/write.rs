@@ -17,7 +17,7 @@ use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::path_grant;
 use crate::metadata::refusal::{Quota, Refusal};
-use crate::metadata::s3::{Attributes, S3Refusal};
+use crate::metadata::s3::{self, Attributes, S3Refusal, Versioning};
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Due, ObjectVersion};
 
@@ -53,7 +53,12 @@ impl Step<'_> {
         let before = self.current(bucket, key)?;
         let spares_history = self.spares_history
             || (record.keep_versions.is_some() && self.was_written_by_follow(bucket, key)?);
-        self.insert_version(&mut record, key, version)?;
+        // An unversioned bucket keeps no delete markers.
+        let is_stored = !version.is_delete_marker()
+            || s3::query::config(&self.draft, bucket)?.versioning != Versioning::Unversioned;
+        if is_stored {
+            self.insert_version(&mut record, key, version)?;
+        }
         // The catalog must see that the version has a customer key.
         if attributes.sealed_key().is_some() {
             self.store_attributes(
@@ -65,7 +70,7 @@ impl Step<'_> {
         }
         let after = Some(version).filter(|version| !version.is_delete_marker());
         self.set_current(&mut record, key, before.as_ref(), after)?;
-        for past in before.iter().chain(version.is_delete_marker().then_some(version)) {
+        for past in before.iter().chain((is_stored && after.is_none()).then_some(version)) {
             self.record_audience(bucket, key, past.version)?;
         }
         self.register_version(&mut record, key, version, attributes)?;

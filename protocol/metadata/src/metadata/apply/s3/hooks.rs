@@ -46,7 +46,7 @@ impl Step<'_> {
         Ok(self.level()? >= FeatureLevel::DATA_SAFETY && self.is_locked(bucket, key, version)?)
     }
 
-    /// Applies the bucket's mode and default retention to a version that was just inserted.
+    /// Applies the bucket's mode and default retention to a version that was just added.
     pub(in crate::metadata::apply) fn register_version(
         &mut self,
         record: &mut Bucket,
@@ -66,7 +66,7 @@ impl Step<'_> {
             let default = config.default_retention.map(|retention| retention.starting(self.at));
             attributes.retention = attributes.retention.or(default);
         } else if config.versioning == Versioning::Unversioned {
-            return self.drop_version(record, key, version, Release::AfterGrace);
+            return Ok(());
         }
         if attributes == Attributes::default() {
             return Ok(());
