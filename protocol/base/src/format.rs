@@ -6,13 +6,16 @@
 //!
 //! Source: the postcard wire format specification, 1.0.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The version byte of every value encoded here.
 pub const FORMAT_VERSION: u8 = 1;
+
+/// Room for most rows and messages, so that encoding them allocates once.
+const TYPICAL_VALUE_BYTES: usize = 128;
 
 /// A value could not be encoded or decoded. `what` names the type of value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,35 +41,49 @@ pub fn encode(
     value: &impl Serialize,
     bytes_max: usize,
 ) -> Result<Bytes, FormatError> {
-    let mut bytes = BytesMut::new();
-    bytes.put_u8(FORMAT_VERSION);
-    let encoded = postcard::serialize_with_flavor(value, BulkWriter(bytes))
+    let mut bytes = Vec::with_capacity(TYPICAL_VALUE_BYTES);
+    append(&mut bytes, FORMAT_VERSION, what, value, bytes_max)?;
+    Ok(bytes.into())
+}
+
+/// Like [`encode`], but appends to `output` and starts with the byte `version`. The limit applies
+/// to the appended bytes.
+pub fn append(
+    output: &mut Vec<u8>,
+    version: u8,
+    what: &'static str,
+    value: &impl Serialize,
+    bytes_max: usize,
+) -> Result<(), FormatError> {
+    let start = output.len();
+    output.push(version);
+    postcard::serialize_with_flavor(value, BulkWriter(output))
         .map_err(|error| FormatError::Malformed { what, detail: error.to_string() })?;
-    if encoded.len() > bytes_max {
-        return Err(FormatError::TooLong { what, bytes: encoded.len(), bytes_max });
-    }
-    Ok(encoded)
+    let bytes = output.len() - start;
+    if bytes > bytes_max { Err(FormatError::TooLong { what, bytes, bytes_max }) } else { Ok(()) }
 }
 
 /// A postcard output that appends slices in bulk. The library's own `Vec` output copies them byte
 /// by byte.
-struct BulkWriter(BytesMut);
+struct BulkWriter<'a>(&'a mut Vec<u8>);
 
-impl Flavor for BulkWriter {
-    type Output = Bytes;
+impl Flavor for BulkWriter<'_> {
+    type Output = ();
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.put_u8(byte);
+        self.0.push(byte);
         Ok(())
     }
 
+    #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.put_slice(bytes);
+        self.0.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Bytes> {
-        Ok(self.0.freeze())
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
     }
 }
 

@@ -10,7 +10,7 @@
 
 use bytes::Bytes;
 use protocol_base::WallTime;
-use protocol_base::format::{FORMAT_VERSION, FormatError, decode, encode};
+use protocol_base::format::{FORMAT_VERSION, FormatError, append, decode};
 use protocol_base::limits::{COMMAND_BYTES_MAX, POLICY_HEADER_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +28,9 @@ const STAMPED_VERSION: u8 = 2;
 
 /// Room for a reading beside the longest command: three varints.
 const STAMPED_BYTES_MAX: usize = COMMAND_BYTES_MAX + 30;
+
+/// Room for the entry of most object writes, so that encoding it allocates once.
+const TYPICAL_ENTRY_BYTES: usize = 320;
 
 /// Room for a context in which every header has its full length.
 const CONTEXT_BYTES_MAX: usize = 8 * POLICY_HEADER_BYTES_MAX;
@@ -78,16 +81,17 @@ impl StampedCommand {
     /// # Errors
     /// [`FormatError::TooLong`] if the command exceeds its limit.
     pub fn encode(&self) -> Result<Bytes, FormatError> {
-        let entry = self.encode_without_client()?;
-        let Some(client) = &self.client else { return Ok(entry) };
-        let client = encode("a request context", client, CONTEXT_BYTES_MAX)?;
-        Ok([&[CLIENT_VERSION], &client[1..], &entry].concat().into())
-    }
-
-    fn encode_without_client(&self) -> Result<Bytes, FormatError> {
-        let Some(reading) = self.reading else { return self.command.encode() };
-        let bytes = encode("a command", &(reading, &self.command), STAMPED_BYTES_MAX)?;
-        Ok(with_version(STAMPED_VERSION, &bytes).into())
+        let mut entry = Vec::with_capacity(TYPICAL_ENTRY_BYTES);
+        if let Some(client) = &self.client {
+            append(&mut entry, CLIENT_VERSION, "a request context", client, CONTEXT_BYTES_MAX)?;
+        }
+        if let Some(reading) = self.reading {
+            let stamped = (reading, &self.command);
+            append(&mut entry, STAMPED_VERSION, "a command", &stamped, STAMPED_BYTES_MAX)?;
+        } else {
+            append(&mut entry, FORMAT_VERSION, "a command", &self.command, COMMAND_BYTES_MAX)?;
+        }
+        Ok(entry.into())
     }
 
     /// Parses a log entry of any version.
@@ -106,14 +110,10 @@ impl StampedCommand {
             let command = decode("a command", bytes, COMMAND_BYTES_MAX)?;
             return Ok(Self { command, reading: None, client: None });
         }
-        let bytes = with_version(FORMAT_VERSION, bytes);
+        let bytes = [&[FORMAT_VERSION], &bytes[1..]].concat();
         let (reading, command) = decode("a command", &bytes, STAMPED_BYTES_MAX)?;
         Ok(Self { command, reading: Some(reading), client: None })
     }
-}
-
-fn with_version(version: u8, bytes: &[u8]) -> Vec<u8> {
-    [&[version], bytes.get(1..).unwrap_or_default()].concat()
 }
 
 /// The replicated state of cluster time.
