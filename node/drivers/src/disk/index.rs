@@ -20,6 +20,8 @@ use super::thread_pool::Health;
 
 /// Rows that a query may read on its caller's thread, at a few microseconds each.
 const INLINE_ROWS_MAX: usize = 64;
+/// Room in a RocksDB batch for a change's header and encryption, or for the key of a deletion.
+const CHANGE_OVERHEAD_BYTES: usize = 64;
 /// Table files that each database keeps open by default.
 pub const TABLE_FILES_MAX: usize = 256;
 
@@ -251,10 +253,12 @@ impl Index {
     /// Applies the batches atomically. They are not durable until [`Self::sync`].
     pub(super) fn write<'a>(
         &self,
-        batches: impl Iterator<Item = &'a Batch>,
+        batches: impl Iterator<Item = &'a Batch> + Clone,
     ) -> Result<(), DiskError> {
-        let mut group = WriteBatch::default();
-        for change in batches.flat_map(|batch| &batch.changes) {
+        let changes = batches.flat_map(|batch| &batch.changes);
+        let bytes = changes.clone().map(|change| CHANGE_OVERHEAD_BYTES + put_bytes(change));
+        let mut group = WriteBatch::with_capacity_bytes(bytes.sum());
+        for change in changes {
             match change {
                 Change::Put { map, key, value } => {
                     group.put_cf(self.family(*map)?, key, self.values.seal(*map, key, value));
@@ -448,6 +452,14 @@ impl MapReader for CachedReader<'_> {
         entries
             .map(|entry| index.entry(map, entry.map_err(|error| self.read_error(error))?))
             .collect()
+    }
+}
+
+/// Returns the bytes that a change adds to its map.
+pub(super) fn put_bytes(change: &Change) -> usize {
+    match change {
+        Change::Put { key, value, .. } => key.len() + value.len(),
+        Change::Delete { .. } | Change::DeleteRange { .. } => 0,
     }
 }
 

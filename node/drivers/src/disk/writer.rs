@@ -8,14 +8,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use node_runtime::env::{Batch, Change, Database, DiskError, Durability, Space};
+use node_runtime::env::{Batch, Database, DiskError, Durability, Space};
 use protocol_base::limits::{
     DISK_GROUP_BYTES_MAX, DISK_LANE_CALLS_MAX, DISK_RESERVE_BYTES_MAX, DISK_RESERVE_BYTES_MIN,
 };
 use tokio::sync::{mpsc, oneshot};
 
 use super::file::space_at;
-use super::index::Index;
+use super::index::{self, Index};
 use super::thread_pool::Health;
 
 /// Batches up to this size may use half of the reserve, because freeing space needs them.
@@ -199,9 +199,5 @@ pub fn deletion_floor_bytes(device_bytes: u64) -> u64 {
 }
 
 fn put_bytes(batch: &Batch) -> usize {
-    let bytes = batch.changes.iter().map(|change| match change {
-        Change::Put { key, value, .. } => key.len() + value.len(),
-        Change::Delete { .. } | Change::DeleteRange { .. } => 0,
-    });
-    bytes.sum()
+    batch.changes.iter().map(index::put_bytes).sum()
 }
