@@ -75,7 +75,8 @@ fn main() -> ExitCode {
     runtime.shutdown_background();
     output::Progress::finish_all();
     if std::env::var_os(HASHED_BYTES_VARIABLE).is_some() {
-        output::warning(&format!("hashed {} bytes", sha256::hashed_bytes()));
+        let (all, in_lanes) = (sha256::hashed_bytes(), sha256::lane_bytes());
+        output::warning(&format!("hashed {all} bytes, of which {in_lanes} in shared lanes"));
     }
     match result {
         Some(Ok(())) => ExitCode::SUCCESS,

@@ -16,26 +16,44 @@ use protocol_base::{Cid, Codec};
 use crate::hash_queue::HashQueue;
 
 /// Shorter chunks cost little to hash again, and would displace longer ones.
-const REMEMBERED_BYTES_MIN: usize = 32 << 10;
+pub const REMEMBERED_BYTES_MIN: usize = 32 << 10;
 /// This covers 64 GiB of files in about 6 MiB.
 const REMEMBERED_MAX: NonZero<usize> = NonZero::new(1 << 16).expect("it is not zero");
 
 type Fingerprint = [u8; 16];
+
+static QUEUE: LazyLock<Option<HashQueue>> =
+    LazyLock::new(|| (sha256::lanes() > 1).then(HashQueue::start).flatten());
 
 /// Returns the CID of a block.
 pub fn cid(codec: Codec, bytes: &[u8]) -> Cid {
     Cid::from_digest(codec, digests(&[bytes])[0])
 }
 
+/// Announces that a block of `transfer` is on its way to [`concurrent_cid`].
+pub fn announce_block(transfer: Cid) {
+    if let Some(queue) = QUEUE.as_ref() {
+        queue.announce(transfer);
+    }
+}
+
 /// Like [`cid`], for blocks that arrive on several threads at once. They share vector lanes, if the processor has any.
-pub fn concurrent_cid(codec: Codec, bytes: &(impl AsRef<[u8]> + Clone + Send + 'static)) -> Cid {
-    static QUEUE: LazyLock<Option<HashQueue>> =
-        LazyLock::new(|| (sha256::lanes() > 1).then(HashQueue::start).flatten());
+/// A block that was announced for a `transfer` may wait briefly for others.
+pub fn concurrent_cid(
+    codec: Codec,
+    bytes: &(impl AsRef<[u8]> + Clone + Send + 'static),
+    transfer: Option<Cid>,
+) -> Cid {
     let hash = |new: &[&[u8]]| match (new, QUEUE.as_ref()) {
         ([chunk], Some(queue)) if chunk.len() >= REMEMBERED_BYTES_MIN => {
-            vec![queue.digest(bytes.clone())]
+            vec![queue.digest(transfer, bytes.clone())]
         }
-        _ => sha256::digest_each(new),
+        (_, queue) => {
+            if let Some((queue, transfer)) = queue.zip(transfer) {
+                queue.withdraw(transfer);
+            }
+            sha256::digest_each(new)
+        }
     };
     Cid::from_digest(codec, recall_or_hash(&[bytes.as_ref()], hash)[0])
 }
@@ -108,7 +126,7 @@ mod tests {
     fn a_queued_block_keeps_its_cid() {
         for length in [0, REMEMBERED_BYTES_MIN - 1, REMEMBERED_BYTES_MIN, 1 << 20, 1 << 20] {
             let block = vec![7; length];
-            assert_eq!(concurrent_cid(Codec::Raw, &block), Cid::of(Codec::Raw, &block));
+            assert_eq!(concurrent_cid(Codec::Raw, &block, None), Cid::of(Codec::Raw, &block));
         }
     }
 }

@@ -227,14 +227,17 @@ pub async fn json_body<T: serde::de::DeserializeOwned>(
     })
 }
 
-/// Returns `bytes` if they hash to `cid`. Hashing runs on a blocking thread, so transfers continue.
+/// Returns `bytes` if they hash to `cid`. A large block is hashed on a blocking thread, so transfers continue.
 pub(crate) async fn verify_block(
     peer: &Endpoint,
     cid: Cid,
     bytes: Bytes,
+    transfer: Option<Cid>,
 ) -> Result<Bytes, EndpointError> {
-    let hash = move || (chunk_hash::concurrent_cid(cid.codec(), &bytes), bytes);
-    let (found, bytes) = tokio::task::spawn_blocking(hash).await.map_err(|error| {
+    let is_small = bytes.len() < chunk_hash::REMEMBERED_BYTES_MIN;
+    let hash = move || (chunk_hash::concurrent_cid(cid.codec(), &bytes, transfer), bytes);
+    let hashed = if is_small { Ok(hash()) } else { tokio::task::spawn_blocking(hash).await };
+    let (found, bytes) = hashed.map_err(|error| {
         EndpointError::Final(Fault::new(
             Kind::Internal,
             format!("cannot verify block {cid}: {error}"),

@@ -18,6 +18,7 @@ pub mod format;
 pub mod id;
 pub mod index;
 pub mod invite;
+pub mod lane_queue;
 pub mod level;
 pub mod limits;
 pub mod log_end;

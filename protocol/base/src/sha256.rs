@@ -10,14 +10,21 @@ use aws_lc_rs::digest::{Context, SHA256};
 pub type Digest = [u8; 32];
 
 /// A pass over all lanes takes less time than hashing its longest message this many times.
-const PASS_COST: usize = 3;
+pub(crate) const PASS_COST: usize = 3;
 
 static HASHED_BYTES: AtomicU64 = AtomicU64::new(0);
+static LANE_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// Returns how many bytes this process has hashed.
 #[must_use]
 pub fn hashed_bytes() -> u64 {
     HASHED_BYTES.load(Ordering::Relaxed)
+}
+
+/// Returns how many of the hashed bytes shared a pass with other messages.
+#[must_use]
+pub fn lane_bytes() -> u64 {
+    LANE_BYTES.load(Ordering::Relaxed)
 }
 
 fn count(bytes: &[u8]) {
@@ -80,7 +87,9 @@ pub fn digest_each(messages: &[&[u8]]) -> Vec<Digest> {
     let mut digests = Vec::with_capacity(messages.len());
     for batch in messages.chunks(lanes()) {
         if fills_lanes(batch.iter().map(|message| message.len())) {
-            batch.iter().for_each(|message| count(message));
+            let bytes = batch.iter().map(|message| message.len() as u64).sum();
+            HASHED_BYTES.fetch_add(bytes, Ordering::Relaxed);
+            LANE_BYTES.fetch_add(bytes, Ordering::Relaxed);
             digests.extend(vector::digest_each(batch));
         } else {
             digests.extend(batch.iter().map(|message| digest(message)));

@@ -8,8 +8,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cli_base::chunk_hash;
 use protocol_base::limits::{BLOCK_BYTES_MAX, BLOCK_PATH_LENGTH_MAX};
-use protocol_base::{Cid, Fault};
+use protocol_base::{Cid, Codec, Fault};
 use reqwest::Response;
 use tokio::time::sleep;
 
@@ -58,6 +59,11 @@ impl Endpoints {
     ) -> Result<Bytes, Fault> {
         let permit = self.block_requests.acquire().await;
         let _permit = permit.expect("the semaphore is never closed");
+        // The leaves below one node count as one transfer.
+        let transfer = ancestors.last().copied().filter(|_| cid.codec() == Codec::Raw);
+        if let Some(transfer) = transfer {
+            chunk_hash::announce_block(transfer);
+        }
         // Other clusters reject a longer path, and this cluster can find its own blocks without
         // one.
         let ancestors = if ancestors.len() > BLOCK_PATH_LENGTH_MAX { &[] } else { ancestors };
@@ -69,7 +75,7 @@ impl Endpoints {
             let is_alive = async || self.is_responsive(peer).await;
             let response = self.send_while(&request, peer, REQUEST_TIMEOUT, is_alive).await?;
             let bytes = body(peer, response, BLOCK_BYTES_MAX as usize).await?;
-            verify_block(peer, cid, bytes).await
+            verify_block(peer, cid, bytes, transfer).await
         })
         .await
     }

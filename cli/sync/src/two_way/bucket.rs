@@ -384,7 +384,7 @@ impl RemoteSide for Bucket<'_> {
         if local.size > u64::from(CHUNK_BYTES) || self.was_full.get() {
             self.check_quota(&name, local.size).await?;
         }
-        let source = self.open(&upload).await?;
+        let source = self.open(&upload).await?.with_known_cid(upload.cid);
         let mode = source
             .metadata()
             .and_then(|it| FileFacts::of(it).mode)

@@ -23,6 +23,7 @@ use cli_transfer::trash::Trash;
 use cli_transfer::upload::source::Source;
 use cli_transfer::{blocking, cache};
 use futures::stream::{self, StreamExt, TryStreamExt};
+use protocol_base::dag::Root;
 use protocol_base::{Cid, Fault, Kind};
 
 use super::conflict;
@@ -70,11 +71,29 @@ pub(super) fn resolve(root: &Path, path: &str) -> Result<PathBuf, Fault> {
     }
 }
 
-/// Hashes a file. If it grows meanwhile, as a log does, hashes what it held at the start.
-fn hash_file(root: &Path, path: &str, has_modes: bool) -> Result<(LocalFile, Cid), Fault> {
-    let source = Source::file(&resolve(root, path)?)?;
+fn hash_files(
+    root: &Path,
+    paths: &[String],
+    has_modes: bool,
+) -> Vec<Result<(LocalFile, Cid), Fault>> {
+    let sources: Vec<_> = paths.iter().map(|path| Source::file(&resolve(root, path)?)).collect();
+    let mut roots = Source::roots(&Vec::from_iter(sources.iter().flatten())).into_iter();
+    let describe = |(path, source): (&String, Result<Source, Fault>)| {
+        let source = source?;
+        describe_file(path, &source, roots.next().expect("each source has a root"), has_modes)
+    };
+    paths.iter().zip(sources).map(describe).collect()
+}
+
+/// Returns a file's state and CID. If it grew while it was hashed, as a log does, hashes what it held at the start.
+fn describe_file(
+    path: &str,
+    source: &Source,
+    hashed: Result<Root, Fault>,
+    has_modes: bool,
+) -> Result<(LocalFile, Cid), Fault> {
     let file = local_file(source.metadata().ok_or_else(|| changed(path))?, has_modes);
-    let hashed = match source.root() {
+    let hashed = match hashed {
         Err(_) if source.path().metadata().is_ok_and(|now| now.len() > file.size) => {
             snapshot::copy_start(source.path(), file.size).and_then(|copy| copy.root())
         }
@@ -216,8 +235,7 @@ impl LocalSide for Directory<'_> {
         let batches = stream::iter(paths.chunks(HASHING_BATCH_FILES)).map(|batch| {
             let root = self.root.clone();
             let batch = batch.to_vec();
-            let hash = move |path: &String| hash_file(&root, path, has_modes);
-            blocking(move || Ok(batch.iter().map(hash).collect::<Vec<_>>()))
+            blocking(move || Ok(hash_files(&root, &batch, has_modes)))
         });
         batches.buffered(HASHING_THREADS).try_concat().await
     }

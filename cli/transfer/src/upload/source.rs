@@ -45,6 +45,8 @@ pub struct Source {
     attributes: Option<FileAttributes>,
     /// An entry of user metadata to store with the attributes.
     entry: Option<(&'static str, String)>,
+    /// The CID that an earlier read found, with the fixed chunker.
+    known_cid: Option<Cid>,
     input: Input,
 }
 
@@ -97,6 +99,7 @@ impl Source {
                 opened,
                 attributes: None,
                 entry: None,
+                known_cid: None,
                 input: Input::Stream { head, rest },
             };
             source.check_unchanged(&file)?;
@@ -120,6 +123,7 @@ impl Source {
             opened: Some(Arc::new(metadata)),
             attributes: None,
             entry: None,
+            known_cid: None,
             input,
         }
     }
@@ -131,6 +135,15 @@ impl Source {
 
     pub fn with_entry(self, name: &'static str, value: Option<String>) -> Self {
         Self { entry: value.map(|value| (name, value)), ..self }
+    }
+
+    /// Saves the read that names the file before it is sent. The peer verifies the CID.
+    pub fn with_known_cid(self, cid: Cid) -> Self {
+        Self { known_cid: Some(cid), ..self }
+    }
+
+    pub(crate) fn known_cid(&self, chunker: Chunker) -> Option<Cid> {
+        self.known_cid.filter(|_| chunker == Chunker::Fixed)
     }
 
     pub(crate) fn user_metadata(&self) -> Result<BTreeMap<String, String>, Fault> {
@@ -147,6 +160,48 @@ impl Source {
     /// Hashes the input with the fixed chunker, on the calling thread.
     pub fn root(&self) -> Result<Root, Fault> {
         self.root_with(Chunker::Fixed)
+    }
+
+    /// Like [`Self::root`] for each source. The chunks of different files share vector lanes.
+    pub fn roots(sources: &[&Self]) -> Vec<Result<Root, Fault>> {
+        let mut builders: Vec<_> = sources.iter().map(|_| FileBuilder::new()).collect();
+        let mut pending: Vec<(usize, Bytes)> = Vec::new();
+        let mut hash = |pending: &mut Vec<(usize, Bytes)>| {
+            let chunks = Vec::from_iter(pending.iter().map(|(_, chunk)| chunk.as_ref()));
+            let digests = chunk_hash::digests(&chunks);
+            for ((number, chunk), digest) in pending.drain(..).zip(digests) {
+                let length = u32::try_from(chunk.len()).expect("a chunk is at most 1 MiB");
+                builders[number].leaf(
+                    Cid::from_digest(Codec::Raw, digest),
+                    length,
+                    &mut Vec::new(),
+                );
+            }
+        };
+        // Several jobs may each hash one large file, so those hold fewer chunks.
+        let batch = if sources.len() > 1 { sha256::lanes() } else { batch_chunks() };
+        let mut reads = Vec::new();
+        for (number, source) in sources.iter().enumerate() {
+            let (mut splitter, mut chunks) = (Splitter::new(Chunker::Fixed), Vec::new());
+            let mut queue = |chunks: &mut Vec<Bytes>| {
+                pending.extend(chunks.drain(..).map(|chunk| (number, chunk)));
+                if pending.len() >= batch {
+                    hash(&mut pending);
+                }
+            };
+            reads.push(source.for_each_piece(|piece| {
+                splitter.push(piece, &mut chunks);
+                queue(&mut chunks);
+                true
+            }));
+            splitter.finish(&mut chunks);
+            queue(&mut chunks);
+        }
+        hash(&mut pending);
+        let finish = |(read, builder): (Result<bool, Fault>, FileBuilder)| {
+            read.map(|_| builder.finish(&mut Vec::new()))
+        };
+        reads.into_iter().zip(builders).map(finish).collect()
     }
 
     fn root_with(&self, chunker: Chunker) -> Result<Root, Fault> {
@@ -398,6 +453,20 @@ mod tests {
                 assert!(released < size);
             }
         }
+    }
+
+    #[test]
+    fn files_that_share_lanes_keep_their_own_roots_and_errors() {
+        let home = tempfile::tempdir().unwrap();
+        let sources = [0, PIECE_BYTES, 7, 2 * PIECE_BYTES + 1, 9].map(|size| {
+            let path = home.path().join(size.to_string());
+            fs::write(&path, vec![1; size]).unwrap();
+            Source::file(&path).unwrap()
+        });
+        fs::write(sources[2].path(), "changed!").unwrap();
+        let roots = Source::roots(&sources.each_ref());
+        assert_eq!(roots, sources.each_ref().map(Source::root));
+        assert!(roots[2].is_err());
     }
 
     #[test]

@@ -14,7 +14,7 @@ use cli_client::request::{ApiRequest, Preconditions};
 use futures::FutureExt;
 use protocol_api::{Object, ObjectOp, ObjectRequest};
 use protocol_base::dag::Root;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 use serde_json::Value;
 
@@ -117,16 +117,25 @@ impl Uploader<'_> {
         if hashable.is_none() {
             return send(request).await;
         }
-        let root = source.hash(storage.chunker).await?;
-        let sha256 = async || source.sha256().await;
-        let sent = send_checked(endpoints, request, root.cid, sha256, send).boxed_local().await;
-        // A write through a memory map can leave the file's times as they were.
-        if sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid)
-            && source.hash(storage.chunker).await? != root
-        {
-            return Err(source.changed());
+        let send_as = async |cid: Cid| {
+            let sha256 = async || source.sha256().await;
+            send_checked(endpoints, request.clone(), cid, sha256, &send).boxed_local().await
+        };
+        let known_cid = source.known_cid(storage.chunker);
+        let cid = match known_cid {
+            Some(cid) => cid,
+            None => source.hash(storage.chunker).await?.cid,
+        };
+        let sent = send_as(cid).await;
+        if !sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
+            return sent;
         }
-        sent
+        // A write through a memory map can leave the file's times as they were.
+        match source.hash(storage.chunker).await?.cid {
+            current if current == cid => sent,
+            current if known_cid.is_some() => send_as(current).await,
+            _ => Err(source.changed()),
+        }
     }
 
     /// Checks the name, the permission and the preconditions with an update that changes nothing.

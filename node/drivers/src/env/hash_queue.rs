@@ -1,69 +1,91 @@
 //! Hashes the blocks of all transfers from one queue, so that those that wait share vector lanes.
 //!
-//! A thread never waits for its lanes to fill. It runs at a lower priority instead. On an idle processor it starts at
-//! once, and on a busy one the queue grows while other threads receive further blocks.
+//! [`LaneQueue`] decides when to wait for more blocks. The threads also run at a lower priority, so that on a busy
+//! processor the queue grows while other threads receive further blocks.
+#![expect(clippy::disallowed_methods, reason = "the hashing threads wait in real time")]
 
-use std::collections::VecDeque;
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use std::{fmt, thread};
 
 use bytes::Bytes;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
+use protocol_base::lane_queue::{LaneQueue, LaneStep};
 use protocol_base::sha256::{self, Digest};
+use protocol_base::{Instant, OwnerId};
 use tokio::sync::oneshot;
 
 /// Added to the nice value of the hashing threads.
 const NICENESS: i32 = 5;
 
+/// The longest that a block waits for others. A longer wait did not fill the lanes better for uploads of 1 MiB.
+const WAIT_MAX: Duration = Duration::from_millis(40);
+
 type Request = (Bytes, oneshot::Sender<Digest>);
+/// `None` once the threads must end.
+type Queue = Option<LaneQueue<OwnerId, Request>>;
 
 /// Dropping the queue ends its threads.
 #[derive(Debug)]
-pub(super) struct HashQueue {
-    waiting: Arc<Waiting>,
-    /// Wakes one idle thread.
-    doorbell: async_channel::Sender<()>,
-}
+pub(super) struct HashQueue(Arc<Shared>);
 
-/// The memory limits of the transfers bound the queue, because each waits for its own blocks.
-#[derive(Debug, Default)]
-struct Waiting(Mutex<VecDeque<Request>>);
+#[derive(Debug)]
+struct Shared {
+    origin: std::time::Instant,
+    queue: Mutex<Queue>,
+    has_changed: Condvar,
+}
 
 impl HashQueue {
     /// Returns `None` if the threads cannot start.
     pub(super) fn start() -> Option<Self> {
+        let queue = Self(Arc::new(Shared {
+            origin: std::time::Instant::now(),
+            queue: Mutex::new(Some(LaneQueue::new(sha256::lanes(), WAIT_MAX))),
+            has_changed: Condvar::new(),
+        }));
         // More threads would leave their lanes empty.
         let threads = (thread::available_parallelism().map_or(1, NonZero::get) / 2).max(1);
-        let (doorbell, rings) = async_channel::bounded(threads);
-        let waiting = Arc::<Waiting>::default();
         for number in 0..threads {
-            let (waiting, rings) = (Arc::clone(&waiting), rings.clone());
-            let run = move || {
-                // Linux changes only the calling thread. A refusal costs only speed.
-                rustix::process::nice(NICENESS).ok();
-                while rings.recv_blocking().is_ok() {
-                    waiting.drain();
-                }
-            };
-            thread::Builder::new().name(format!("hash-{number}")).spawn(run).ok()?;
+            let shared = Arc::clone(&queue.0);
+            thread::Builder::new()
+                .name(format!("hash-{number}"))
+                .spawn(move || shared.run())
+                .ok()?;
         }
-        Some(Self { waiting, doorbell })
+        Some(queue)
     }
 
-    pub(super) async fn digest(&self, bytes: Bytes) -> Digest {
+    pub(super) fn announce(&self, upload: OwnerId) {
+        if let Some(queue) = &mut *self.0.lock() {
+            queue.announce(self.0.now(), upload);
+        }
+    }
+
+    pub(super) async fn digest(&self, upload: Option<OwnerId>, bytes: Bytes) -> Digest {
         let (sender, digest) = oneshot::channel();
-        self.waiting.lock().push_back((bytes, sender));
-        // If the doorbell is full, the threads will read the queue again anyway.
-        self.doorbell.try_send(()).ok();
+        if let Some(queue) = &mut *self.0.lock() {
+            queue.push(self.0.now(), upload, bytes.len(), (bytes, sender));
+        }
+        self.0.has_changed.notify_one();
         digest.await.expect("a hashing thread panicked")
     }
 }
 
-impl Waiting {
-    fn drain(&self) {
+impl Drop for HashQueue {
+    fn drop(&mut self) {
+        self.0.lock().take();
+        self.0.has_changed.notify_all();
+    }
+}
+
+impl Shared {
+    fn run(&self) {
+        // Linux changes only the calling thread. A refusal costs only speed.
+        rustix::process::nice(NICENESS).ok();
         while let Some(batch) = self.next_batch() {
             let messages: Vec<&[u8]> = batch.iter().map(|(bytes, _)| bytes.as_ref()).collect();
             let digests = sha256::digest_each(&messages);
@@ -74,20 +96,29 @@ impl Waiting {
     }
 
     fn next_batch(&self) -> Option<Vec<Request>> {
-        let mut waiting = self.lock();
-        waiting.retain(|(_, sender)| !sender.is_closed());
-        if waiting.is_empty() {
-            return None;
+        let mut guard = self.lock();
+        loop {
+            let (queue, now) = (guard.as_mut()?, self.now());
+            queue.retain(|(_, sender)| !sender.is_closed());
+            let timeout = match queue.step(now) {
+                LaneStep::Hash(batch) => {
+                    // Another thread can hash the blocks that did not fit.
+                    self.has_changed.notify_one();
+                    return Some(batch);
+                }
+                LaneStep::Wait(until) => until.map_or(Duration::MAX, |until| until.since(now)),
+            };
+            let woken = self.has_changed.wait_timeout(guard, timeout);
+            (guard, _) = woken.unwrap_or_else(PoisonError::into_inner);
         }
-        let most = waiting.len().min(sha256::lanes());
-        let lengths = waiting.iter().take(most).map(|(bytes, _)| bytes.len());
-        // More blocks may arrive while a single one is hashed.
-        let count = if sha256::fills_lanes(lengths) { most } else { 1 };
-        Some(waiting.drain(..count).collect())
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Request>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn now(&self) -> Instant {
+        Instant::ZERO.after(self.origin.elapsed())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -97,10 +128,19 @@ pub struct HashedBytes;
 
 impl Collector for HashedBytes {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let counter = ConstCounter::new(sha256::hashed_bytes());
-        let help = "Bytes hashed with SHA-256";
-        let kind = counter.metric_type();
-        counter.encode(encoder.encode_descriptor("hashed_bytes", help, None, kind)?)
+        for (name, help, bytes) in [
+            ("hashed_bytes", "Bytes hashed with SHA-256", sha256::hashed_bytes()),
+            ("hashed_lane_bytes", "Bytes hashed in shared vector lanes", sha256::lane_bytes()),
+        ] {
+            let counter = ConstCounter::new(bytes);
+            counter.encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                counter.metric_type(),
+            )?)?;
+        }
+        Ok(())
     }
 }
 
@@ -110,15 +150,18 @@ mod tests {
     use futures::FutureExt as _;
     use futures::future::join_all;
 
-    use super::{HashQueue, sha256};
+    use super::{HashQueue, OwnerId, sha256};
 
     #[tokio::test]
     async fn each_caller_gets_its_own_digest_beside_cancelled_ones() {
         let queue = HashQueue::start().unwrap();
         let check = async |number: u8| {
+            let upload = Some(OwnerId::from_bytes([number; 16]));
+            // This block never arrives.
+            queue.announce(OwnerId::REPAIR);
             let block = Bytes::from(vec![number; 40_000 + usize::from(number % 3)]);
-            queue.digest(block.slice(1..)).now_or_never();
-            assert_eq!(queue.digest(block.clone()).await, sha256::digest(&block));
+            queue.digest(None, block.slice(1..)).now_or_never();
+            assert_eq!(queue.digest(upload, block.clone()).await, sha256::digest(&block));
         };
         for count in [1, 2, 50] {
             join_all((0..count).map(check)).await;

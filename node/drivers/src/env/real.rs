@@ -11,7 +11,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use node_runtime::env::{Env, Extractor, INLINE_HASH_BYTES_MAX, Opaque, WebhookClient};
 use protocol_base::sha256::{self, Digest};
-use protocol_base::{Instant, Prng, WallTime};
+use protocol_base::{Instant, OwnerId, Prng, WallTime};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +20,7 @@ use tracing::error;
 use super::erased;
 use super::hash_queue::HashQueue;
 use super::http_webhooks::HttpWebhooks;
+use super::timers;
 use crate::disk::RealDisk;
 use crate::net::RealNet;
 
@@ -85,6 +86,13 @@ impl RealEnv {
         });
     }
 
+    async fn digest(&self, upload: Option<OwnerId>, bytes: Bytes) -> Digest {
+        match &self.shared.hash_queue {
+            Some(queue) if bytes.len() > INLINE_HASH_BYTES_MAX => queue.digest(upload, bytes).await,
+            Some(_) | None => self.hash(bytes.len(), move || sha256::digest(&bytes)).await,
+        }
+    }
+
     async fn compute_erased(&self, work: erased::Call) -> erased::Output {
         let _slot = self.shared.compute.acquire().await.expect("the semaphore is never closed");
         match self.shared.runtime.spawn_blocking(work).await {
@@ -127,7 +135,7 @@ impl Env for RealEnv {
     async fn sleep_until(&self, at: Instant) {
         let at = self.shared.origin.checked_add(Duration::from_nanos(at.as_nanos()));
         match at {
-            Some(at) => tokio::time::sleep_until(at.into()).await,
+            Some(at) => timers::sleep_until(at.into()).await,
             // The deadline is beyond the clock's range.
             None => std::future::pending().await,
         }
@@ -149,11 +157,22 @@ impl Env for RealEnv {
         erased::output(self.compute_erased(erased::call(work)).await)
     }
 
-    async fn sha256(&self, bytes: Bytes) -> Digest {
-        match &self.shared.hash_queue {
-            Some(queue) if bytes.len() > INLINE_HASH_BYTES_MAX => queue.digest(bytes).await,
-            Some(_) | None => self.hash(bytes.len(), move || sha256::digest(&bytes)).await,
+    fn sha256(&self, bytes: Bytes) -> impl Future<Output = Digest> + Send {
+        self.digest(None, bytes)
+    }
+
+    fn announce_block(&self, upload: OwnerId) {
+        if let Some(queue) = &self.shared.hash_queue {
+            queue.announce(upload);
         }
+    }
+
+    fn sha256_of_upload(
+        &self,
+        upload: OwnerId,
+        bytes: Bytes,
+    ) -> impl Future<Output = Digest> + Send {
+        self.digest(Some(upload), bytes)
     }
 
     fn net(&self) -> &RealNet {

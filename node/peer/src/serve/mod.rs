@@ -89,7 +89,12 @@ impl<E: Env> Handler for PeerHandler<E> {
             Basic(Request::PutBlock { cid, owner, root, bytes }) => {
                 // Verify before storing, because later uploads of the same content rely on this
                 // replica.
-                if !self.env.matches(cid, bytes.clone()).await {
+                let is_intact = if cid.is_fragment() {
+                    self.env.matches(cid, bytes.clone()).await
+                } else {
+                    self.env.sha256_of_upload(owner, bytes.clone()).await == *cid.digest()
+                };
+                if !is_intact {
                     let limiter = self.limiter.lock();
                     let mut limiter = limiter.unwrap_or_else(PoisonError::into_inner);
                     if limiter.may_log(from, self.env.now()) {
@@ -106,7 +111,12 @@ impl<E: Env> Handler for PeerHandler<E> {
                 Ok(Reply::Put(store.put_verified(cid, bytes, owner, root).await?))
             }
             Basic(Request::Claim { cids, owner, root }) => {
+                let is_one_block = matches!(cids[..], [cid] if !cid.is_fragment());
                 let claimed = store.claim(cids, owner, root).await?;
+                // The sender of a large block claims it first.
+                if is_one_block && claimed == [None] {
+                    self.env.announce_block(owner);
+                }
                 let held = claimed.iter().map(Option::is_some).collect();
                 let bytes = claimed.into_iter().map(Option::unwrap_or_default).collect();
                 Ok(Reply::Held { held, bytes })

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol_base::sha256::{self, Digest};
-use protocol_base::{Cid, Fault, Instant, Kind, Prng, WallTime};
+use protocol_base::{Cid, Fault, Instant, Kind, OwnerId, Prng, WallTime};
 
 pub use disk::{
     Batch, Change, Database, Disk, DiskError, DiskFile, DiskSnapshot, Durability, Map, MapReader,
@@ -126,6 +126,20 @@ pub trait Env: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn sha256(&self, bytes: Bytes) -> impl Future<Output = Digest> + Send {
         self.hash(bytes.len(), move || sha256::digest(&bytes))
+    }
+
+    /// Announces that a large block of `upload` is on its way to [`Self::sha256_of_upload`].
+    #[doc(hidden)]
+    fn announce_block(&self, _upload: OwnerId) {}
+
+    /// Like [`Self::sha256`], but may wait briefly to share lanes with the announced blocks of several uploads.
+    #[doc(hidden)]
+    fn sha256_of_upload(
+        &self,
+        _upload: OwnerId,
+        bytes: Bytes,
+    ) -> impl Future<Output = Digest> + Send {
+        self.sha256(bytes)
     }
 
     /// Like [`Cid::matches`], through [`Self::sha256`].

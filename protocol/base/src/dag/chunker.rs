@@ -84,6 +84,13 @@ impl Splitter {
         }
     }
 
+    /// Returns how many bytes have arrived since the last chunk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
     /// Forces a boundary, so that an existing leaf can follow. Appends the buffered data to `out`.
     pub fn interrupt(&mut self, out: &mut Vec<Bytes>) {
         while !self.buffer.is_empty() {

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use futures::future::AbortHandle;
 use futures::stream::{FuturesOrdered, FuturesUnordered};
 use futures::{Stream, StreamExt};
-use node_runtime::env::Env;
+use node_runtime::env::{Env, INLINE_HASH_BYTES_MAX};
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::fault_injection::Bug;
 use protocol_base::topology::ReplicaCount;
@@ -298,7 +298,7 @@ impl<E: Env> UploadTask<E> {
                     match piece {
                         Some(Ok(Piece::Bytes(bytes))) => {
                             if let Some(splitter) = &mut splitter {
-                                splitter.push(bytes, &mut chunks);
+                                self.split(splitter, bytes, &mut chunks);
                             }
                         }
                         Some(Ok(leaf @ (Piece::Leaf { cid, bytes_len } | Piece::Shared { cid, bytes_len }))) => {
@@ -348,16 +348,27 @@ impl<E: Env> UploadTask<E> {
         hashing == 0 || (hashing < most && self.context.state.memory.available_permits() > 0)
     }
 
+    /// Splits more input, and announces each chunk as soon as it is known to be large.
+    fn split(&self, splitter: &mut Splitter, bytes: Bytes, chunks: &mut Vec<Bytes>) {
+        let is_large = |splitter: &Splitter| splitter.buffered_bytes() > INLINE_HASH_BYTES_MAX;
+        let announced = usize::from(is_large(splitter));
+        splitter.push(bytes, chunks);
+        for _ in announced..chunks.len() + usize::from(is_large(splitter)) {
+            self.context.env.announce_block(self.owner);
+        }
+    }
+
     /// Hashes a chunk once memory is available for it.
     fn hash(&self, bytes: Bytes) -> BoxFuture<HashedLeaf> {
-        let env = self.context.env.clone();
+        let (env, owner) = (self.context.env.clone(), self.owner);
         let memory: Arc<Semaphore> = Arc::clone(&self.context.state.memory);
         let reserved = working_bytes(self.direct.form.coding(), bytes.len());
         Box::pin(async move {
             let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
             let permit =
                 memory.acquire_many_owned(reserved).await.expect("the semaphore is never closed");
-            let cid = Cid::from_digest(Codec::Raw, env.sha256(bytes.clone()).await);
+            let cid =
+                Cid::from_digest(Codec::Raw, env.sha256_of_upload(owner, bytes.clone()).await);
             HashedLeaf { cid, bytes_len: size, bytes: Some((bytes, permit)), is_shared: false }
         })
     }
