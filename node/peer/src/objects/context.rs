@@ -26,6 +26,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::coded::{CodingMetrics, DirectState};
 use super::degraded::DegradedCount;
 use super::edit::EditQueues;
+use super::forward_buffer::ForwardBuffer;
 use super::loss::LostContent;
 use super::multipart::RenewalCache;
 use super::propose::COMMIT_TIMEOUT;
@@ -93,8 +94,9 @@ pub(crate) struct TransferState {
     /// The newest upload session that this peer has caught up with, or 0.
     settled: AtomicU64,
     /// The transfers' share of the memory budget.
-    memory_bytes: u32,
+    pub(super) memory_bytes: u32,
     pub(super) memory: Arc<Semaphore>,
+    pub(super) forward_buffer: ForwardBuffer,
     pub(super) transfers: Arc<Semaphore>,
     /// Slots for acknowledged uploads that wait for late replicas.
     pub(super) late: Arc<Semaphore>,
@@ -130,6 +132,7 @@ impl TransferState {
             settled: AtomicU64::default(),
             memory_bytes,
             memory: Arc::new(Semaphore::new(memory_bytes as usize)),
+            forward_buffer: ForwardBuffer::default(),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX as usize)),
             late: Arc::new(Semaphore::new(TRANSFERS_LATE_MAX as usize)),
             handoffs: Arc::new(Semaphore::new(HANDOFFS_MAX)),
@@ -144,7 +147,8 @@ impl TransferState {
 
     /// Returns whether less than a quarter of the upload memory or the transfer slots is free.
     pub(super) fn is_nearly_full(&self) -> bool {
-        self.memory.available_permits() < self.memory_bytes as usize / 4
+        let upload_bytes = self.memory_bytes as usize - self.forward_buffer.borrowed_bytes();
+        self.memory.available_permits() < upload_bytes / 4
             || self.transfers.available_permits() < TRANSFERS_MAX as usize / 4
     }
 }

@@ -8,6 +8,7 @@ mod context;
 mod degraded;
 mod download;
 mod edit;
+mod forward_buffer;
 mod idempotency;
 mod join;
 mod late;

@@ -108,7 +108,11 @@ impl<E: Env> Handler for PeerHandler<E> {
                 if cid.is_fragment() {
                     return store.put_fragment(cid, bytes, owner).await.map(Reply::Put);
                 }
-                Ok(Reply::Put(store.put_verified(cid, bytes, owner, root).await?))
+                let outcome = store.put_verified(cid, bytes.clone(), owner, root).await?;
+                if let Some(joined) = self.joined.get() {
+                    joined.objects.keep_for_forwarding(cid, bytes);
+                }
+                Ok(Reply::Put(outcome))
             }
             Basic(Request::Claim { cids, owner, root }) => {
                 let is_one_block = matches!(cids[..], [cid] if !cid.is_fragment());

@@ -376,7 +376,6 @@ impl<E: Env> Writer<E> {
                 plan.parts.push(header.encode().into());
                 plan.parts.push(payload.bytes.clone());
                 plan.segment_bytes += taken;
-                self.shared.recent().note_written(put.cid, put.bytes.clone());
                 BlockEntry::of_record(active.number, offset, &header)
             }
             Some(_) | None => {

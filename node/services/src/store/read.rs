@@ -69,16 +69,6 @@ impl<E: Env> Store<E> {
         Ok(self.load(cid, PageCache::Bypass).await?.map(|block| block.bytes))
     }
 
-    /// Like [`Self::get`], but returns a block that was just written from memory.
-    #[doc(hidden)]
-    pub async fn get_recent(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
-        let written = self.shared.recent().written(&cid);
-        if written.is_some() && self.has(vec![cid]).await? == [true] {
-            return Ok(written);
-        }
-        self.get(cid).await
-    }
-
     /// Returns a block whose checksum is intact.
     pub(super) async fn load(
         &self,

@@ -356,7 +356,11 @@ async fn run_relay<E: Env>(context: &RepairContext<E>, spec: &JobSpec) -> Result
     };
     // A remote target verifies the bytes, but the local store takes them as verified.
     let is_remote = target != context.objects.peers.view().own();
-    let bytes = match context.store.get_recent(cid).await?.filter(|_| is_remote) {
+    let stored = match context.objects.kept_block(cid) {
+        Some(bytes) if context.store.has(vec![cid]).await? == [true] => Some(bytes),
+        Some(_) | None => context.store.get(cid).await?,
+    };
+    let bytes = match stored.filter(|_| is_remote) {
         Some(bytes) => bytes,
         // The upload was abandoned and its blocks freed while this peer was offline.
         None if !gc::dead_owners(context, vec![owner]).await?.is_empty() => return Ok(()),
