@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use node_runtime::env::Env;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
-use protocol_base::format::FormatError;
 use protocol_base::{Fault, Instant, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
@@ -41,8 +40,6 @@ enum Attempt {
     NotLeader(Option<(u64, PeerId)>),
     /// The outcome is unknown.
     InDoubt,
-    /// The command was not proposed, because it exceeds its size limit.
-    TooLong(FormatError),
 }
 
 impl<E: Env> Meta<E> {
@@ -87,11 +84,12 @@ impl<E: Env> Meta<E> {
             Some(_) | None => None,
         };
         let is_expedited = !commit_notice::may_delay(&command.op);
-        let entry = StampedCommand { command, reading: None, client };
+        let bytes = StampedCommand { command, reading: None, client }.encode();
+        let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
         self.metrics().proposals.inc();
         let response = tokio::select! {
             biased; // prefer a known outcome
-            response = self.attempts(entry, end).boxed() => response,
+            response = self.attempts(bytes, end).boxed() => response,
             reason = self.failure().wait() => {
                 // Other members may still have committed it.
                 let detail = format!("{}: the outcome is unknown", failed(reason.detail).detail);
@@ -115,7 +113,7 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    async fn attempts(&self, mut entry: StampedCommand, end: Instant) -> Result<Bytes, Fault> {
+    async fn attempts(&self, command: Bytes, end: Instant) -> Result<Bytes, Fault> {
         let mut is_in_doubt = false;
         let fail = |is_in_doubt: bool| {
             if is_in_doubt {
@@ -145,7 +143,7 @@ impl<E: Env> Meta<E> {
             // Once an attempt has started, a timeout leaves its outcome unknown.
             let attempt = tokio::select! {
                 biased; // a result beats a deadline that has just passed
-                attempt = self.attempt(&mut entry, leader, timeout) => attempt,
+                attempt = self.attempt(&command, leader, timeout) => attempt,
                 () = self.successor_of(leader) => Attempt::InDoubt,
                 () = self.env().sleep_until(end) => return Err(fail(true)),
             };
@@ -154,11 +152,6 @@ impl<E: Env> Meta<E> {
                 Attempt::NotLeader(Some(leader)) => hint = Some(leader),
                 Attempt::NotLeader(None) => {}
                 Attempt::InDoubt => is_in_doubt = true,
-                // An earlier attempt with a shorter stamp may have been committed.
-                Attempt::TooLong(_) if is_in_doubt => return Err(fail(true)),
-                Attempt::TooLong(error) => {
-                    return Err(Fault::new(Kind::Invalid, error.to_string()));
-                }
             }
             // The other voters' disks may be slow, and each attempt needs a commit of its own.
             if self.env().now().since(started) >= timeout {
@@ -181,18 +174,15 @@ impl<E: Env> Meta<E> {
     /// Makes one attempt at the presumed leader.
     async fn attempt(
         &self,
-        entry: &mut StampedCommand,
+        command: &Bytes,
         leader: Option<(u64, PeerId)>,
         timeout: Duration,
     ) -> Attempt {
         match leader {
-            Some((raft_id, _)) if raft_id == self.raft_id().0 => self.attempt_here(entry).await,
+            Some((raft_id, _)) if raft_id == self.raft_id().0 => self.attempt_here(command).await,
             Some((raft_id, peer)) => {
-                let request = match entry.encode() {
-                    Ok(command) => RaftRequest::Propose(command),
-                    Err(error) => return Attempt::TooLong(error),
-                };
                 self.metrics().proposals_forwarded.inc();
+                let request = RaftRequest::Propose(command.clone());
                 match self.transport().call(raft_id, peer, request, timeout).await {
                     Ok(RaftResponse::Proposed(response)) => Attempt::Done(response),
                     Ok(RaftResponse::NotLeader(leader)) => Attempt::NotLeader(
@@ -218,21 +208,22 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    async fn attempt_here(&self, entry: &mut StampedCommand) -> Attempt {
+    async fn attempt_here(&self, command: &Bytes) -> Attempt {
         self.wait_for_joiners().await;
         // More entries would fill the log's write queue, which blocks openraft and so all reads.
         if self.is_disk_stuck() {
             return Attempt::NotLeader(None);
         }
-        (entry.command.at, entry.reading) = (self.env().wall(), self.clock_reading());
-        let stamped = match entry.encode() {
-            Ok(stamped) => stamped,
-            Err(error) => return Attempt::TooLong(error),
-        };
+        let stamped = StampedCommand::decode(command).and_then(|mut entry| {
+            (entry.command.at, entry.reading) = (self.env().wall(), self.clock_reading());
+            Ok((entry.encode()?, commit_notice::may_delay(&entry.command.op)))
+        });
+        // This fails only for a command forwarded by a newer release.
+        let Ok((stamped, may_delay)) = stamped else { return Attempt::NotLeader(None) };
         let write = self.raft().client_write(Proposal(stamped));
         match self.on_host(write).await {
             Ok(written) => {
-                if !commit_notice::may_delay(&entry.command.op) {
+                if !may_delay {
                     self.commit_notices().expedite(written.log_id.index);
                 }
                 let Applied(response) = written.data;
@@ -247,17 +238,12 @@ impl<E: Env> Meta<E> {
 
     /// Proposes a command that another peer forwarded, if this peer leads.
     pub(super) async fn propose_here(&self, command: &Bytes) -> RaftResponse {
-        // This fails only for a command of a newer release, which must not reach the log.
-        let Ok(mut entry) = StampedCommand::decode(command).map(Box::new) else {
-            return RaftResponse::NotLeader(None);
-        };
-        match self.attempt_here(&mut entry).await {
+        match self.attempt_here(command).await {
             Attempt::Done(response) => RaftResponse::Proposed(response),
             Attempt::NotLeader(leader) => {
                 RaftResponse::NotLeader(leader.map(|(id, peer)| (id, *peer.public_key())))
             }
             Attempt::InDoubt => RaftResponse::InDoubt,
-            Attempt::TooLong(_) => RaftResponse::NotLeader(None),
         }
     }
 }
