@@ -13,7 +13,7 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     for coded in &classes.coded {
         let class = &coded.class;
         if let Some(unmet) = &coded.unmet {
-            let remedy = "Add a peer, correct the zones, or choose another class with `shoal bucket set BUCKET --class CLASS`, which may tolerate fewer losses.";
+            let remedy = "Add a peer, correct the zones, or give its buckets another class, which may tolerate fewer losses. `shoal bucket classes` lists the choices.";
             let severity = if coded.peers_tolerated == 0 { Failure } else { Warning };
             let advice = format!("add a machine or zone for storage class {class}");
             check.report(severity, unmet, remedy).about(class).advise(Rank::Urgent, advice);

@@ -376,7 +376,7 @@ pub enum Refusal {
     },
     /// A user would store more than their quota allows.
     #[error(
-        "user {user} would exceed their quota of {limit} bytes, of which {used} are in use; `shoal user quota {user}` shows what counts, and an administrator can raise it; old versions and the trash count unless the owner has run `shoal bucket set BUCKET --thin-history true`"
+        "user {user} would exceed their quota of {limit} bytes, of which {used} are in use; `shoal user quota {user}` shows what counts and how to make room, and an administrator can raise it; old versions and the trash count, except in buckets with --thin-history true"
     )]
     UserQuotaExceeded {
         /// The user who pays for the data.

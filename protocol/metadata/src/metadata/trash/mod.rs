@@ -79,8 +79,8 @@ pub enum TrashRefusal {
     /// From feature level 5.
     #[error(
         "files, old versions and the trash together would exceed {HISTORY_QUOTA_FACTOR} times the \
-         quota; the owner can empty the trash permanently with `shoal rm --deleted -r BUCKET`, or \
-         remove old versions with `shoal rm --version`"
+         quota; the owner can empty the trash or remove old versions, and `shoal user quota` shows \
+         them how"
     )]
     HistoryFull,
     /// From feature level 6.
