@@ -10,6 +10,10 @@ use node_runtime::env::Env;
 use protocol_base::Instant;
 use protocol_base::pacing::ScanPacer;
 
+/// How far ahead the rests may queue. Urgent walks add rests without waiting for earlier ones, so several of them would
+/// otherwise delay the other walks long after they have ended.
+const BACKLOG_MAX: Duration = Duration::from_secs(5);
+
 /// When the rests of one peer's walks end. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RestQueue(Arc<Mutex<Instant>>);
@@ -18,7 +22,7 @@ impl RestQueue {
     /// Appends a rest, and returns when it ends.
     fn push(&self, now: Instant, rest: Duration) -> Instant {
         let mut end = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *end = now.max(*end).after(rest);
+        *end = now.max(*end).after(rest).min(now.after(BACKLOG_MAX));
         *end
     }
 }
@@ -84,7 +88,7 @@ mod tests {
     use node_runtime::env::Env;
     use protocol_base::Instant;
 
-    use super::{RestQueue, WalkPacer};
+    use super::{BACKLOG_MAX, RestQueue, WalkPacer};
     use crate::store::testing::{MemoryDisk, TestEnv};
 
     const STEP: Duration = Duration::from_millis(10);
@@ -112,6 +116,19 @@ mod tests {
             *steps += 1;
         }
         pacers.into_iter().map(|(.., steps)| steps).collect()
+    }
+
+    #[test]
+    fn urgent_walks_leave_no_long_wait_behind() {
+        let (env, queue) = (TestEnv::new(MemoryDisk::new(0)), RestQueue::default());
+        let pacer = || WalkPacer::new(env.clone(), queue.clone());
+        let (mut urgent, mut other) = ([(); 5].map(|()| pacer().urgent()), pacer());
+        for _ in 0..600 {
+            urgent.iter_mut().for_each(WalkPacer::begin_step);
+            env.advance(Duration::from_secs(1));
+            urgent.iter_mut().for_each(|pacer| _ = pacer.end_step());
+        }
+        assert!(other.end_step().unwrap() <= env.now().after(BACKLOG_MAX));
     }
 
     #[test]

@@ -148,7 +148,8 @@ impl<E: Env> IndexUpdater<E> {
     /// index must have no uncommitted changes. `position` is that of its last commit.
     pub(super) async fn reindex_all(&self, position: u64) -> Result<(), Fault> {
         self.context.indexer_metrics.comparisons.inc();
-        let mut pacer = self.context.meta.walk_pacer();
+        // New files are not searchable until this ends.
+        let mut pacer = self.context.meta.walk_pacer().urgent();
         let mut written = 0;
         let (mut bucket, mut before): (Option<BucketName>, Option<Id>) = (None, None);
         loop {

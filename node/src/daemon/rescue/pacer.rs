@@ -9,6 +9,9 @@ use node_services::meta::Meta;
 use node_services::pacing::WalkPacer;
 use tokio_util::sync::CancellationToken;
 
+/// The rests of a pass shorten the pause that follows it, so they must be shorter than the longest pause.
+const RESTS_MAX: Duration = Duration::from_secs(15 * 60);
+
 pub(super) struct Pacer {
     env: RealEnv,
     walk: RefCell<WalkPacer<RealEnv>>,
@@ -25,6 +28,7 @@ impl Pacer {
     pub(super) fn rest(&self) {
         let mut walk = self.walk.borrow_mut();
         if !self.stopping.is_cancelled()
+            && walk.rested() < RESTS_MAX
             && let Some(until) = walk.end_step()
         {
             std::thread::sleep(until.since(self.env.now()));

@@ -156,8 +156,11 @@ async fn repeat(copy: Arc<Mutex<RescueCopy>>, interval: Duration) {
         // Renewals alone must not keep the disk awake.
         let is_current = run_pass(&copy, node.meta().idle_from()).await;
         let pause = if is_current { interval } else { interval.min(SHORT_INTERVAL) };
-        let worked = started.elapsed().saturating_sub(mem::take(&mut copy.lock().await.rested));
-        let due = Instant::now() + (worked * PAUSE_FACTOR).clamp(pause, PAUSE_MAX);
+        // Rests count towards the pause, so that pacing does not delay the copy of a new file.
+        let rested = mem::take(&mut copy.lock().await.rested);
+        let worked = started.elapsed().saturating_sub(rested);
+        let pause = (worked * PAUSE_FACTOR).clamp(pause, PAUSE_MAX).saturating_sub(rested);
+        let due = Instant::now() + pause;
         while Instant::now() < due && node.scrub_passes() == scrubs {
             tokio::time::sleep_until(due.min(Instant::now() + SHORT_INTERVAL)).await;
             // On a full disk, uploads are waiting for the space of the deleted blocks.
