@@ -17,13 +17,12 @@ use node_peer::Node;
 use node_runtime::env::{Disk, Env};
 use node_services::meta::ChangedRows;
 use protocol_base::WallTime;
-use protocol_base::limits::DISK_VIEWS_MAX;
 use protocol_base::sealing::BackupEncryptor;
 use protocol_metadata::backup::appended::{self, ADDED_BYTES_MAX, LENGTH_BYTES};
-use protocol_metadata::metadata::lineage::NameRow;
-use protocol_metadata::metadata::rescue::{NAME_TABLES, omit_secret_changes};
+use protocol_metadata::metadata::rescue::{is_revealing, omit_secret_changes};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use tracing::warn;
 
 use super::pacer::Pacer;
 use super::{BoundedFile, Headroom, PURGE_DELAY_MS, StagedFile, files_in};
@@ -38,6 +37,9 @@ const COLLECTED_BYTES_MAX: usize = 32 << 20;
 
 /// A file is rewritten once it has grown by half, and by more than this.
 const CHEAP_GROWTH_BYTES: u64 = 256 << 10;
+
+/// How long a rewrite that would remove deleted names is put off when the disk lacks room for it.
+const PURGE_RETRY_MS: u64 = 6 * 3_600_000;
 
 /// Returns the snapshots of a rescue copy with their log positions, oldest first.
 pub(crate) fn list(rescue_dir: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
@@ -65,7 +67,8 @@ pub(super) fn are_intact(env: &RealEnv, rescue_dir: &Path) -> anyhow::Result<boo
 /// Keeps the names of one disk up to date.
 pub(super) struct NamesWriter {
     node: Node<RealEnv>,
-    /// Shared by the peer's disks. A paced rewrite holds one of the database's few snapshots for long.
+    /// Lets the peer's disks rewrite in turn. A paced rewrite holds one of the database's four views for long, and the
+    /// metadata snapshot and Raft's transfers need the others.
     rewrites: Arc<Semaphore>,
     collected_bytes_max: usize,
     /// `None` if the next update must rewrite the files. Any failure leaves it so, and nothing is therefore
@@ -103,7 +106,7 @@ enum Update {
 impl NamesWriter {
     /// Returns a writer for each of a peer's disks.
     pub(super) fn for_disks(node: &Node<RealEnv>, disks: usize) -> impl Iterator<Item = Self> {
-        let rewrites = Arc::new(Semaphore::new(DISK_VIEWS_MAX / 2));
+        let rewrites = Arc::new(Semaphore::new(1));
         (0..disks).map(move |_| Self {
             node: node.clone(),
             rewrites: Arc::clone(&rewrites),
@@ -145,6 +148,12 @@ impl NamesWriter {
         mut files: GrowingFiles,
         position: u64,
     ) -> anyhow::Result<Option<StagedNames>> {
+        if files.is_purge_due() {
+            warn!(
+                "deleted names stay in the rescue copy, because the disk lacks room to rewrite it; free some space"
+            );
+            files.purge_at = Some(now().after_millis(PURGE_RETRY_MS));
+        }
         let index = files.index.max(position.saturating_sub(1));
         let taken = self.node.meta().take_changed_rows(&files.changed_rows, index);
         let Some((header, mut changes)) = Handle::current().block_on(taken)? else {
@@ -156,7 +165,7 @@ impl NamesWriter {
         }
         for (key, value) in &changes {
             files.added_bytes += appended::cost(key, value.as_ref());
-            if value.is_none() && files.purge_at.is_none() && is_name(key) {
+            if value.is_none() && files.purge_at.is_none() && is_revealing(key) {
                 files.purge_at = Some(now().after_millis(PURGE_DELAY_MS));
             }
         }
@@ -274,8 +283,4 @@ impl GrowingFiles {
 /// Returns the names of a snapshot and its duplicate, sorted.
 fn file_names(position: u64) -> [String; 2] {
     ["", ".copy"].map(|infix| format!("names-{position:020}{infix}.{EXTENSION}"))
-}
-
-fn is_name(key: &[u8]) -> bool {
-    key.first().is_some_and(|table| NAME_TABLES.contains(table) || *table == NameRow::VERSION_TABLE)
 }

@@ -6,7 +6,10 @@
 use bytes::Bytes;
 
 use super::accounts::keys::{Section, oidc_provider};
-use super::keys::table::{ATTRIBUTES, BUCKET, NOTIFICATION, OBJECT, PIN, S3_KEY};
+use super::keys::table::{
+    ATTRIBUTES, BUCKET, DUE, DUE_AT, LEASE, MEMBER_SESSIONS, NOTIFICATION, OBJECT, PIN, REQUEST,
+    REQUEST_SLOT, S3_KEY, SESSION, TOMBSTONE, UPLOAD,
+};
 use super::share::{self, Share, ShareSecret};
 use super::{ApplyError, PasswordHash, keys, table};
 use crate::backup::Rows;
@@ -98,6 +101,15 @@ pub fn reissue_secrets(
     }
     rows.extend(added);
     Ok(rows)
+}
+
+/// Returns whether a removed row may hold a name or a secret, which a copy must not keep for ever. Ordinary writes
+/// remove only the other rows.
+#[must_use]
+pub fn is_revealing(key: &[u8]) -> bool {
+    const BOOKKEEPING: [u8; 9] =
+        [DUE, DUE_AT, LEASE, MEMBER_SESSIONS, REQUEST, REQUEST_SLOT, SESSION, TOMBSTONE, UPLOAD];
+    key.first().is_some_and(|table| !BOOKKEEPING.contains(table))
 }
 
 /// The first key bytes of the tables that list buckets, current objects, their attributes and pins.
