@@ -6,6 +6,7 @@ use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::slice;
 use std::sync::Arc;
 
 use cli_base::failure::io_fault;
@@ -80,7 +81,12 @@ fn hash_files(
     let mut roots = Source::roots(&Vec::from_iter(sources.iter().flatten())).into_iter();
     let describe = |(path, source): (&String, Result<Source, Fault>)| {
         let source = source?;
-        describe_file(path, &source, roots.next().expect("each source has a root"), has_modes)
+        let hashed = roots.next().expect("each source has a root");
+        if hashed.is_err() && paths.len() > 1 {
+            // The file may have been saved while the earlier ones were hashed.
+            return hash_files(root, slice::from_ref(path), has_modes).remove(0);
+        }
+        describe_file(path, &source, hashed, has_modes)
     };
     paths.iter().zip(sources).map(describe).collect()
 }

@@ -121,20 +121,22 @@ impl Uploader<'_> {
             let sha256 = async || source.sha256().await;
             send_checked(endpoints, request.clone(), cid, sha256, &send).boxed_local().await
         };
-        let known_cid = source.known_cid(storage.chunker);
-        let cid = match known_cid {
+        let mut known_cid = source.known_cid(storage.chunker);
+        let mut cid = match known_cid {
             Some(cid) => cid,
             None => source.hash(storage.chunker).await?.cid,
         };
-        let sent = send_as(cid).await;
-        if !sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
-            return sent;
-        }
-        // A write through a memory map can leave the file's times as they were.
-        match source.hash(storage.chunker).await?.cid {
-            current if current == cid => sent,
-            current if known_cid.is_some() => send_as(current).await,
-            _ => Err(source.changed()),
+        loop {
+            let sent = send_as(cid).await;
+            if !sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
+                return sent;
+            }
+            // A write through a memory map can leave the file's times as they were.
+            match source.hash(storage.chunker).await?.cid {
+                current if current == cid => return sent,
+                current if known_cid.take().is_some() => cid = current,
+                _ => return Err(source.changed()),
+            }
         }
     }
 
