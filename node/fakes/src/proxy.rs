@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ pub struct Proxy {
 #[derive(Debug, Default)]
 struct State {
     connections: Vec<AbortHandle>,
-    /// How many of the first connections are frozen.
-    frozen: usize,
+    /// The numbers of the frozen connections.
+    frozen: Range<usize>,
     sent: u64,
     received: u64,
     limit: Option<u64>,
@@ -79,8 +80,12 @@ impl Proxy {
 
     /// Stops forwarding on the current connections, but keeps them open. New ones work.
     pub fn freeze(&self) {
-        let mut state = lock(&self.state);
-        state.frozen = state.connections.len();
+        self.freeze_only(0..self.connections());
+    }
+
+    /// Like [`Self::freeze`], for the connections with these numbers.
+    pub fn freeze_only(&self, numbers: Range<usize>) {
+        lock(&self.state).frozen = numbers;
     }
 
     /// Closes a connection. Connections are numbered from 0 in the order they opened.
@@ -121,7 +126,7 @@ impl Proxy {
         let mut piece = vec![0; if self.bytes_per_second.is_some() { 4 << 10 } else { 64 << 10 }];
         let mut free_at = Instant::now();
         while let count @ 1.. = from.read(&mut piece).await? {
-            if number < lock(&self.state).frozen {
+            if lock(&self.state).frozen.contains(&number) {
                 std::future::pending::<()>().await;
             }
             if let Some(rate) = self.bytes_per_second {

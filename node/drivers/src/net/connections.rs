@@ -312,6 +312,11 @@ impl Connections {
         of_peer().filter(|(_, c)| c.ping_failures > 0).map(|(id, _)| *id).collect()
     }
 
+    /// Returns the record of a connection's activity, so that its block sockets can add to it.
+    pub(super) fn activity(&self, id: ConnectionId) -> Arc<Activity> {
+        self.lock().get(&id).map(|c| Arc::clone(&c.activity)).unwrap_or_default()
+    }
+
     /// Returns the remote address of a direct connection that this peer dialled.
     pub(super) fn dialled_directly(&self, id: ConnectionId) -> Option<Multiaddr> {
         let table = self.lock();

@@ -13,7 +13,7 @@ use node_runtime::env::{Net, NetError, NetEvent};
 use protocol_base::wire::{Class, protocol_name};
 
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
-use super::test_peer::{PeerOptions, TestPeer, cluster, frame, within_deadline};
+use super::test_peer::{PeerOptions, TestPeer, both_have_sockets, cluster, frame, within_deadline};
 use super::transport::{self, TransportOptions};
 
 /// Runs `work` while polling the connection.
@@ -58,7 +58,8 @@ async fn non_member_is_never_offered_cluster_protocols() {
     let non_member = generate();
     let member = generate();
     let connect = async |key: &SecretKey| {
-        let mut transport = transport::build(&keypair(key), TransportOptions::fastest()).unwrap();
+        let mut transport =
+            transport::build(&keypair(key), TransportOptions::fastest(), None).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         let dial = transport.dial(victim.address.parse().unwrap(), options).unwrap();
         within_deadline("a connection", dial).await.unwrap().1
@@ -88,6 +89,7 @@ async fn removed_member_loses_its_session() {
     let mut a = TestPeer::start(PeerOptions::default()).await;
     let mut b = TestPeer::start(PeerOptions::default()).await;
     a.connect_as_member(&mut b).await;
+    both_have_sockets(&a, &b, 2).await;
     // Send more than the receiver reads.
     let flood = {
         let net = a.net.clone();
@@ -116,6 +118,7 @@ async fn removed_member_loses_its_session() {
         assert_eq!(a.waiting(class), 0);
     }
     b.expect(NetEvent::Disconnected(a.id)).await;
+    both_have_sockets(&a, &b, 0).await;
     // Readmitting it restores the session without a dial.
     a.admit(b.id, true);
     a.expect(NetEvent::Connected(b.id)).await;
@@ -212,19 +215,22 @@ async fn the_session_survives_the_loss_of_either_connection() {
         both_have_two(&a, &b).await;
         frames_pass(&mut a, &mut b, "two").await;
         // The first connection carries control traffic. After it is cut, the second takes that over
-        // and a third carries blocks.
-        for (round, number) in [0, 2].into_iter().enumerate() {
-            proxy.cut(number);
+        // and a new one carries blocks.
+        let mut number = 0;
+        for round in 0..2 {
+            both_have_sockets(&a, &b, 2).await;
+            let next = proxy.connections();
+            proxy.cut(std::mem::replace(&mut number, next));
             if round == 0 {
                 // Control traffic is reported as interrupted at once. Blocks may not have moved to
-                // the third connection yet.
+                // the new connection yet.
                 let class = Class::Control;
                 a.expect(NetEvent::Interrupted { peer: b.id, class }).await;
                 b.expect(NetEvent::Interrupted { peer: a.id, class }).await;
             }
             frames_pass(&mut a, &mut b, &format!("after cut {round}")).await;
             within_deadline("another connection", async {
-                while proxy.connections() < 3 + round {
+                while proxy.connections() <= next {
                     tokio::task::yield_now().await;
                 }
             })

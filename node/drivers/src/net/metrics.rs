@@ -16,6 +16,7 @@ struct ClassLabel {
 #[derive(Clone, Debug, Default)]
 pub struct NetMetrics {
     connections: Gauge,
+    pub(super) block_sockets: Gauge,
     peers: Gauge,
     frames_sent: Family<ClassLabel, Counter>,
     frames_received: Family<ClassLabel, Counter>,
@@ -33,6 +34,11 @@ impl NetMetrics {
     pub fn register(&self, registry: &mut Registry) {
         let net = registry.sub_registry_with_prefix("net");
         net.register("connections", "Open peer connections", self.connections.clone());
+        net.register(
+            "block_sockets",
+            "Further connections that carry only blocks",
+            self.block_sockets.clone(),
+        );
         net.register("peers", "Connected cluster members", self.peers.clone());
         net.register("frames_sent", "Frames written to streams", self.frames_sent.clone());
         net.register("frames_received", "Frames read from streams", self.frames_received.clone());

@@ -3,7 +3,8 @@
 //! One task owns the swarm. It has its own runtime, so that bulk work or a slow service cannot
 //! delay a heartbeat. Members exchange frames over long-lived streams, one per peer, traffic class
 //! and direction. Each stream has its own task, so backpressure affects only that stream. A pair of
-//! members uses one connection for control traffic and another for blocks.
+//! members uses one connection for control traffic and another for blocks. Over TCP, each class
+//! of blocks then moves to a socket of its own.
 //!
 //! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
 //! overlay. Those of friends may also reserve a slot on the relay. Apart from discovery, the layers
@@ -40,6 +41,8 @@ mod transport;
 mod bad_input_test;
 #[cfg(test)]
 mod bench_test;
+#[cfg(test)]
+mod block_sockets_test;
 #[cfg(test)]
 mod gossip_test;
 #[cfg(test)]

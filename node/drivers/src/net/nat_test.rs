@@ -26,7 +26,8 @@ fn client(key: &SecretKey) -> Swarm<Client> {
     let key = keypair(key);
     let id = key.public().to_peer_id();
     let (circuits, relay) = relay::client::new(id);
-    let transport = transport::with_relay(&key, TransportOptions::fastest(), circuits).unwrap();
+    let transport =
+        transport::with_relay(&key, TransportOptions::fastest(), None, circuits).unwrap();
     let behaviour = Client { relay, ping: ping::Behaviour::default() };
     let config = libp2p::swarm::Config::with_tokio_executor();
     Swarm::new(

@@ -7,7 +7,7 @@ use protocol_base::limits::{INBOX_FRAMES_MAX, OUTBOX_FRAMES_MAX};
 use protocol_base::wire::Class;
 
 use super::identity::{SecretKey, generate, peer_id_of};
-use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
+use super::test_peer::{PeerOptions, QUIC, TestPeer, both_have_sockets, frame, within_deadline};
 use super::transport::TransportOptions;
 use super::{NetSettings, RealNet, StartError};
 
@@ -59,8 +59,13 @@ async fn negotiates_noise_if_one_peer_lacks_aes() {
         let mut a = TestPeer::start(dialler).await;
         let mut b = TestPeer::start(listener).await;
         a.connect_as_member(&mut b).await;
-        a.send(b.id, Class::Bulk, frame("block", 1 << 20)).await;
-        assert_eq!(b.receive(Class::Bulk).await.frame, frame("block", 1 << 20));
+        for sockets in [None, Some(2)] {
+            if let Some(count) = sockets {
+                both_have_sockets(&a, &b, count).await;
+            }
+            a.send(b.id, Class::Bulk, frame("block", 1 << 20)).await;
+            assert_eq!(b.receive(Class::Bulk).await.frame, frame("block", 1 << 20));
+        }
     }
 }
 

@@ -1,25 +1,33 @@
 //! Starts and stops the tasks that read and write members' streams.
 //!
 //! Each member and traffic class has one writer task for the duration of the session. Each inbound
-//! stream has a reader task, which keeps draining the stream after a newer one replaces it.
+//! stream has a reader task, which keeps draining the stream after a newer one replaces it. So
+//! has each block socket.
 
 #![expect(clippy::disallowed_methods, reason = "a driver spawns its tasks on its own runtime")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 
+use futures::AsyncReadExt as _;
 use libp2p::{PeerId, Stream};
 use node_runtime::env::Inbound;
 use protocol_base::limits::OUTBOX_FRAMES_MAX;
 use protocol_base::wire::{Class, FrameError};
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
+use tokio_util::compat::{FuturesAsyncReadCompatExt as _, TokioAsyncReadCompatExt as _};
+use tokio_util::io::InspectReader;
+use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+use super::connections::Activity;
 use super::identity::peer_from_libp2p;
 use super::metrics::NetMetrics;
 use super::outboxes::{Outboxes, PerClass};
-use super::streams::{ReadEnd, read_frames, write_frames};
+use super::streams::{ReadEnd, SocketWriter, read_frames, write_frames};
+use super::transport::BlockSocket;
 
 /// Capacity of the report channel. A task blocks while it is full.
 const FAILURES_MAX: usize = 64;
@@ -35,6 +43,8 @@ const READERS_MAX: usize = 8;
 pub(super) enum StreamFailure {
     /// A write failed, and the writer needs a new stream.
     WriteFailed { peer: PeerId, class: Class },
+    /// A block socket has closed, and frames on it may be lost.
+    SocketClosed { peer: PeerId, class: Class },
     /// The peer sent an invalid frame header.
     Malformed { peer: PeerId, class: Class, err: FrameError },
 }
@@ -55,6 +65,7 @@ pub(super) struct StreamTasks {
 struct WriterHandle {
     /// Passes replacement streams to the task.
     streams: mpsc::Sender<Stream>,
+    sockets: mpsc::Sender<SocketWriter>,
     task: AbortHandle,
 }
 
@@ -144,6 +155,51 @@ impl StreamTasks {
         readers.get_mut(class).add(task.abort_handle());
     }
 
+    /// Reads from `socket` and switches the writer of its class to it, until the returned token is
+    /// cancelled. Returns `None` if the peer has no session.
+    pub(super) fn attach(
+        &self,
+        socket: BlockSocket,
+        activity: Arc<Activity>,
+    ) -> Option<CancellationToken> {
+        let (peer, class) = (socket.peer, socket.class);
+        let name = peer_from_libp2p(&peer)?;
+        let sockets = self.writers.get(&peer)?.get(class).sockets.clone();
+        let inbox = self.inboxes.get(class).clone();
+        let counters = self.metrics.received(class);
+        let failures = self.failures.clone();
+        let open = self.metrics.block_sockets.clone();
+        let token = CancellationToken::new();
+        let closed = token.clone();
+        tokio::spawn(async move {
+            let mut counted = 0;
+            let read = async {
+                let (reader, half) = socket.confirm().await.ok()?.split();
+                sockets.send(SocketWriter { half, closed: closed.clone() }).await.ok()?;
+                counted = 1;
+                open.inc();
+                // While blocks arrive, a ping that times out behind them closes nothing.
+                let note = |bytes: &[u8]| activity.record_read(bytes.len(), Instant::now());
+                let reader = InspectReader::new(reader.compat(), note).compat();
+                Some(read_frames(reader, name, inbox, counters).await)
+            };
+            let end = tokio::select! {
+                biased; // A removed member's frames must not be read.
+                () = closed.cancelled() => None,
+                end = read => end,
+            };
+            closed.cancel();
+            open.dec_by(counted);
+            let failure = match end {
+                Some(ReadEnd::Malformed(err)) => StreamFailure::Malformed { peer, class, err },
+                Some(ReadEnd::Closed) | None => StreamFailure::SocketClosed { peer, class },
+            };
+            // The send fails only during shutdown.
+            let _has_stopped = failures.send(failure).await.is_err();
+        });
+        Some(token)
+    }
+
     /// Stops the writers of a peer whose session has ended. Blocked senders get an error.
     pub(super) fn end_writers(&mut self, peer: PeerId) {
         self.writers.remove(&peer);
@@ -163,14 +219,21 @@ impl StreamTasks {
         let (outboxes, frames) = PerClass::from_fn(|_| mpsc::channel(OUTBOX_FRAMES_MAX)).unzip();
         let writers = frames.map(|class, frames| {
             let (streams, streams_out) = mpsc::channel(STREAMS_WAITING_MAX);
+            let (sockets, sockets_out) = mpsc::channel(1);
             let failures = self.failures.clone();
             let counters = self.metrics.sent(class);
-            let task = tokio::spawn(write_frames(frames, streams_out, counters, async move || {
-                // The send fails only during shutdown.
-                let _has_stopped =
-                    failures.send(StreamFailure::WriteFailed { peer, class }).await.is_err();
-            }));
-            WriterHandle { streams, task: task.abort_handle() }
+            let task = tokio::spawn(write_frames(
+                frames,
+                streams_out,
+                sockets_out,
+                counters,
+                async move || {
+                    // The send fails only during shutdown.
+                    let _has_stopped =
+                        failures.send(StreamFailure::WriteFailed { peer, class }).await.is_err();
+                },
+            ));
+            WriterHandle { streams, sockets, task: task.abort_handle() }
         });
         self.writers.insert(peer, writers);
         self.metrics.set_peers(self.writers.len());

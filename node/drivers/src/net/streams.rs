@@ -1,24 +1,27 @@
 //! The loops that read frames from a stream and write frames to one.
 //!
 //! A reader serves one stream. A writer serves one peer and class for the whole session, and
-//! switches streams as they are replaced. Large bodies are written without a copy. A frame's buffer
+//! switches streams as they are replaced. It prefers a block socket while it has one. Large bodies are written without a copy. A frame's buffer
 //! has its exact size, and is allocated only after the header is validated. Message heads are not
 //! decoded here.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::task::Poll;
 
 use bytes::{Bytes, BytesMut};
+use futures::io::WriteHalf;
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use node_runtime::env::Inbound;
 use protocol_base::PeerId;
 use protocol_base::limits::{FRAME_HEADER_BYTES, OUTBOX_FRAMES_MAX};
 use protocol_base::wire::{Frame, FrameError, FrameHeader};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
 use super::metrics::FrameCounters;
+use super::transport::Encrypted;
 
 /// Bodies up to this size are coalesced, so that many small frames share one encrypted record.
 /// Larger ones are written directly. 16 KiB is one record of Noise and of TLS.
@@ -27,6 +30,16 @@ const GATHER_BYTES_MAX: usize = 16 << 10;
 /// Frames written before checking for a newer stream. Without this limit, a busy sender would keep
 /// the writer on the old stream forever.
 const BATCH_FRAMES_MAX: usize = OUTBOX_FRAMES_MAX;
+
+/// A frame's buffer is cleared and filled in pieces of this size, which stay in the processor's cache.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// The sending half of a block socket.
+pub(super) struct SocketWriter {
+    pub(super) half: WriteHalf<Box<dyn Encrypted>>,
+    /// Cancelled when either half fails, or the socket is no longer wanted.
+    pub(super) closed: CancellationToken,
+}
 
 /// Why a reader stopped.
 #[derive(Debug)]
@@ -67,23 +80,31 @@ async fn read_frame(
         Err(malformed) => return Ok(Err(malformed)),
     };
     let head_bytes = usize::from(header.head_bytes);
-    let mut bytes = BytesMut::zeroed(head_bytes + header.body_bytes as usize);
-    stream.read_exact(&mut bytes).await?;
+    let length = head_bytes + header.body_bytes as usize;
+    // The allocator would clear a large buffer by returning its pages to the kernel.
+    let mut bytes = BytesMut::with_capacity(length);
+    for start in (0..length).step_by(PIECE_BYTES) {
+        bytes.resize(length.min(start + PIECE_BYTES), 0);
+        stream.read_exact(&mut bytes[start..]).await?;
+    }
     let mut body = bytes.freeze();
     let head = body.split_to(head_bytes);
     Ok(Ok(Frame { head, body }))
 }
 
 /// Writes frames from `outbox` to the newest stream from `streams`, until either channel closes.
-/// Calls `on_failure` to request a new stream after a write error.
+/// Calls `on_failure` to request a new stream after a write error. A socket from `sockets` takes
+/// the stream's place until the socket closes.
 pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     mut outbox: mpsc::Receiver<Frame>,
     mut streams: mpsc::Receiver<S>,
+    mut sockets: mpsc::Receiver<SocketWriter>,
     counters: FrameCounters,
     mut on_failure: impl AsyncFnMut(),
 ) {
     let mut current = None;
     let mut retiring = None;
+    let mut socket: Option<SocketWriter> = None;
     let mut gathered = Vec::with_capacity(2 * GATHER_BYTES_MAX);
     loop {
         tokio::select! {
@@ -94,19 +115,35 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
                 None => return,
             },
             () = close(&mut retiring), if retiring.is_some() => retiring = None,
-            frame = outbox.recv(), if current.is_some() => {
-                let (Some(frame), Some(stream)) = (frame, current.as_mut()) else { return };
+            Some(newer) = sockets.recv() => socket = Some(newer),
+            () = until_closed(socket.as_ref().map(|it| &it.closed)) => socket = None,
+            frame = outbox.recv(), if current.is_some() || socket.is_some() => {
+                let Some(frame) = frame else { return };
                 if frame.body.len() <= GATHER_BYTES_MAX {
                     yield_to_ready_tasks().await;
                 }
                 gathered.clear();
-                if write_batch(stream, frame, &mut outbox, &mut gathered, &counters).await.is_err() {
-                    // The batch may or may not have arrived. Senders retry.
+                // After a failure, the batch may or may not have arrived. Senders retry.
+                if let Some(SocketWriter { half, closed }) = &mut socket {
+                    let write = write_batch(half, frame, &mut outbox, &mut gathered, &counters);
+                    if let Some(Err(_)) = closed.run_until_cancelled(write).await {
+                        closed.cancel();
+                    }
+                } else if let Some(stream) = &mut current
+                    && write_batch(stream, frame, &mut outbox, &mut gathered, &counters).await.is_err()
+                {
                     current = None;
                     on_failure().await;
                 }
             }
         }
+    }
+}
+
+async fn until_closed(closed: Option<&CancellationToken>) {
+    match closed {
+        Some(closed) => closed.cancelled().await,
+        None => pending().await,
     }
 }
 
@@ -217,7 +254,7 @@ mod tests {
         drop(frames_in);
         streams_in.try_send(&mut bytes).unwrap();
         let counters = NetMetrics::default().sent(Class::Bulk);
-        block_on(write_frames(outbox, streams, counters, async || {
+        block_on(write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {
             panic!("writing to a Vec cannot fail")
         }));
         drop(streams_in);
@@ -236,7 +273,7 @@ mod tests {
     proptest! {
         #[test]
         fn frames_of_any_size_survive_the_stream(
-            sizes in prop::collection::vec((0..400_usize, 0..40_000_usize), 0..30)
+            sizes in prop::collection::vec((0..400_usize, 0..140_000_usize), 0..10)
         ) {
             let frames: Vec<_> = sizes.iter().map(|(head, body)| frame(*head, *body)).collect();
             let (received, end) = read(&written(&frames));
@@ -298,8 +335,9 @@ mod tests {
         let newer = (Box::new(stream('b', None)), streams_in.clone());
         streams_in.try_send(stream('a', Some(newer))).unwrap_or_else(|_| panic!("there is room"));
         let counters = NetMetrics::default().sent(Class::Bulk);
-        let written =
-            write_frames(outbox, streams, counters, async || panic!("streams do not fail"));
+        let written = write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {
+            panic!("streams do not fail")
+        });
         assert!(written.now_or_never().is_none(), "it waits for frames");
         let used = used.lock().unwrap();
         let on_first = used.find('b').expect("the newer stream was used");
@@ -316,7 +354,8 @@ mod tests {
         let stream = Flooded { name: 'a', used: Arc::clone(&used), frames: discarded, newer: None };
         assert!(streams_in.try_send(stream).is_ok());
         let counters = NetMetrics::default().sent(Class::Bulk);
-        let mut writer = Box::pin(write_frames(outbox, streams, counters, async || {}));
+        let mut writer =
+            Box::pin(write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {}));
         for _ in 0..2 {
             frames.try_send(frame(10, 100)).unwrap();
             assert!(writer.as_mut().now_or_never().is_none());

@@ -212,6 +212,16 @@ impl TestPeer {
     }
 }
 
+/// Waits until both peers have `count` block sockets.
+pub(super) async fn both_have_sockets(a: &TestPeer, b: &TestPeer, count: i64) {
+    within_deadline("block sockets", async {
+        while [a, b].iter().any(|peer| peer.net.metrics().block_sockets.get() != count) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    })
+    .await;
+}
+
 /// Returns a swarm that runs only `Sessions` and admits `other`, so that a test can use its streams
 /// directly. It never dials a second connection.
 pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
@@ -221,7 +231,7 @@ pub(super) fn bare_member(other: PeerId) -> Swarm<Sessions> {
     let mut sessions = Sessions::new(key.public().to_peer_id(), 0);
     let membership = Membership { cluster: cluster(1), members: BTreeSet::from([other]) };
     assert!(sessions.admit(Admission::of(Some(membership))).is_empty());
-    let transport = transport::build(&key, TransportOptions::fastest()).unwrap();
+    let transport = transport::build(&key, TransportOptions::fastest(), None).unwrap();
     Swarm::new(transport, sessions, key.public().to_peer_id(), config)
 }
 

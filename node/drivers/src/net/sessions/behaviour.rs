@@ -36,7 +36,14 @@ const ADDRESS_BOOK_PEERS_MAX: NonZeroUsize =
 #[derive(Debug)]
 pub(in crate::net) enum SessionEvent {
     /// An outbound stream is ready. It replaces any earlier one of its class.
-    Opened { peer: PeerId, class: Class, stream: Stream },
+    Opened {
+        peer: PeerId,
+        class: Class,
+        stream: Stream,
+        connection: ConnectionId,
+        /// Whether the connection carries no control traffic.
+        is_for_blocks: bool,
+    },
     /// The peer opened a stream. It replaces any earlier one of its class.
     Accepted { peer: PeerId, class: Class, stream: Stream },
     /// A connected peer is not a member, or does not consider this peer one.
@@ -239,7 +246,10 @@ impl Sessions {
         // A stale stream closes as it is dropped.
         let opened = self.change(peer, |remote, opens| remote.opened(id, class, opens));
         if matches!(opened, Some(Opened::First | Opened::Current)) {
-            self.push(ToSwarm::GenerateEvent(SessionEvent::Opened { peer, class, stream }));
+            let control = self.peers.get(&peer).and_then(|it| it.connection_for(Class::Control));
+            let is_for_blocks = control != Some(id);
+            let event = SessionEvent::Opened { peer, class, stream, connection: id, is_for_blocks };
+            self.push(ToSwarm::GenerateEvent(event));
         }
         if opened == Some(Opened::First) {
             self.dial_second(peer, Instant::now());

@@ -20,7 +20,7 @@ use crate::net::guests::GuestEvent;
 use crate::net::identity::peer_from_libp2p;
 use crate::net::members::Role;
 use crate::net::sessions::SessionEvent;
-use crate::net::transport::{PunchPorts, is_wrong_peer};
+use crate::net::transport::{PunchPorts, is_block_socket, is_wrong_peer};
 
 /// A second connection to a friend's peer closes after this long without a transfer.
 const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
@@ -100,7 +100,9 @@ impl SwarmTask {
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
                 self.on_dial_error(connection_id, peer_id, &error);
             }
-            SwarmEvent::IncomingConnectionError { error, send_back_addr, .. } => {
+            SwarmEvent::IncomingConnectionError { error, send_back_addr, .. }
+                if !is_block_socket(&error) =>
+            {
                 self.warn_if_certificate_rejected(&send_back_addr, &error);
                 self.parts.metrics.handshake_failed();
                 debug!(err = %error, "incoming connection failed");
@@ -343,9 +345,12 @@ impl SwarmTask {
         // The peer may have been removed since the event was queued.
         let is_admitted = |peer: &PeerId| self.swarm.behaviour().sessions.admits(peer);
         match event {
-            SessionEvent::Opened { peer, class, stream } if is_admitted(&peer) => {
+            SessionEvent::Opened { peer, class, stream, connection, is_for_blocks }
+                if is_admitted(&peer) =>
+            {
                 let is_new = !self.stream_tasks.has_session(&peer);
                 self.stream_tasks.write(peer, class, stream);
+                self.route_blocks(peer, class, connection, is_for_blocks);
                 if is_new {
                     self.pending_connects.settle(&peer, true);
                     self.emit(peer, NetEvent::Connected);

@@ -4,6 +4,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
+mod block_sockets;
 mod events;
 mod meetings;
 mod non_members;
@@ -51,6 +52,7 @@ use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError, with_bare_host};
 use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, OffLinkFilter, PrivateAddresses, TransportOptions};
+use block_sockets::{BlockSockets, SOCKETS_MAX};
 use meetings::Meetings;
 use non_members::NonMembers;
 use ticker::Ticker;
@@ -139,6 +141,7 @@ pub(super) struct SwarmTask {
     backlog: VecDeque<NetEvent>,
     pending_connects: PendingConnects,
     stream_tasks: StreamTasks,
+    block_sockets: BlockSockets,
     failures: mpsc::Receiver<StreamFailure>,
     guests: GuestEndpoint,
     overlay: GuestEndpoint,
@@ -174,7 +177,9 @@ impl SwarmTask {
         let announced =
             parse(&options.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
-        let transport = transport::with_relay(&key, stack, circuits)?;
+        let (sockets_in, sockets) = mpsc::channel(SOCKETS_MAX);
+        let port = transport::socket_port(&key, stack, parts.members.clone(), sockets_in)?;
+        let transport = transport::with_relay(&key, stack, Some(&port), circuits)?;
         let private_addresses = PrivateAddresses::new();
         let history = private_addresses.clone();
         let transport =
@@ -250,6 +255,7 @@ impl SwarmTask {
             backlog: VecDeque::new(),
             pending_connects: PendingConnects::new(),
             stream_tasks,
+            block_sockets: BlockSockets::new(port, sockets),
             failures,
             guests,
             overlay,
@@ -326,6 +332,7 @@ impl SwarmTask {
                     Some(command) => self.on_command(command),
                     None => break,
                 },
+                Some(socket) = self.block_sockets.opened.recv() => self.adopt_socket(socket),
                 event = self.swarm.select_next_some(), if has_room => {
                     let is_routine = events::is_routine(&event);
                     self.on_swarm(event);
@@ -500,6 +507,7 @@ impl SwarmTask {
             StreamFailure::WriteFailed { peer, class } => {
                 self.swarm.behaviour_mut().sessions.reopen(peer, class);
             }
+            StreamFailure::SocketClosed { peer, class } => self.on_socket_closed(peer, class),
             StreamFailure::Malformed { peer, class, err } => {
                 self.parts.metrics.malformed_frame();
                 if let Some(name) = peer_from_libp2p(&peer)
@@ -523,6 +531,7 @@ impl SwarmTask {
 
     /// Stops a peer's writers and reports it as disconnected, if it had a session.
     fn end_session(&mut self, peer: PeerId) {
+        self.block_sockets.end(peer);
         if self.stream_tasks.has_session(&peer) {
             self.stream_tasks.end_writers(peer);
             self.emit(peer, NetEvent::Disconnected);

@@ -2,8 +2,9 @@
 //!
 //! The wire format is standard libp2p. Shoal changes only the preferences (TLS before Noise on CPUs
 //! with AES instructions, TCP before QUIC) and the multiplexer's limits. Together these halve the
-//! measured CPU time per byte.
+//! measured CPU time per byte. Between members, blocks also get sockets without a multiplexer.
 
+mod block_socket;
 mod dialling;
 mod gather;
 mod metering;
@@ -15,11 +16,13 @@ mod security;
 mod stack;
 mod tls;
 
+pub(super) use block_socket::{BlockSocket, Encrypted, SocketPort, is_block_socket};
 pub(super) use metering::metered;
 pub(super) use off_link::{OffLinkFilter, PrivateAddresses};
 pub(super) use punch_port::{PunchPorts, punch_port_of, quic_address};
 #[cfg(test)]
 pub(super) use stack::build;
 pub(super) use stack::{
-    TransportOptions, check_is_free, is_absent_ipv6, is_wrong_peer, with_punch_port, with_relay,
+    HANDSHAKE_TIMEOUT, TransportOptions, check_is_free, is_absent_ipv6, is_wrong_peer, socket_port,
+    with_punch_port, with_relay,
 };

@@ -43,6 +43,15 @@ impl YamuxUpgrade {
             .set_split_send_size(split_bytes);
         Self(config)
     }
+
+    pub(super) fn start<C: AsyncRead + AsyncWrite + Unpin>(
+        self,
+        socket: C,
+        mode: Mode,
+    ) -> Muxer<C> {
+        let connection = Connection::new(CoalescedWrites::new(socket), self.0, mode);
+        Muxer { connection, accepted: VecDeque::new(), acceptor: None }
+    }
 }
 
 impl UpgradeInfo for YamuxUpgrade {
@@ -60,7 +69,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> InboundConnectionUpgrade<C> for YamuxUpg
     type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_inbound(self, socket: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Server))))
+        ready(Ok(self.start(socket, Mode::Server)))
     }
 }
 
@@ -70,7 +79,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> OutboundConnectionUpgrade<C> for YamuxUp
     type Future = Ready<Result<Muxer<C>, Infallible>>;
 
     fn upgrade_outbound(self, socket: C, _: &'static str) -> Self::Future {
-        ready(Ok(Muxer::new(Connection::new(CoalescedWrites::new(socket), self.0, Mode::Client))))
+        ready(Ok(self.start(socket, Mode::Client)))
     }
 }
 
@@ -85,10 +94,6 @@ pub(super) struct Muxer<C> {
 }
 
 impl<C: AsyncRead + AsyncWrite + Unpin> Muxer<C> {
-    fn new(connection: Connection<CoalescedWrites<C>>) -> Self {
-        Self { connection, accepted: VecDeque::new(), acceptor: None }
-    }
-
     /// Performs I/O in both directions until an inbound stream arrives. Yamux makes progress only
     /// through this call. It must run in libp2p's task: otherwise a negotiation could see its stream
     /// end before the connection fails, and would report that the remote refused the protocol.

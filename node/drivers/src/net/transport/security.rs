@@ -30,6 +30,26 @@ impl Security {
     pub(super) fn new(tls: Option<Tls>, noise: noise::Config) -> Self {
         Self { tls, noise }
     }
+
+    /// Performs the dialler's side of the negotiated handshake.
+    pub(super) fn connect<C>(
+        self,
+        socket: C,
+        name: &str,
+    ) -> BoxFuture<'static, io::Result<(PeerId, Secured<C>)>>
+    where
+        C: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        match self.tls {
+            Some(tls) if name == TLS => tls.connect(socket).map_ok(by_tls).boxed(),
+            Some(_) | None => self
+                .noise
+                .upgrade_outbound(socket, NOISE)
+                .map_ok(by_noise)
+                .map_err(io::Error::other)
+                .boxed(),
+        }
+    }
 }
 
 /// Returns whether the CPU has instructions for AES-GCM.
@@ -88,15 +108,7 @@ where
     type Future = BoxFuture<'static, io::Result<Self::Output>>;
 
     fn upgrade_outbound(self, socket: C, name: &'static str) -> Self::Future {
-        match self.tls {
-            Some(tls) if name == TLS => tls.connect(socket).map_ok(by_tls).boxed(),
-            Some(_) | None => self
-                .noise
-                .upgrade_outbound(socket, name)
-                .map_ok(by_noise)
-                .map_err(io::Error::other)
-                .boxed(),
-        }
+        self.connect(socket, name)
     }
 }
 

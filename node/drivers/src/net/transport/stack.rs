@@ -13,8 +13,10 @@ use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
 use socket2::SockRef;
+use tokio::sync::mpsc;
 use tracing::{debug, warn};
 
+use super::block_socket::{BlockSocket, SocketPort, YamuxOrSocket};
 use super::dialling::DialPolicy;
 use super::muxer::YamuxUpgrade;
 use super::punch_port::{PunchPort, PunchPorts};
@@ -22,10 +24,11 @@ use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
 use crate::net::discovery::peer_of;
+use crate::net::members::MemberSet;
 use crate::net::settings::StartError;
 
 /// Timeout for setting up encryption and multiplexing, inbound or outbound.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(in crate::net) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Delay before dialling over QUIC, which uses 50% more CPU per byte than TCP. It covers three
 /// round trips of 80 ms, so TCP wins wherever it works.
@@ -81,19 +84,20 @@ const SPLIT_BYTES: usize = (64 << 10) - YAMUX_HEADER_BYTES;
 const YAMUX_HEADER_BYTES: usize = 12;
 
 /// Returns the TCP and QUIC transport, with DNS if available. Must be called within a Tokio
-/// runtime.
+/// runtime. Without a `port`, it refuses block sockets.
 ///
 /// # Errors
 /// [`StartError::Setup`]
 pub(in crate::net) fn build(
     key: &Keypair,
     stack: TransportOptions,
+    port: Option<&SocketPort>,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
-    match dns::tokio::Transport::system(without_dns(key, stack)?) {
+    match dns::tokio::Transport::system(without_dns(key, stack, port.cloned())?) {
         Ok(with_dns) => Ok(with_dns.boxed()),
         Err(err) => {
             warn!(%err, "DNS is unavailable; host names in peer addresses will not resolve");
-            Ok(without_dns(key, stack)?)
+            Ok(without_dns(key, stack, port.cloned())?)
         }
     }
 }
@@ -105,14 +109,13 @@ pub(in crate::net) fn build(
 pub(in crate::net) fn with_relay(
     key: &Keypair,
     stack: TransportOptions,
+    port: Option<&SocketPort>,
     circuits: relay::client::Transport,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
-    let noise = noise::Config::new(key).map_err(setup)?;
-    let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
     let relayed = circuits
         .map(|circuit, _| ReadAhead::new(circuit))
         .upgrade(Version::V1Lazy)
-        .authenticate(Security::new(tls, noise))
+        .authenticate(security(key, stack)?)
         .multiplex(YamuxUpgrade::new(stack.split_bytes))
         .timeout(HANDSHAKE_TIMEOUT)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
@@ -124,7 +127,8 @@ pub(in crate::net) fn with_relay(
         port: PortUse::New,
     };
     // The relay comes first, because the DNS transport accepts every address.
-    let either = relayed.or_transport(build(key, stack)?).map(|output, _| output.into_inner());
+    let either =
+        relayed.or_transport(build(key, stack, port)?).map(|output, _| output.into_inner());
     // Homes reuse private addresses. libp2p would abandon a peer's other addresses as soon as a
     // different peer responded at one of them.
     let checked = either.boxed().and_then(|(peer, muxer), endpoint| {
@@ -132,6 +136,24 @@ pub(in crate::net) fn with_relay(
         ready(if is_wrong { Err(io::Error::other(WRONG_PEER)) } else { Ok((peer, muxer)) })
     });
     Ok(checked.boxed())
+}
+
+/// Returns the port through which the block sockets of `members` reach `opened`.
+///
+/// # Errors
+/// [`StartError::Setup`]
+pub(in crate::net) fn socket_port(
+    key: &Keypair,
+    stack: TransportOptions,
+    members: MemberSet,
+    opened: mpsc::Sender<BlockSocket>,
+) -> Result<SocketPort, StartError> {
+    Ok(SocketPort { security: security(key, stack)?, members, opened })
+}
+
+fn security(key: &Keypair, stack: TransportOptions) -> Result<Security, StartError> {
+    let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
+    Ok(Security::new(tls, noise::Config::new(key).map_err(setup)?))
 }
 
 /// Returns whether a dial reached a peer other than the one that it named.
@@ -176,14 +198,14 @@ fn quic_transport(
 fn without_dns(
     key: &Keypair,
     stack: TransportOptions,
+    port: Option<SocketPort>,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
-    let noise = noise::Config::new(key).map_err(setup)?;
-    let tls = stack.tls.then(|| Tls::new(key)).transpose().map_err(setup)?;
+    let yamux = YamuxUpgrade::new(stack.split_bytes);
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true))
         .map(|stream, _| with_linear_retransmission(stream))
         .upgrade(Version::V1Lazy)
-        .authenticate(Security::new(tls, noise))
-        .multiplex(YamuxUpgrade::new(stack.split_bytes))
+        .authenticate(security(key, stack)?)
+        .multiplex_ext(move |peer, end| YamuxOrSocket::new(yamux, port.as_ref(), *peer, end))
         .timeout(HANDSHAKE_TIMEOUT)
         .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)));
     let either = quic_transport(key, QUIC_HANDSHAKE_TIMEOUT, QUIC_IDLE_TIMEOUT_MS)
@@ -256,7 +278,8 @@ mod tests {
         silent.set_nonblocking(true).unwrap();
         let port = silent.local_addr().unwrap().port();
         let address: Multiaddr = format!("/ip4/127.0.0.1/udp/{port}/quic-v1").parse().unwrap();
-        let mut transport = build(&keypair(&generate()), TransportOptions::fastest()).unwrap();
+        let mut transport =
+            build(&keypair(&generate()), TransportOptions::fastest(), None).unwrap();
         let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
         assert!(transport.dial(address, options).unwrap().await.is_err());
         // A busy machine may send the handshake twice, with up to two packets each time.
