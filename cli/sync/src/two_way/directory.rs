@@ -77,7 +77,16 @@ fn hash_files(
     paths: &[String],
     has_modes: bool,
 ) -> Vec<Result<(LocalFile, Cid), Fault>> {
-    let sources: Vec<_> = paths.iter().map(|path| Source::file(&resolve(root, path)?)).collect();
+    let sources = paths.iter().map(|path| Source::file(&resolve(root, path)?)).collect();
+    hash_opened(root, paths, sources, has_modes)
+}
+
+fn hash_opened(
+    root: &Path,
+    paths: &[String],
+    sources: Vec<Result<Source, Fault>>,
+    has_modes: bool,
+) -> Vec<Result<(LocalFile, Cid), Fault>> {
     let mut roots = Source::roots(&Vec::from_iter(sources.iter().flatten())).into_iter();
     let describe = |(path, source): (&String, Result<Source, Fault>)| {
         let source = source?;
@@ -407,4 +416,27 @@ fn flush(root: &Path, paths: &[String]) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol_base::Codec;
+
+    use super::{Cid, Source, fs, hash_opened};
+
+    #[test]
+    fn a_file_that_is_saved_during_its_batch_is_hashed_again() {
+        let home = tempfile::tempdir().unwrap();
+        let paths = ["kept", "saved"].map(str::to_owned);
+        let sources = paths.each_ref().map(|path| {
+            fs::write(home.path().join(path), path).unwrap();
+            Source::file(&home.path().join(path))
+        });
+        fs::write(home.path().join("saved"), "new").unwrap();
+        let hashed = hash_opened(home.path(), &paths, sources.into(), true).into_iter();
+        let found = Vec::from_iter(hashed.map(|it| it.map(|(file, cid)| (file.size, cid))));
+        let expected =
+            ["kept", "new"].map(|it| Ok((it.len() as u64, Cid::of(Codec::Raw, it.as_bytes()))));
+        assert_eq!(found, expected);
+    }
 }

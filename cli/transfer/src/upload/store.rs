@@ -18,7 +18,7 @@ use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 use serde_json::Value;
 
-use super::checked::{hashable, send_checked};
+use super::checked::{hashable, send_checked, send_current};
 pub use super::delta::Basis;
 use super::lease::{Lease, commit_timeout};
 use super::resumable;
@@ -121,23 +121,9 @@ impl Uploader<'_> {
             let sha256 = async || source.sha256().await;
             send_checked(endpoints, request.clone(), cid, sha256, &send).boxed_local().await
         };
-        let mut known_cid = source.known_cid(storage.chunker);
-        let mut cid = match known_cid {
-            Some(cid) => cid,
-            None => source.hash(storage.chunker).await?.cid,
-        };
-        loop {
-            let sent = send_as(cid).await;
-            if !sent.as_ref().is_err_and(|fault| fault.kind == Kind::Invalid) {
-                return sent;
-            }
-            // A write through a memory map can leave the file's times as they were.
-            match source.hash(storage.chunker).await?.cid {
-                current if current == cid => return sent,
-                current if known_cid.take().is_some() => cid = current,
-                _ => return Err(source.changed()),
-            }
-        }
+        let hash = async || source.hash(storage.chunker).await.map(|root| root.cid);
+        let sent = send_current(source.known_cid(storage.chunker), hash, send_as).await?;
+        sent.ok_or_else(|| source.changed())
     }
 
     /// Checks the name, the permission and the preconditions with an update that changes nothing.
