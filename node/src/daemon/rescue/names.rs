@@ -18,7 +18,7 @@ use node_runtime::env::{Disk, Env};
 use node_services::meta::ChangedRows;
 use protocol_base::WallTime;
 use protocol_base::sealing::BackupEncryptor;
-use protocol_metadata::backup::appended::{self, ADDED_BYTES_MAX, LENGTH_BYTES};
+use protocol_metadata::backup::appended::{self, ADDED_BYTES_MAX, Changes, LENGTH_BYTES};
 use protocol_metadata::metadata::rescue::{is_revealing, omit_secret_changes};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -148,11 +148,11 @@ impl NamesWriter {
         mut files: GrowingFiles,
         position: u64,
     ) -> anyhow::Result<Option<StagedNames>> {
+        let started = now();
         if files.is_purge_due() {
             warn!(
                 "deleted names stay in the rescue copy, because the disk lacks room to rewrite it; free some space"
             );
-            files.purge_at = Some(now().after_millis(PURGE_RETRY_MS));
         }
         let index = files.index.max(position.saturating_sub(1));
         let taken = self.node.meta().take_changed_rows(&files.changed_rows, index);
@@ -165,10 +165,8 @@ impl NamesWriter {
         }
         for (key, value) in &changes {
             files.added_bytes += appended::cost(key, value.as_ref());
-            if value.is_none() && files.purge_at.is_none() && is_revealing(key) {
-                files.purge_at = Some(now().after_millis(PURGE_DELAY_MS));
-            }
         }
+        files.purge_at = next_purge(files.purge_at, &changes, started);
         let previous_index = mem::replace(&mut files.index, header.index);
         let addition = appended::encode(previous_index, header, changes, encryptor)?;
         files.file_bytes += addition.len() as u64;
@@ -280,7 +278,36 @@ impl GrowingFiles {
     }
 }
 
+/// Returns when to rewrite the files once `changes` are appended. A purge that is due has found no room.
+fn next_purge(purge_at: Option<WallTime>, changes: &Changes, now: WallTime) -> Option<WallTime> {
+    match purge_at {
+        Some(at) if at <= now => Some(now.after_millis(PURGE_RETRY_MS)),
+        Some(at) => Some(at),
+        None => {
+            let reveals = changes.iter().any(|(key, value)| value.is_none() && is_revealing(key));
+            reveals.then(|| now.after_millis(PURGE_DELAY_MS))
+        }
+    }
+}
+
 /// Returns the names of a snapshot and its duplicate, sorted.
 fn file_names(position: u64) -> [String; 2] {
     ["", ".copy"].map(|infix| format!("names-{position:020}{infix}.{EXTENSION}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Changes, PURGE_DELAY_MS, PURGE_RETRY_MS, WallTime, next_purge};
+
+    #[test]
+    fn a_removal_schedules_one_purge_and_a_purge_without_room_is_put_off() {
+        let now = WallTime::from_unix_millis(1_000);
+        let after = |millis| Some(now.after_millis(millis));
+        let removed_user = Changes::from([("uann".into(), None)]);
+        let added_user = Changes::from([("uann".into(), Some("row".into()))]);
+        assert_eq!(next_purge(None, &added_user, now), None);
+        assert_eq!(next_purge(None, &removed_user, now), after(PURGE_DELAY_MS));
+        assert_eq!(next_purge(after(1), &removed_user, now), after(1));
+        assert_eq!(next_purge(after(0), &Changes::new(), now), after(PURGE_RETRY_MS));
+    }
 }

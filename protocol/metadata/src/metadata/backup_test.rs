@@ -1,13 +1,15 @@
-//! Tests that a compressed backup recognises the rows that the state machine writes for an object.
+//! Tests that a compressed backup and the rescue copy recognise the rows that the state machine writes.
 
 use bytes::Bytes;
 use protocol_base::format::encode;
 use protocol_base::{ClusterId, Prng};
 
 use super::keys::table;
+use super::name::ContentType;
+use super::rescue::is_revealing;
 use super::s3::{self, Attributes, VersionId};
-use super::testing::{World, object, put, upload};
-use super::{DisplayName, FeatureLevel, Precondition};
+use super::testing::{World, object, put, upload, user};
+use super::{DisplayName, FeatureLevel, Op, Precondition};
 use crate::backup::{
     BackupDecoder, BackupEncoder, BackupHeader, OBJECT_TABLES, Rows, take_aligned,
 };
@@ -65,4 +67,42 @@ fn an_object_takes_little_more_than_its_hashes() {
     decoded.sort();
     expected.sort();
     assert!(decoded == expected);
+}
+
+#[test]
+fn whatever_discards_a_name_or_a_version_removes_a_revealing_row() {
+    let (mut world, session) = World::founded();
+    let name = object("docs", "file");
+    let write = |number| put(&name, upload(session, number), Precondition::default());
+    let relabel = Op::SetObject {
+        bucket: name.bucket.clone(),
+        key: name.key.clone(),
+        tags: None,
+        content_type: Some(ContentType::new("text/plain").unwrap()),
+        public: None,
+        precondition: Precondition::default(),
+    };
+    let keep_one = Op::SetBucket {
+        name: name.bucket.clone(),
+        owner: None,
+        keep_versions: Some(Some(1)),
+        quota_bytes: None,
+        quota_objects: None,
+    };
+    for (case, op, reveals) in [
+        ("a setting", keep_one, false),
+        ("a new object", write(1), false),
+        ("an overwrite", write(2), true),
+        ("new labels", relabel, true),
+        ("a closed session", Op::CloseSession { session }, false),
+        ("a removed user", Op::RemoveUser { name: user("bob") }, true),
+    ] {
+        let before = world.map.clone();
+        match op {
+            Op::Put { .. } | Op::SetObject { .. } => world.user("ann", op).unwrap(),
+            _ => world.system(op).unwrap(),
+        };
+        let mut removed = before.keys().filter(|key| !world.map.contains_key(*key));
+        assert_eq!(removed.any(|key| is_revealing(key)), reveals, "{case}");
+    }
 }
