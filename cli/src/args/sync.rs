@@ -8,7 +8,6 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use cli_base::pattern::Pattern;
 use cli_base::target::{BucketPrefix, SCHEME};
 use cli_base::value;
-use cli_transfer::JOBS_DEFAULT;
 
 /// The lowest bandwidth limit. Below it, one block would take minutes.
 const RATE_MIN: u64 = 16 << 10;
@@ -58,9 +57,9 @@ pub(crate) struct SyncArgs {
     /// Also copy each file's mode and modification time, even if its content is unchanged
     #[arg(long)]
     pub(crate) preserve: bool,
-    /// Number of files to transfer concurrently, 1 to 64
-    #[arg(short, long, value_name = "N", default_value_t = JOBS_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=64))]
-    pub(crate) jobs: u8,
+    /// Number of files to transfer concurrently, 1 to 64 [default: 8, or up to 32 small files]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
+    pub(crate) jobs: Option<u8>,
     /// Send at most this many bytes per second, such as 2MiB
     #[arg(long, value_name = "RATE", value_parser = rate)]
     pub(crate) limit_upload: Option<u64>,

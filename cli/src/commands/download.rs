@@ -22,9 +22,10 @@ use cli_transfer::download::fetch::{DownloadSize, Fetch, FetchError};
 use cli_transfer::download::target::FileTarget;
 use cli_transfer::download::tree;
 use cli_transfer::filter::Filter;
+use cli_transfer::jobs::Jobs;
+use cli_transfer::preserve;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
-use cli_transfer::{JOBS_DEFAULT, preserve};
 use protocol_api::{FileAttributes, Object};
 use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
@@ -293,7 +294,7 @@ async fn folder(
 ) -> Result<(), Failure> {
     let report = &Report::new(true);
     let (bucket, jobs) = match split_cluster(&location.bucket) {
-        None => (location.bucket.as_str(), JOBS_DEFAULT.into()),
+        None => (location.bucket.as_str(), Jobs::default()),
         Some((cluster, bucket)) => {
             let page = catalog::probe(endpoints, &location).await?;
             if !page.complete {
@@ -306,7 +307,7 @@ async fn folder(
                     format!("{location} is not a published folder; see `shoal ls {cluster}:`");
                 return Err(Fault::new(Kind::NotFound, detail).into());
             }
-            (bucket, OTHER_CLUSTER_JOBS)
+            (bucket, Jobs::at_most(OTHER_CLUSTER_JOBS))
         }
     };
     let last = location.prefix.rsplit('/').find(|part| !part.is_empty()).unwrap_or(bucket);

@@ -12,6 +12,7 @@ use cli_sync::one_way::{AllBuckets, Mirror, Route, SyncContext, SyncOptions, con
 use cli_sync::two_way::TwoWay;
 use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
+use cli_transfer::jobs::Jobs;
 use cli_transfer::preserve;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
@@ -59,7 +60,7 @@ async fn sync(options: &Common, args: &SyncArgs, sides: &Sides<'_>) -> Result<()
     let shared = SyncOptions {
         filter,
         report,
-        jobs: args.jobs.into(),
+        jobs: jobs(args),
         delete: args.delete,
         max_delete: args.max_delete,
         trust_source: args.trust_source,
@@ -82,6 +83,10 @@ async fn sync(options: &Common, args: &SyncArgs, sides: &Sides<'_>) -> Result<()
         () = terminate => Ok(()),
         result = runs => result,
     }
+}
+
+fn jobs(args: &SyncArgs) -> Jobs {
+    args.jobs.map_or_else(Jobs::default, |jobs| Jobs::at_most(jobs.into()))
 }
 
 /// Returns `Continue` if a watch must start again, because a share has changed.
@@ -188,7 +193,7 @@ async fn two_way(
         directory,
         folder,
         filter: &filter,
-        jobs: args.jobs.into(),
+        jobs: jobs(args),
         max_delete,
         checksum: args.continuous.checksum,
     };

@@ -8,6 +8,7 @@ pub mod cache;
 pub mod dag;
 pub mod download;
 pub mod filter;
+pub mod jobs;
 pub mod ordered;
 pub mod preserve;
 pub mod remote;
@@ -22,7 +23,7 @@ pub mod walk;
 
 use protocol_base::{Fault, Kind};
 
-/// Files transferred concurrently by default.
+/// Files transferred concurrently by default. [`jobs::Jobs`] may add small ones.
 pub const JOBS_DEFAULT: u8 = 8;
 
 /// The most attempts to transfer one file of a tree. The client retries if the file changes while

@@ -8,9 +8,11 @@ use cli_base::failure::Failure;
 use cli_base::output::{self, Progress};
 use cli_client::response::one_site_writes;
 use futures::future;
-use futures::stream::{self, StreamExt};
+use futures::stream::StreamExt;
 use protocol_base::{Fault, Kind};
 use serde::Serialize;
+
+use crate::jobs::Jobs;
 
 #[derive(Debug, Default, Serialize)]
 struct Summary {
@@ -240,9 +242,22 @@ impl Report {
         jobs: usize,
         work: impl AsyncFn(T) -> Result<(), Fault>,
     ) {
+        self.for_each_file(items, Jobs::at_most(jobs), |_| None, work).await;
+    }
+
+    /// Like [`Self::for_each`], for items that may transfer a file of `bytes`.
+    pub async fn for_each_file<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        jobs: Jobs,
+        bytes: impl Fn(&T) -> Option<u64>,
+        work: impl AsyncFn(T) -> Result<(), Fault>,
+    ) {
+        let work = &work;
+        // The next item waits for its slot, so a stop may come before it starts.
+        let start = |item| async move { if self.is_stopped() { Ok(()) } else { work(item).await } };
         let items = items.into_iter().take_while(|_| !self.is_stopped());
-        let outcomes = stream::iter(items).map(|item| work(item)).buffer_unordered(jobs);
-        outcomes
+        jobs.run(items.map(|item| (bytes(&item), start(item))))
             .for_each(|outcome| {
                 outcome.unwrap_or_else(|fault| self.fail(fault));
                 future::ready(())

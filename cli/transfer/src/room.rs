@@ -15,6 +15,7 @@ use cli_base::output::bytes_text;
 use cli_base::platform;
 use cli_client::endpoint::Endpoints;
 use cli_client::origin::Origin;
+use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Fault, Kind};
 use tokio::sync::Mutex;
 
@@ -96,7 +97,10 @@ impl Room {
 
     fn free_bytes(&self) -> u64 {
         let claims = self.claims.borrow();
-        let claimed = claims.iter().map(|(file, size)| unwritten_bytes(file, *size));
+        // A single block is written just before its claim ends, so each download need not look at all those files.
+        let claimed = claims.iter().map(|(file, &size)| {
+            if size <= u64::from(CHUNK_BYTES) { size } else { unwritten_bytes(file, size) }
+        });
         claimed.fold(usable_bytes(&self.root), u64::saturating_sub)
     }
 

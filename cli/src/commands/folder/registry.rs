@@ -10,8 +10,8 @@ use cli_client::endpoint::Endpoints;
 use cli_client::profile::{self, ConnectionOptions};
 use cli_sync::two_way::TwoWay;
 use cli_sync::two_way::status::synced_remote;
-use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::filter::Filter;
+use cli_transfer::jobs::Jobs;
 use cli_transfer::remote::Folder;
 use protocol_api::doctor::text::shell_word;
 use protocol_base::{Fault, Kind};
@@ -180,7 +180,7 @@ impl RegisteredFolder {
             directory: &self.directory,
             folder: &folder,
             filter: &filter,
-            jobs: JOBS_DEFAULT.into(),
+            jobs: Jobs::default(),
             max_delete: self.max_delete,
             checksum: false,
         };

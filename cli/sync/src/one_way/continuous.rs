@@ -19,7 +19,7 @@ use super::pass::{Budget, remedy};
 use super::{Pass, Route};
 use crate::watch::{self, Job, Outcome, PASSES_MAX, ProblemLog, Queue, Watched, Watches, feed};
 
-/// The most transfers of all concurrent passes. The pool of blocking threads is sized for it.
+/// The most transfers of all concurrent passes, apart from extra small ones. The pool of blocking threads is sized for it.
 const JOBS_MAX: usize = 64;
 /// How often to check whether the directory was mounted or replaced. No event reports that.
 const IDENTITY_INTERVAL: Duration = Duration::from_secs(2);

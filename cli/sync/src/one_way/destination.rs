@@ -51,6 +51,6 @@ pub(crate) async fn list<S, D>(
     }
     let (destination, source) = both.await?;
     let keys: Vec<&str> = destination.keys().map(String::as_str).collect();
-    let lost = Box::pin(unreadable::among(side, &keys, options.report, options.jobs)).await?;
+    let lost = Box::pin(unreadable::among(side, &keys, options.report, options.jobs.slots)).await?;
     Ok(Listings { source, destination, lost })
 }

@@ -117,7 +117,7 @@ impl<T: Transport> Execution<'_, T> {
             }
             Ok(())
         };
-        report.for_each(batches, jobs, compare).await;
+        report.for_each(batches, jobs.slots, compare).await;
     }
 
     async fn inspect(&self, state: &mut SyncState<'_>, indexes: &[usize]) -> Result<(), Fault> {
@@ -133,7 +133,8 @@ impl<T: Transport> Execution<'_, T> {
             keys.extend(in_other_passes.iter().flatten().map(String::as_str));
             keys.sort_unstable();
             keys.dedup();
-            lost = unreadable::among(source, &keys, self.options.report, self.options.jobs).await?;
+            lost = unreadable::among(source, &keys, self.options.report, self.options.jobs.slots)
+                .await?;
         }
         state.inspection = Some(Inspection { lost, doubt: self.lineage.inspect(state).await? });
         Ok(())
@@ -197,7 +198,13 @@ impl<T: Transport> Execution<'_, T> {
             paths.borrow_mut()[index].outcome = Some(outcome);
             Ok(())
         };
-        report.for_each(work, jobs, perform).await;
+        let bytes = |&(index, action): &(usize, Action)| {
+            let PathState { source, destination, .. } = paths.borrow()[index];
+            // A copy may also read the file that it replaces.
+            let replaced = destination.file().map_or(0, |file| file.size);
+            source.file().filter(|_| action == Action::Copy).map(|file| file.size.max(replaced))
+        };
+        report.for_each_file(work, jobs, bytes, perform).await;
         refusals
     }
 

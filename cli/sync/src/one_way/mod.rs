@@ -24,6 +24,7 @@ use std::path::Path;
 
 use cli_client::endpoint::Endpoints;
 use cli_transfer::filter::Filter;
+use cli_transfer::jobs::Jobs;
 use cli_transfer::remote::{Folder, RemoteFiles};
 use cli_transfer::report::Report;
 use cli_transfer::scan::Scan;
@@ -41,7 +42,7 @@ use crate::remote::Side;
 pub struct SyncOptions<'a> {
     pub filter: &'a Filter,
     pub report: &'a Report,
-    pub jobs: usize,
+    pub jobs: Jobs,
     pub delete: bool,
     pub max_delete: Option<usize>,
     pub trust_source: bool,

@@ -67,7 +67,7 @@ impl<'a> Route<'a> {
         };
         options.pass = Some(pass);
         options.report = report;
-        options.jobs = options.jobs.min(jobs_max);
+        options.jobs.slots = options.jobs.slots.min(jobs_max);
         self
     }
 

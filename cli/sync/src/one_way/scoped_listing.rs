@@ -17,7 +17,7 @@ use super::SyncContext;
 /// Lists the objects in the scope that the filter does not exclude.
 pub(crate) async fn list(scope: &Scope, sync: SyncContext<'_>) -> Result<RemoteFiles, Fault> {
     let lists = scope.roots().map(|path| list_path(sync, path));
-    let mut lists = std::pin::pin!(stream::iter(lists).buffer_unordered(sync.options.jobs));
+    let mut lists = std::pin::pin!(stream::iter(lists).buffer_unordered(sync.options.jobs.slots));
     let mut files = RemoteFiles::new();
     while let Some(listed) = lists.try_next().await? {
         files.extend(listed.into_iter().filter(|(key, _)| !sync.options.filter.excludes_key(key)));

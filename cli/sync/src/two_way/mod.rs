@@ -34,6 +34,7 @@ use cli_client::endpoint::Endpoints;
 use cli_plan::two_way::ignore::IGNORE_FILE;
 use cli_plan::two_way::{FileAction, FolderAction, Reason, Target};
 use cli_transfer::filter::Filter;
+use cli_transfer::jobs::Jobs;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use cli_transfer::share_binding::{BindOptions, OnReplacement};
@@ -53,7 +54,7 @@ pub struct TwoWay<'a> {
     pub directory: &'a Path,
     pub folder: &'a Folder,
     pub filter: &'a Filter,
-    pub jobs: usize,
+    pub jobs: Jobs,
     pub max_delete: Option<usize>,
     pub checksum: bool,
 }

@@ -111,7 +111,7 @@ impl Mirror<'_> {
         let Some(scope) = self.options.scope() else { return Box::pin(side.list(filter)).await };
         let keys = scope.paths.iter().filter(|key| !filter.excludes_key(key));
         let reads = stream::iter(keys).map(|key| async move { (key, side.read(key).await) });
-        let mut reads = reads.buffer_unordered(jobs);
+        let mut reads = reads.buffer_unordered(jobs.slots);
         let mut entries = Entries::new();
         while let Some((key, object)) = reads.next().await {
             entries.extend(object?.map(|object| (key.clone(), Entry::of(&object))));

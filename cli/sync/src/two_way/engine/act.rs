@@ -7,7 +7,7 @@ use cli_plan::two_way::ignore::is_ignore_file;
 use cli_plan::two_way::ledger::{FolderIntent, Record};
 use cli_plan::two_way::{FileAction, FileTask, FolderAction, RoundPlan, Target, subtree};
 use cli_transfer::is_transient;
-use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
+use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, Fault};
 
@@ -268,19 +268,29 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
     }
 
-    /// Runs `work` on several items at once. Returns those that succeeded, and records the failures.
-    pub(super) async fn for_each<'t, T, V>(
+    /// Runs `work` on several tasks at once. Returns those that succeeded, and records the failures.
+    pub(super) async fn for_each<'t, V>(
+        &self,
+        tasks: &'t [FileTask],
+        work: impl AsyncFn(&'t FileTask) -> Result<V, Fault>,
+    ) -> Result<Vec<(&'t FileTask, V)>, Fault> {
+        self.for_each_item(tasks, |task| &task.path, FileTask::transfer_bytes, work).await
+    }
+
+    async fn for_each_item<'t, T, V>(
         &self,
         items: &'t [T],
         path: fn(&T) -> &str,
+        transfer_bytes: fn(&T) -> Option<u64>,
         work: impl AsyncFn(&'t T) -> Result<V, Fault>,
     ) -> Result<Vec<(&'t T, V)>, Fault> {
         let work = &work;
-        let results = stream::iter(items).map(|item| async move {
+        let run = |item: &'t T| async move {
             let value = self.unless_failed(path(item), Box::pin(work(item)).await).await?;
             Ok::<_, Fault>(value.map(|value| (item, value)))
-        });
-        let results: Vec<_> = results.buffer_unordered(self.settings.jobs).try_collect().await?;
+        };
+        let tasks = items.iter().map(|item| (transfer_bytes(item), run(item)));
+        let results: Vec<_> = self.settings.jobs.run(tasks).try_collect().await?;
         Ok(results.into_iter().flatten().collect())
     }
 
@@ -347,7 +357,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }
             })
         };
-        let done = self.for_each(tasks, |(path, _)| path, change).await?;
+        let done = self.for_each_item(tasks, |(path, _)| path, |_| None, change).await?;
         let idle = done.iter().filter(|((_, action), base)| {
             matches!(
                 (action, base),
@@ -386,7 +396,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
             Ok(copy)
         };
-        let copies = self.for_each(batch, |task| &task.path, rename).await?;
+        let copies = self.for_each(batch, rename).await?;
         // A program that has opened a file meanwhile looks for its side files under the old name.
         let open = self.open_files(copies.iter().map(|(_, copy)| copy.clone()).collect()).await?;
         for (task, copy) in copies {

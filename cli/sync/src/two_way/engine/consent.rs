@@ -282,7 +282,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 (path, cid, result)
             });
             for (path, cid, result) in
-                steps.buffer_unordered(self.settings.jobs).collect::<Vec<_>>().await
+                steps.buffer_unordered(self.settings.jobs.slots).collect::<Vec<_>>().await
             {
                 match (result, held.get(path).filter(|_| target == Target::Local)) {
                     (Ok(()), _) => records.push(Record::Approved(path.to_owned(), cid)),

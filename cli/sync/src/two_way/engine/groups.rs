@@ -253,7 +253,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if self.unless_failed(&anchor.path, room).await?.is_none() {
             return Ok(());
         }
-        let prepared = self.for_each(tasks, |it| &it.path, async |it| self.prepare(it).await);
+        let prepared = self.for_each(tasks, async |it| self.prepare(it).await);
         let mut prepared = prepared.await?;
         if prepared.len() < tasks.len() {
             return Ok(());
@@ -399,8 +399,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     pub(super) async fn move_directory(&self, folder: &DirectoryMove) -> Result<(), Fault> {
         let DirectoryMove { from, to, tasks } = folder;
         let renamed = |path: &str| format!("{to}{}", &path[from.len()..]);
-        let prepared =
-            self.for_each(tasks, |it| &it.path, async |it| self.prepare(it).await).await?;
+        let prepared = self.for_each(tasks, async |it| self.prepare(it).await).await?;
         self.record_intents(&prepared).await?;
         let entries = self.list(vec![from.clone()]).await?;
         let inside = || entries.range(below(from));

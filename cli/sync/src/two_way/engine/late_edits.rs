@@ -21,7 +21,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let lookups = stream::iter(&origins).map(|(path, origin)| async move {
             (path, self.judge(origin, path, former.get(path)).await)
         });
-        let mut lookups = lookups.buffered(self.settings.jobs);
+        let mut lookups = lookups.buffered(self.settings.jobs.slots);
         while let Some((path, result)) = lookups.next().await {
             match result {
                 Ok(None) => {}

@@ -25,7 +25,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.check_unchanged(task)?;
             self.prepare(task).await
         };
-        self.make_changes(self.for_each(batch, |task| &task.path, prepare).await?).await
+        self.make_changes(self.for_each(batch, prepare).await?).await
     }
 
     pub(super) async fn record_intents(

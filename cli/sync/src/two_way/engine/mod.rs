@@ -34,6 +34,7 @@ use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules, is_ignore_file};
 use cli_plan::two_way::ledger::{Flag, Ledger, Record, Revision};
 use cli_plan::two_way::{FileAction, FileTask, RoundPlan, Target};
 use cli_transfer::is_transient;
+use cli_transfer::jobs::Jobs;
 use cli_transfer::scope::Scope;
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::{Cid, Fault};
@@ -46,7 +47,7 @@ use super::sides::{Continuity, LocalSide, RemoteSide};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EngineSettings {
-    pub(super) jobs: usize,
+    pub(super) jobs: Jobs,
     pub(super) max_delete: Option<usize>,
     /// Whether to read files even if their stamps are unchanged.
     pub(super) checksum: bool,

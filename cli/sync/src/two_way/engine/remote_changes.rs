@@ -35,9 +35,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         });
         self.flush_and_commit(paths, intents.chain(claims).chain(emptying(vacated)).collect())
             .await?;
-        let done = self
-            .for_each(batch, |task| &task.path, async |task| self.change_object(task).await)
-            .await?;
+        let done = self.for_each(batch, async |task| self.change_object(task).await).await?;
         // A name that the round cannot see may be in the way of an object that follows its folder.
         for task in batch.iter().filter(|task| task.state.local.is_none()) {
             let mut agenda = self.agenda.borrow_mut();

@@ -10,6 +10,7 @@ use cli_base::target::parents;
 use cli_plan::two_way::Reason;
 use cli_plan::two_way::ignore::IgnoreRules;
 use cli_plan::two_way::ledger::Ledger;
+use cli_transfer::jobs::Jobs;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use protocol_base::Cid;
@@ -120,8 +121,12 @@ impl Run {
                 ModelSide { world: Rc::clone(&self.world), index, listing: RefCell::default() };
             let mut world = self.world.borrow_mut();
             let round_bytes_max = [None, Some(0), Some(1)][world.random.index(3).unwrap()];
-            let settings =
-                EngineSettings { jobs: 3, max_delete: None, checksum: false, round_bytes_max };
+            let settings = EngineSettings {
+                jobs: Jobs::at_most(3),
+                max_delete: None,
+                checksum: false,
+                round_bytes_max,
+            };
             let engine =
                 Engine::new(side.clone(), side, world.computers[index].ledger.clone(), settings);
             Process { engine: Rc::new(engine), tasks: [None, None] }
