@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::{ClusterId, Prng};
-use protocol_federation::follow::{Counts, Plan, Planner, RemoteFile, Step, Terms, local_files};
+use protocol_federation::follow::{
+    Counts, Findings, Plan, Planner, RemoteFile, Step, Terms, local_files, local_versions,
+};
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
 use protocol_metadata::metadata::{Actor, FeatureLevel, ObjectName, ObjectVersion, Op, query};
 
@@ -66,7 +68,8 @@ impl Follower {
     }
 
     fn used_bytes(&self) -> u64 {
-        follows::query::stored(&self.cluster.state, &folder(), None).unwrap().0
+        let sizes = follows::query::version_sizes(&self.cluster.state, &folder(), None, usize::MAX);
+        sizes.unwrap().iter().map(|(_, size)| size).sum()
     }
 
     fn file(&self, path: impl std::fmt::Display) -> Option<ObjectVersion> {
@@ -74,8 +77,18 @@ impl Follower {
     }
 
     fn plan(&self, catalog: Option<&Catalog>) -> Plan {
+        self.plan_from(catalog, Findings::default())
+    }
+
+    fn plan_from(&self, catalog: Option<&Catalog>, mut findings: Findings) -> Plan {
         let state = &self.cluster.state;
-        let mut planner = Planner::new(Terms {
+        let mut gaps = findings.version_gaps();
+        while let Some(gap) = gaps.pop() {
+            let page = local_versions(state, &folder(), &gap).unwrap();
+            gaps.extend(findings.add_versions(gap, &page));
+        }
+        assert_eq!(findings.usage().0, self.used_bytes());
+        let terms = Terms {
             follow: follows::query::follow(state, self.id).unwrap().unwrap(),
             own_cluster: OWN,
             publishes: true,
@@ -86,19 +99,18 @@ impl Follower {
             now: self.cluster.now,
             postponed: BTreeSet::new(),
             unequal: BTreeSet::new(),
-        });
-        let mut after = None;
-        loop {
+        };
+        let mut gaps: Vec<_> = findings.file_gaps().into_iter().rev().collect();
+        let mut planner = Planner::new(terms, findings);
+        while let Some(gap) = gaps.pop() {
             let files = catalog.into_iter().flat_map(|it| it.files.clone());
             let page: BTreeMap<_, _> =
-                files.filter(|(path, _)| Some(path) > after.as_ref()).take(3).collect();
+                files.filter(|(path, _)| Some(path) > gap.after.as_ref()).take(3).collect();
             let end = page.keys().nth(2).cloned();
-            after = planner
-                .merge((page, end), local_files(state, &folder(), after.as_deref()).unwrap());
-            if after.is_none() {
-                return planner.finish();
-            }
+            let local = local_files(state, &folder(), gap.after.as_deref()).unwrap();
+            gaps.extend(planner.merge(gap, (page, end), local));
         }
+        planner.finish()
     }
 
     fn apply(&mut self, step: Step) -> Applied {
@@ -182,6 +194,41 @@ fn late_steps_and_stale_catalogs_lose_nothing_and_the_copy_converges() {
                     (true, remote.root),
                     "seed {seed}"
                 );
+            }
+        }
+    }
+}
+
+#[test]
+fn comparing_only_the_changed_ranges_yields_the_plan_of_a_full_comparison() {
+    let summary = |plan: &Plan| format!("{:?}", (&plan.steps, &plan.counts, plan.is_listed));
+    for seed in 0..4 {
+        let mut prng = Prng::new(seed);
+        // The versions fill two ranges, and the lower limits are reached.
+        let mut follower = Follower::new(110 + 20 * seed);
+        let mut origin = Catalog::default();
+        (0..100).for_each(|path| origin.set(path, Some("original")));
+        follower.settle(&origin);
+        let mut findings = Findings::default();
+        for _ in 0..100 {
+            let path = prng.below(120).to_string();
+            let target = format!("docs/copy/{path}");
+            let choice = prng.below(8);
+            if choice == 0 {
+                follower.cluster.put("bob", &target).unwrap();
+                findings.forget_object(&folder(), &object(&target));
+            } else {
+                origin.set(&path, (choice > 2).then(|| prng.below(9).to_string()).as_deref());
+                findings.forget_path(&path);
+            }
+            let plan = follower.plan_from(Some(&origin), findings);
+            assert_eq!(summary(&plan), summary(&follower.plan(Some(&origin))), "seed {seed}");
+            findings = plan.findings;
+            for step in plan.steps.into_iter().filter(|_| prng.chance(1, 2)) {
+                if let Step::Import(import) = &step {
+                    findings.forget_object(&folder(), &import.copy.name);
+                }
+                follower.apply(step).unwrap();
             }
         }
     }

@@ -78,7 +78,10 @@ fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
     let id = cluster.admin(follow("f/", false));
     let first = as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
     let second = as_peer(&mut cluster, copy(id, "docs/f/x", Some(first))).unwrap();
-    assert_eq!(follow_state::query::stored(&cluster.state, &folder("f/"), None), Ok((20, 2, None)));
+    let sizes = |it: &Cluster| {
+        follow_state::query::version_sizes(&it.state, &folder("f/"), None, 9).unwrap()
+    };
+    assert_eq!(sizes(&cluster).iter().map(|(_, size)| *size).collect::<Vec<_>>(), [10, 10]);
     let third = copy(id, "docs/f/x", Some(second));
 
     let mut edited = cluster.clone();
@@ -86,7 +89,7 @@ fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
     assert_eq!(as_peer(&mut edited, third.clone()), Err(Kind::Precondition));
     edited.admin(FollowOp::Remove { id }.into());
     edited.put("bob", "docs/f/x").unwrap();
-    assert_eq!(follow_state::query::stored(&edited.state, &folder("f/"), None).unwrap().1, 4);
+    assert_eq!(sizes(&edited).len(), 4);
     let mut suspended = cluster.clone();
     let change = BucketChange::Versioning { enabled: false };
     suspended.admin(Op::S3(S3Op::ConfigureBucket { name: name("docs"), change }));

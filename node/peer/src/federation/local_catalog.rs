@@ -2,15 +2,16 @@
 //!
 //! Every member derives the same catalog from the public objects in the replicated metadata, but
 //! only the coordinator gossips it, and only if the audience is everyone.
-//! A cluster that has never published stays silent. The entry list is
-//! cached and rebuilt when stale.
+//! A cluster that has never published stays silent. The entry list is cached, and follows the rows that
+//! change.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Env, Net};
-use node_services::meta::{EffectEvent, Freshness};
+use node_services::meta::{ChangedRows, EffectEvent, Freshness};
 use protocol_base::limits::{
     CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
 };
@@ -35,11 +36,11 @@ const COORDINATOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a signed head is reused in responses.
 const HEAD_TTL: Duration = Duration::from_secs(5);
 
-/// Attempts to read the entry list without a concurrent change.
-const READS_MAX: usize = 5;
+/// The memory for changed rows between two requests. After more changes, all entries are read again.
+const CHANGED_BYTES_MAX: usize = 4 << 20;
 
 /// The entries of the local catalog, at 120 bytes of memory each.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct EntryList {
     catalog: Catalog,
     pub(super) items: Items,
@@ -60,14 +61,25 @@ struct EntryRow {
 }
 
 impl EntryList {
-    fn of(catalog: Catalog, mut rows: Vec<EntryRow>) -> Result<Self, Fault> {
-        rows.sort_unstable_by_key(|row| row.sequence);
+    /// Returns this list with `rows` in place of the entries of the `changed` versions.
+    fn updated(
+        &self,
+        catalog: Catalog,
+        changed: &BTreeMap<u64, bool>,
+        mut rows: Vec<EntryRow>,
+    ) -> Result<Self, Fault> {
+        let stays = |version: u64| !changed.contains_key(&version);
+        let mut by_id: Vec<_> = rows.iter().map(|row| (row.id, row.version)).collect();
+        by_id.extend(self.by_id.iter().copied().filter(|(_, version)| stays(*version)));
+        let old = self.entries.iter().zip(&self.versions).filter(|(_, version)| stays(**version));
+        rows.extend(old.map(|(&(sequence, id), &version)| EntryRow { version, sequence, id }));
+        // A stable sort merges the old entries, which are in order, in linear time.
+        by_id.sort_by_key(|(id, _)| *id);
+        rows.sort_by_key(|row| row.sequence);
         let entries: Vec<_> = rows.iter().map(|row| (row.sequence, row.id)).collect();
         let items = Items::of(entries.iter().copied());
         let items = items.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
         let versions = rows.iter().map(|row| row.version).collect();
-        let mut by_id: Vec<_> = rows.iter().map(|row| (row.id, row.version)).collect();
-        by_id.sort_unstable();
         Ok(Self { catalog, items, entries, versions, by_id })
     }
 
@@ -102,15 +114,6 @@ pub(super) const fn standing(catalog: &Catalog) -> CatalogVersion {
     CatalogVersion { epoch: catalog.epoch, sequence: catalog.sequence }
 }
 
-/// Returns whether entries were only added between two states of the catalog.
-pub(super) fn has_only_grown(before: &Catalog, after: &Catalog) -> bool {
-    // Only an addition raises both numbers, each by one.
-    let changes = after.sequence.checked_sub(before.sequence);
-    after.epoch == before.epoch
-        && changes.is_some()
-        && changes == after.entries.checked_sub(before.entries)
-}
-
 /// Signing time, catalog version and the signed head.
 type CachedHead = (Instant, CatalogVersion, Bytes);
 
@@ -121,8 +124,8 @@ pub(super) struct LocalCatalog {
     head: Arc<Mutex<Option<CachedHead>>>,
     /// Timestamp of the newest known head, by its signer's clock.
     issued: Arc<Mutex<WallTime>>,
-    /// Serialises rebuilds of the entry list.
-    build_lock: Arc<AsyncMutex<()>>,
+    /// The rows that `listed` may lack. The lock serialises its updates.
+    changed_rows: Arc<AsyncMutex<Option<ChangedRows>>>,
     pub(super) summary: LocalSummary,
 }
 
@@ -132,25 +135,29 @@ impl LocalCatalog {
         &self,
         context: &FederationContext<E>,
     ) -> Result<Arc<EntryList>, Fault> {
-        let _guard = self.build_lock.lock().await;
-        let mut catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+        let mut changed_rows = self.changed_rows.lock().await;
+        let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
         let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(known) = known.as_ref().filter(|known| known.catalog == catalog) {
             return Ok(Arc::clone(known));
         }
-        let mut entries = Vec::new();
-        for read in 0..READS_MAX {
-            entries = read_all(context, catalog, known.clone()).await?;
-            let now = context.meta.read(Freshness::Local, query::catalog).await?;
-            if now == catalog || read + 1 == READS_MAX {
-                // The list is at least as recent as `catalog`. If it is stale, the next call
-                // rebuilds it.
-                break;
-            }
-            catalog = now;
+        // An error drops the collection, because the changes that were taken from it are lost.
+        let mut rows = changed_rows.take();
+        let mut listed = None;
+        if let Some((known, rows)) = known.clone().zip(rows.as_ref()) {
+            listed = read_changes(context, known, rows).await?;
         }
-        let listed = context.env.compute(move || EntryList::of(catalog, entries)).await?;
-        let listed = Arc::new(listed);
+        let listed = if let Some(listed) = listed {
+            listed
+        } else {
+            let new_rows = context.meta.collect_some_rows(CHANGED_BYTES_MAX, query::is_catalog_row);
+            let walked = read_all(context, known).await?;
+            // Add what changed during the walk. If that fails, the next update walks again.
+            let updated = read_changes(context, Arc::clone(&walked), &new_rows).await?;
+            rows = updated.is_some().then_some(new_rows);
+            updated.unwrap_or(walked)
+        };
+        *changed_rows = rows;
         *self.listed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&listed));
         Ok(listed)
     }
@@ -267,36 +274,63 @@ pub(super) fn entry(
     Ok(object.and_then(|object| Entry::of(epoch, &published, &object)))
 }
 
-/// Returns all entries, at least as recent as `catalog`. If only new versions were published since `known`, it reads
-/// only those.
-async fn read_all<E: Env>(
+/// Applies the collected changes to `known`. Returns `None` if they do not tell all that has changed.
+async fn read_changes<E: Env>(
     context: &FederationContext<E>,
-    catalog: Catalog,
-    known: Option<Arc<EntryList>>,
-) -> Result<Vec<EntryRow>, Fault> {
-    if let Some(known) = known.as_ref().filter(|known| has_only_grown(&known.catalog, &catalog)) {
-        let newest = known.versions.iter().max().copied();
-        let mut rows = read_after(context, catalog.epoch, newest, None).await?;
-        let old = known.entries.iter().zip(&known.versions);
-        rows.extend(old.map(|(&(sequence, id), &version)| EntryRow { version, sequence, id }));
-        // The count falls short if an older version was published.
-        let found = rows.iter().filter(|row| row.sequence <= catalog.sequence).count();
-        if found as u64 == catalog.entries {
-            return Ok(rows);
-        }
+    known: Arc<EntryList>,
+    rows: &ChangedRows,
+) -> Result<Option<Arc<EntryList>>, Fault> {
+    let Some(Ok((catalog, changed))) = rows.take().map(|(_, rows)| query::catalog_changes(&rows))
+    else {
+        return Ok(None);
+    };
+    // This is the catalog of exactly these changes. A read could already see a later one.
+    let catalog = catalog.unwrap_or(known.catalog);
+    if catalog == known.catalog && changed.is_empty() {
+        return Ok(Some(known));
     }
-    read_after(context, catalog.epoch, None, known).await
+    if catalog.epoch != known.catalog.epoch {
+        return Ok(None);
+    }
+    let added: Vec<u64> =
+        changed.iter().filter(|(_, is)| **is).map(|(version, _)| *version).collect();
+    let mut rows = Vec::new();
+    for page in added.chunks(LIST_ROWS_MAX) {
+        let page = page.to_vec();
+        let read = context.meta.read(Freshness::Local, move |state| {
+            let mut rows = Vec::new();
+            for &version in &page {
+                let entry = entry(state, catalog.epoch, version)?;
+                rows.extend(entry.map(|it| EntryRow {
+                    version,
+                    sequence: it.sequence,
+                    id: it.id(),
+                }));
+            }
+            Ok(rows)
+        });
+        rows.extend(read.await?);
+    }
+    let update = move || {
+        // Withdrawing a folder or bucket lowers the count at once, but removes its rows only later.
+        let kept = known.versions.iter().filter(|version| !changed.contains_key(version)).count();
+        let is_complete = (kept + added.len()) as u64 == catalog.entries;
+        is_complete.then(|| known.updated(catalog, &changed, rows).map(Arc::new)).transpose()
+    };
+    context.env.compute(update).await
 }
 
-/// Reads the entries whose versions follow `after`. IDs in `known` are reused, because a version and a
-/// sequence number identify an entry.
-async fn read_after<E: Env>(
+/// Reads all entries in a paced walk. IDs in `known` are reused, because a version and a sequence
+/// number identify an entry.
+async fn read_all<E: Env>(
     context: &FederationContext<E>,
-    epoch: u64,
-    mut after: Option<u64>,
     known: Option<Arc<EntryList>>,
-) -> Result<Vec<EntryRow>, Fault> {
+) -> Result<Arc<EntryList>, Fault> {
+    let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+    let epoch = catalog.epoch;
     let known = known.filter(|known| known.catalog.epoch == epoch);
+    let mut pacer = context.meta.walk_pacer().urgent();
+    let mut after = None;
     let mut all = Vec::new();
     loop {
         let known = known.clone();
@@ -318,9 +352,11 @@ async fn read_after<E: Env>(
         let (page, last, is_more) = page.await?;
         all.extend(page);
         if !is_more {
-            return Ok(all);
+            let build = move || EntryList::default().updated(catalog, &BTreeMap::new(), all);
+            return context.env.compute(build).await.map(Arc::new);
         }
         after = last;
+        pacer.rest().await;
     }
 }
 

@@ -20,7 +20,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
 
 use super::FederationContext;
-use super::local_catalog::{entry, has_only_grown, standing};
+use super::local_catalog::{entry, standing};
 use super::server::BUSY_MS;
 
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
@@ -55,6 +55,15 @@ impl CachedSummary {
         now.since(self.at) < TTL_MIN.max(self.took * times)
             || is_resuming && now.since(self.served_at) < DOWNLOAD_GRACE
     }
+}
+
+/// Returns whether entries were only added between two states of the catalog.
+fn has_only_grown(before: &Catalog, after: &Catalog) -> bool {
+    // Only an addition raises both numbers, each by one.
+    let changes = after.sequence.checked_sub(before.sequence);
+    after.epoch == before.epoch
+        && changes.is_some()
+        && changes == after.entries.checked_sub(before.entries)
 }
 
 /// A shared handle to the cached summary.

@@ -232,6 +232,7 @@ impl<E: Env> CatalogPull<E> {
     /// Returns the cluster's indexed entries in sequence order.
     async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, PullError> {
         let (mut all, (mut after, last)) = (Vec::new(), Id::range_of(self.pull.cluster));
+        let mut pacer = self.context.meta.walk_pacer().urgent();
         loop {
             let index = self.index.clone();
             let from = after.clone();
@@ -244,6 +245,7 @@ impl<E: Env> CatalogPull<E> {
                 Some((id, _)) if !is_last => after = id,
                 Some(_) | None => break,
             }
+            pacer.rest().await;
         }
         self.meter.bytes += all.len() as u64 * SCAN_COST_BYTES;
         self.held = Some(all.len() as u64);

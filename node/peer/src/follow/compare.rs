@@ -1,13 +1,17 @@
-//! Reads a followed folder and its copy page by page for the planner.
+//! Reads the changed ranges of a followed folder and its copy, page by page, for the planner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_runtime::env::Env;
 use node_services::index::{CatalogSnapshot, Document};
 use node_services::meta::Freshness;
+use node_services::pacing::WalkPacer;
 use protocol_base::{Cid, Fault, Kind, WallTime};
-use protocol_federation::follow::{Page, Plan, Planner, RemoteFile, Terms, local_files};
-use protocol_metadata::metadata::follows::{Adoption, Folder, Follow, query};
+use protocol_federation::follow::{
+    Findings, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files, local_versions,
+};
+use protocol_federation::search::Backlog;
+use protocol_metadata::metadata::follows::{Adoption, Folder, Follow};
 use protocol_metadata::metadata::{ContentType, ListQuery, ObjectKey, Source};
 
 use super::Follows;
@@ -24,19 +28,77 @@ pub(super) struct Inputs {
     pub(super) catalog: Option<(u64, u64)>,
 }
 
+/// The last comparison, from which the next one continues.
+pub(super) struct Baseline {
+    pub(super) inputs: Inputs,
+    pub(super) snapshot: Option<CatalogSnapshot>,
+    pub(super) findings: Findings,
+}
+
+impl Baseline {
+    /// Returns the findings that have outlasted the local changes and those of the origin's catalog,
+    /// or `None` if the whole folder must be compared.
+    pub(super) async fn unchanged(
+        self,
+        env: &impl Env,
+        inputs: &Inputs,
+        snapshot: Option<CatalogSnapshot>,
+        changes: Backlog,
+    ) -> Option<Findings> {
+        let Self { inputs: mut before, snapshot: earlier, mut findings } = self;
+        let (Backlog::Some(names), Some(old), Some(new)) =
+            (changes, before.catalog, inputs.catalog)
+        else {
+            return None;
+        };
+        // Every other input can change the outcome for any file.
+        before.follow.written_bytes = inputs.follow.written_bytes;
+        before.expects_publication = inputs.expects_publication;
+        before.catalog = inputs.catalog;
+        if before != *inputs || old.0 != new.0 || old > new {
+            return None;
+        }
+        let Follow { from, to, .. } = before.follow;
+        let forget = move || {
+            // The full comparison reports an error in the index, unless only the old snapshot has it.
+            for (bucket, key) in snapshot?.changes_since(&earlier?).ok()?? {
+                if bucket == from.bucket.as_str()
+                    && let Some(path) = key.strip_prefix(&from.prefix)
+                {
+                    findings.forget_path(path);
+                }
+            }
+            for name in &names {
+                findings.forget_object(&to, name);
+            }
+            Some(findings)
+        };
+        env.compute(forget).await
+    }
+}
+
 impl<E: Env> Follows<E> {
-    /// Returns the plan, and the size of the copy with its history.
+    /// Compares the gaps in `findings`, and returns the plan for the whole folder.
     pub(super) async fn compare(
         &self,
         Inputs { follow, publishes, adoption, catalog, .. }: Inputs,
         snapshot: Option<CatalogSnapshot>,
+        mut findings: Findings,
         postponed: BTreeSet<ObjectKey>,
         unequal: BTreeSet<(Cid, Cid)>,
-    ) -> Result<(Plan, u64), Fault> {
+        pacer: &mut WalkPacer<E>,
+    ) -> Result<Plan, Fault> {
         let FederationContext { env, meta, .. } = &self.context;
-        meta.reach(Freshness::Latest).await?;
-        let (used_bytes, used_versions) = self.usage(&follow.to).await?;
-        let mut planner = Planner::new(Terms {
+        let mut gaps = findings.version_gaps();
+        while let Some(gap) = gaps.pop() {
+            let (to, start) = (follow.to.clone(), gap.clone());
+            let read = move |state: &dyn Source| local_versions(state, &to, &start);
+            let page = meta.read(Freshness::Local, read).await?;
+            gaps.extend(findings.add_versions(gap, &page));
+            pacer.rest().await;
+        }
+        let (used_bytes, used_versions) = findings.usage();
+        let terms = Terms {
             follow: follow.clone(),
             own_cluster: self.cluster,
             publishes,
@@ -47,40 +109,27 @@ impl<E: Env> Follows<E> {
             now: env.wall(),
             postponed,
             unequal,
-        });
-        let mut after = None::<String>;
-        loop {
+        };
+        // Files get the remaining room in the order of their paths.
+        let mut gaps: Vec<_> = findings.file_gaps().into_iter().rev().collect();
+        let mut planner = Planner::new(terms, findings);
+        while let Some(gap) = gaps.pop() {
             let Follow { from, to, .. } = follow.clone();
-            let start = after.clone();
+            let start = gap.after.clone();
             let read = move |state: &dyn Source| local_files(state, &to, start.as_deref());
             let local = meta.read(Freshness::Local, read).await?;
             let snapshot = snapshot.clone();
             let merge = move || {
-                let remote = snapshot.map(|it| remote_files(&it, &from, after)).transpose()?;
-                let next = planner.merge(remote.unwrap_or_default(), local);
-                Ok::<_, Fault>((planner, next))
+                let remote = snapshot.map(|it| remote_files(&it, &from, gap.after.clone()));
+                let rest = planner.merge(gap, remote.transpose()?.unwrap_or_default(), local);
+                Ok::<_, Fault>((planner, rest))
             };
-            (planner, after) = env.compute(merge).await?;
-            if after.is_none() {
-                return Ok((planner.finish(), used_bytes));
-            }
+            let rest;
+            (planner, rest) = env.compute(merge).await?;
+            gaps.extend(rest);
+            pacer.rest().await;
         }
-    }
-
-    /// Returns the total size and the number of the versions in a folder.
-    async fn usage(&self, folder: &Folder) -> Result<(u64, u64), Fault> {
-        let mut total = (0_u64, 0);
-        let mut from = None::<Vec<u8>>;
-        loop {
-            let folder = folder.clone();
-            let read = move |state: &dyn Source| query::stored(state, &folder, from.as_deref());
-            let (bytes, versions, next) = self.context.meta.read(Freshness::Local, read).await?;
-            total = (total.0.saturating_add(bytes), total.1 + versions);
-            from = next;
-            if from.is_none() {
-                return Ok(total);
-            }
-        }
+        Ok(env.compute(move || planner.finish()).await)
     }
 }
 
@@ -91,7 +140,8 @@ fn remote_files(
 ) -> Result<Page<RemoteFile>, Fault> {
     let path_of = |key: &str| key.strip_prefix(prefix.as_str()).unwrap_or(key).to_owned();
     let after = after.map(|path| format!("{prefix}{path}"));
-    let range = ListQuery { prefix: prefix.clone(), after, ..ListQuery::default() };
+    let range =
+        ListQuery { prefix: prefix.clone(), after, limit: RANGE_ROWS, ..ListQuery::default() };
     let page = snapshot.list(Some(bucket), &range)?;
     let mut files = BTreeMap::new();
     for Document { key, cid, size, content_type, tags, version, modified_ms, .. } in page.entries {

@@ -5,6 +5,7 @@
 //! metadata is durable: a new coordinator compares the folders again. Every commit is conditional,
 //! so two coordinators at once only waste work.
 
+mod changes;
 mod compare;
 mod jobs;
 mod publication;

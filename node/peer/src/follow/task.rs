@@ -1,4 +1,4 @@
-//! The coordinator's task for one follow: it compares the folders when either changes, and runs the
+//! The coordinator's task for one follow: it compares what has changed in either folder, and runs the
 //! steps. Running steps continue across comparisons, so a large file does not delay later changes.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -8,21 +8,23 @@ use futures::future::{FutureExt as _, RemoteHandle};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use node_runtime::env::Env;
 use node_services::index::CatalogSnapshot;
-use node_services::meta::{EffectEvent, Freshness};
+use node_services::meta::Freshness;
 use node_services::work::Work;
+use protocol_api::FollowState;
 use protocol_base::{Cid, Fault, Instant, Kind};
 use protocol_federation::catalog::Reachability;
-use protocol_federation::follow::{Import, Stall, Step};
+use protocol_federation::follow::{Import, Plan, Stall, Step};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, AccountState};
 use protocol_metadata::metadata::follows::{Adoption, Follow, FollowOp, StallCause, query};
-use protocol_metadata::metadata::{Actor, Effect, ObjectKey, Source};
+use protocol_metadata::metadata::{Actor, ObjectKey, Source};
 use tracing::debug;
 
-use super::compare::Inputs;
+use super::changes::LocalChanges;
+use super::compare::{Baseline, Inputs};
 use super::publication::PublicationCheck;
 use super::report::Progress;
 use super::{Follows, POLL_INTERVAL};
-use crate::federation::{NOTICE_INTERVAL, send_notice};
+use crate::federation::{FederationContext, NOTICE_INTERVAL, send_notice};
 use crate::objects::{new_request, propose};
 
 /// Steps in flight. Imports beyond one peer's slots are there to be stolen.
@@ -31,13 +33,16 @@ const RUNNING_MAX: usize = 32;
 const LARGE_PER_PEER: usize = 3;
 const LARGE_BYTES: u64 = 4 << 20;
 
-/// After a comparison, the next one waits this many times as long as it took, up to [`RETRY_MAX`].
+/// After a comparison, the next one waits this many times as long as it worked, up to [`RETRY_MAX`].
 const REST_FACTOR: u32 = 3;
 /// The delay before failed steps are retried. It doubles while nothing succeeds.
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// The delay between comparisons that no event calls for. Removing old versions causes no event.
+/// The delay between full comparisons, which no event calls for. Removing old versions causes no event.
 const IDLE_INTERVAL: Duration = Duration::from_secs(600);
+/// The delay is also at least this many times as long as the last full comparison worked, up to a limit.
+const IDLE_FACTOR: u32 = 1_000;
+const IDLE_INTERVAL_MAX: Duration = Duration::from_hours(24);
 
 type Ended = (ObjectKey, Result<StepOutcome, Fault>);
 
@@ -53,6 +58,11 @@ struct FollowTask<E: Env> {
     inputs: Inputs,
     /// The entries of the catalog version in `inputs`.
     snapshot: Option<CatalogSnapshot>,
+    changes: LocalChanges,
+    /// `None` at the start and after a comparison has failed.
+    baseline: Option<Baseline>,
+    /// When the last full comparison ended, and how long it worked.
+    last_full: (Instant, Duration),
     /// Whether `inputs` changed since the last comparison.
     has_new_inputs: bool,
     /// Whether the follow's user is disabled. Nothing is imported then, but withdrawals continue.
@@ -80,7 +90,6 @@ struct FollowTask<E: Env> {
 pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow) {
     let Follow { id, to, .. } = follow.clone();
     let env = &follows.context.env;
-    let mut changes = follows.context.meta.effects(|it| matches!(it, Effect::ObjectChanged { .. }));
     let mut task = FollowTask {
         follows: follows.clone(),
         work,
@@ -92,6 +101,9 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
             catalog: None,
         },
         snapshot: None,
+        changes: LocalChanges::new(&follows.context.meta, to),
+        baseline: None,
+        last_full: (Instant::ZERO, Duration::ZERO),
         has_new_inputs: true,
         is_paused: false,
         progress: Progress { is_outdated: true, ..Progress::default() },
@@ -124,12 +136,12 @@ pub(super) async fn run<E: Env>(follows: Follows<E>, work: Work, follow: Follow)
                 poll_at = env.now().after(POLL_INTERVAL);
             }
             Some(ended) = task.running.next() => task.finish_step(ended),
-            change = changes.next() => match change {
-                None => break,
-                Some(EffectEvent::Effect(Effect::ObjectChanged { name }))
-                    if name.bucket != to.bucket || !name.key.as_str().starts_with(&to.prefix) => continue,
-                Some(_) => task.progress.is_outdated = true,
-            },
+            is_running = task.changes.wait() => {
+                if !is_running {
+                    break;
+                }
+                task.progress.is_outdated = true;
+            }
         }
         task.start_steps();
         task.publish_report();
@@ -169,12 +181,14 @@ impl<E: Env> FollowTask<E> {
         self.check_publication();
         let now = self.follows.context.env.now();
         let is_retry_due = now >= self.retry_at && !self.progress.is_outdated;
-        let needs_steps =
-            self.small_steps.is_empty() && (self.progress.is_outdated || is_retry_due);
+        let needs_steps = self.small_steps.is_empty()
+            && (self.progress.is_outdated || is_retry_due || now >= self.full_comparison_at());
         if now >= self.rest_until && (self.has_new_inputs || needs_steps) {
             if self.has_new_inputs || is_retry_due {
                 self.failed.clear();
             }
+            // The report stays as it is during the comparison, whatever changes meanwhile.
+            self.progress.is_outdated |= self.progress.report(false).state == FollowState::UpToDate;
             self.publish_report();
             self.plan().await?;
         }
@@ -230,16 +244,50 @@ impl<E: Env> FollowTask<E> {
         }
     }
 
+    /// Returns when the whole folder is due. Files over the limit wait for versions to be removed.
+    fn full_comparison_at(&self) -> Instant {
+        let (ended, worked) = self.last_full;
+        ended.after(match self.progress.counts.over_limit {
+            0 => (worked * IDLE_FACTOR).clamp(IDLE_INTERVAL, IDLE_INTERVAL_MAX),
+            _ => RETRY_MAX,
+        })
+    }
+
+    /// Compares what has changed since the baseline, or the whole folder without one.
+    async fn compare(&mut self) -> Result<Plan, Fault> {
+        let FederationContext { env, meta, .. } = &self.follows.context;
+        // The changes then include every import that `inputs` counts, so none escapes the limit.
+        self.changes.during(meta.reach(Freshness::Latest)).await?;
+        let (changes, started) = (self.changes.take(), env.now());
+        let mut findings = None;
+        if let Some(baseline) = self.baseline.take().filter(|_| started < self.full_comparison_at())
+        {
+            let unchanged = baseline.unchanged(env, &self.inputs, self.snapshot.clone(), changes);
+            findings = self.changes.during(unchanged).await;
+        }
+        let is_full = findings.is_none();
+        let mut pacer = meta.walk_pacer();
+        let comparison = self.follows.compare(
+            self.inputs.clone(),
+            self.snapshot.clone(),
+            findings.unwrap_or_default(),
+            &self.running_keys | &self.failed,
+            self.unequal.clone(),
+            &mut pacer,
+        );
+        let compared = self.changes.during(comparison).await;
+        let now = env.now();
+        let worked = now.since(started).saturating_sub(pacer.rested());
+        let rest = RETRY_MAX.min(worked * REST_FACTOR);
+        self.rest_until = now.after(rest.saturating_sub(pacer.rested()));
+        if is_full && compared.is_ok() {
+            self.last_full = (now, worked);
+        }
+        compared
+    }
+
     async fn plan(&mut self) -> Result<(), Fault> {
-        let started = self.follows.context.env.now();
-        let postponed = &self.running_keys | &self.failed;
-        let compared = self
-            .follows
-            .compare(self.inputs.clone(), self.snapshot.clone(), postponed, self.unequal.clone())
-            .await;
-        let now = self.follows.context.env.now();
-        self.rest_until = now.after(RETRY_MAX.min(now.since(started) * REST_FACTOR));
-        let (plan, used_bytes) = compared?;
+        let plan = self.compare().await?;
         // Cancel the imports that are no longer needed, which would wait for their blocks in vain.
         self.follows.state().imports.retain(|_, Import { copy, .. }| {
             copy.record.follow != self.inputs.follow.id
@@ -249,8 +297,7 @@ impl<E: Env> FollowTask<E> {
         if self.failed.is_empty() || plan.counts.pending == 0 {
             self.failed.clear();
             self.progress.error = None;
-            self.retry_at =
-                now.after(if plan.counts.over_limit > 0 { RETRY_MAX } else { IDLE_INTERVAL });
+            self.retry_at = self.follows.context.env.now().after(IDLE_INTERVAL);
         }
         if self.is_paused {
             self.large_steps.clear();
@@ -261,9 +308,11 @@ impl<E: Env> FollowTask<E> {
         self.unequal = plan.unequal;
         self.progress.counts = plan.counts;
         self.progress.is_listed = plan.is_listed;
-        self.progress.used_bytes = used_bytes;
+        self.progress.used_bytes = plan.findings.usage().0;
         self.progress.compared = Some(self.inputs.clone());
-        self.progress.is_outdated = false;
+        self.progress.is_outdated = !self.changes.is_empty();
+        let (inputs, snapshot) = (self.inputs.clone(), self.snapshot.clone());
+        self.baseline = Some(Baseline { inputs, snapshot, findings: plan.findings });
         self.has_new_inputs = false;
         Ok(())
     }
@@ -294,6 +343,7 @@ impl<E: Env> FollowTask<E> {
     fn finish_step(&mut self, (key, result): Ended) {
         self.running_keys.remove(&key);
         self.running_large.remove(&key);
+        self.changes.note(key.clone());
         self.progress.is_outdated = true;
         match result {
             Ok(StepOutcome::Unequal { roots }) => {

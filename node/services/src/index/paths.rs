@@ -12,11 +12,16 @@ use protocol_metadata::metadata::query::ListQuery;
 use tantivy::schema::IndexRecordOption;
 use tantivy::{DocAddress, DocSet, Searcher, TERMINATED, Term};
 
-use super::document::{Document, Fields, VERSION};
-use super::handle::{Index, failed};
+use super::document::{Document, Fields, Id, VERSION};
+use super::handle::{Index, failed, live_ids};
 
 /// Paths read at a time with a delimiter. A common prefix discards the rest of them.
 const GROUPED_READ_AHEAD: usize = 8;
+
+/// The entries of new or merged segments at which [`CatalogSnapshot::changes_since`] gives up.
+const COMPARED_MAX: usize = 1 << 15;
+/// It also gives up if one segment has lost more documents than this, of any cluster.
+const DELETED_MAX: u32 = 1 << 13;
 
 /// One cluster's entries as of one commit of the index.
 #[derive(Clone, Debug)]
@@ -61,6 +66,64 @@ impl CatalogSnapshot {
         self.index.checked(|| self.page(&base, query))
     }
 
+    /// Returns the bucket and key of each entry that only one of two snapshots has, or `None` if that
+    /// would take too long. It reads the segments that were written or merged in between, and the
+    /// deletion marks of the others.
+    #[doc(hidden)]
+    pub fn changes_since(&self, earlier: &Self) -> Result<Option<Vec<(String, String)>>, Fault> {
+        self.index.checked(|| {
+            let Some(new) = self.unshared(earlier)? else { return Ok(None) };
+            let Some(old) = earlier.unshared(self)? else { return Ok(None) };
+            let mut names = Vec::new();
+            for (snapshot, own, other) in [(self, &new, &old), (earlier, &old, &new)] {
+                // A merge moves entries without changing them.
+                for (_, address) in own.iter().filter(|(id, _)| !other.contains_key(*id)) {
+                    let Document { bucket, key, .. } = snapshot.document(*address)?;
+                    names.push((bucket, key));
+                }
+            }
+            Ok(Some(names))
+        })
+    }
+
+    /// Returns the entries that `other` does not have in the same segment, unless they are too many.
+    fn unshared(&self, other: &Self) -> Result<Option<BTreeMap<Id, DocAddress>>, Fault> {
+        let (after, last) = Id::range_of(self.cluster);
+        let (field, mut found) = (self.index.0.fields.id, BTreeMap::new());
+        for (ordinal, segment) in (0..).zip(self.searcher.segment_readers()) {
+            let mut others = other.searcher.segment_readers().iter();
+            match others.find(|it| it.segment_id() == segment.segment_id()) {
+                None => {
+                    let ids = live_ids(segment, field, Some(&after), Some(&last), COMPARED_MAX);
+                    let ids = ids.map_err(|error| failed(&error))?.into_iter();
+                    found.extend(ids.map(|(doc, id)| (id, DocAddress::new(ordinal, doc))));
+                }
+                // A segment only ever loses documents.
+                Some(twin) if twin.num_docs() >= segment.num_docs() => {}
+                Some(twin) if segment.num_docs() - twin.num_docs() > DELETED_MAX => {
+                    return Ok(None);
+                }
+                Some(twin) => {
+                    for doc in segment.doc_ids_alive().filter(|doc| twin.is_deleted(*doc)) {
+                        let address = DocAddress::new(ordinal, doc);
+                        let id = self.document(address)?.id();
+                        if after < id && id <= last {
+                            found.insert(id, address);
+                        }
+                    }
+                }
+            }
+            if found.len() >= COMPARED_MAX {
+                return Ok(None);
+            }
+        }
+        Ok(Some(found))
+    }
+
+    fn document(&self, address: DocAddress) -> Result<Document, Fault> {
+        Fields::stored_document(&self.searcher.doc(address).map_err(|error| failed(&error))?)
+    }
+
     fn page(&self, base: &str, query: &ListQuery) -> Result<CatalogPage, Fault> {
         let term = |key: &str, end: &[u8]| [base.as_bytes(), key.as_bytes(), end].concat();
         // No key contains NUL, and UTF-8 never contains 0xff.
@@ -92,8 +155,7 @@ impl CatalogSnapshot {
                     page.prefixes.push(row.to_owned());
                     break;
                 }
-                let stored = self.searcher.doc(address).map_err(|error| failed(&error))?;
-                page.entries.push(Fields::stored_document(&stored)?);
+                page.entries.push(self.document(address)?);
             }
         }
     }

@@ -53,6 +53,30 @@ fn pages_merge_segments_in_key_order() {
 }
 
 #[test]
+fn only_changed_entries_differ_between_snapshots_even_after_a_merge() {
+    // With enough other entries, two removals start no merge.
+    let others = (10..50).map(|sequence| (sequence, "same"));
+    let index = index_of((2..).zip(["replaced", "gone"]).chain(others).map(entry));
+    let earlier = CatalogSnapshot::new(&index, CLUSTER);
+    let changed = || {
+        let names = CatalogSnapshot::new(&index, CLUSTER).changes_since(&earlier).unwrap();
+        names.unwrap().into_iter().map(|(_, key)| key).collect::<Vec<_>>()
+    };
+    assert!(changed().is_empty());
+    let listed = Some((ClusterId::from_bytes([2; 16]), EntryId([0; 32])));
+    let mut changes: Vec<_> = (4..).zip(["replaced", "new"]).map(entry).map(put).collect();
+    changes.push(put(Document { listed, ..entry((6, "foreign")) }));
+    changes.extend([(2, "replaced"), (3, "gone")].map(|it| IndexChange::Remove(entry(it).id())));
+    index.change(changes).unwrap();
+    index.commit(2).unwrap();
+    assert_eq!(changed(), ["replaced", "new", "replaced", "gone"]);
+    let segments = index.storage().index.searchable_segment_ids().unwrap();
+    index.write(|writer| writer.merge(&segments).wait().map_err(|error| failed(&error))).unwrap();
+    index.commit(3).unwrap();
+    assert_eq!(changed(), ["replaced", "new", "replaced", "gone"]);
+}
+
+#[test]
 fn entries_of_an_earlier_build_are_listed() {
     let folder = tempfile::tempdir().unwrap();
     let index = Index::open(folder.path()).unwrap();

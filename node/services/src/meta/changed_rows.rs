@@ -22,6 +22,8 @@ struct Collected {
     /// The [`cost`] of `changes`.
     bytes: usize,
     bytes_max: usize,
+    /// Selects the rows by key.
+    wants: fn(&[u8]) -> bool,
     /// The last log entry that `changes` reflects.
     index: u64,
 }
@@ -29,7 +31,7 @@ struct Collected {
 impl Collected {
     fn add(&mut self, batch: &machine::Changes, index: u64) {
         let Some(changes) = &mut self.changes else { return };
-        for (key, value) in batch {
+        for (key, value) in batch.iter().filter(|(key, _)| (self.wants)(key)) {
             self.bytes += cost(key, value.as_ref());
             if let Some(replaced) = changes.insert(key.clone(), value.clone()) {
                 self.bytes -= cost(key, replaced.as_ref());
@@ -58,8 +60,9 @@ impl RowCollectors {
         self.for_each(|collected| collected.changes = None);
     }
 
-    fn register(&self, bytes_max: usize) -> ChangedRows {
-        let collected = Collected { changes: Some(Changes::new()), bytes: 0, bytes_max, index: 0 };
+    fn register(&self, bytes_max: usize, wants: fn(&[u8]) -> bool) -> ChangedRows {
+        let changes = Some(Changes::new());
+        let collected = Collected { changes, bytes: 0, bytes_max, wants, index: 0 };
         let collected = Arc::new(Mutex::new(collected));
         lock(&self.0).push(Arc::downgrade(&collected));
         ChangedRows(collected)
@@ -71,7 +74,11 @@ impl RowCollectors {
 }
 
 impl ChangedRows {
-    fn take(&self) -> Option<(u64, Changes)> {
+    /// Returns the last log entry that the changes reflect, and the changes. A local read may already see a later
+    /// write. Returns `None` once a change has been missed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take(&self) -> Option<(u64, Changes)> {
         let mut collected = lock(&self.0);
         collected.bytes = 0;
         Some((collected.index, std::mem::take(collected.changes.as_mut()?)))
@@ -83,7 +90,14 @@ impl<E: Env> Meta<E> {
     #[doc(hidden)]
     #[must_use]
     pub fn collect_changed_rows(&self, bytes_max: usize) -> ChangedRows {
-        self.machine().collectors().register(bytes_max)
+        self.collect_some_rows(bytes_max, |_| true)
+    }
+
+    /// Like [`Self::collect_changed_rows`], for the keys that pass `wants`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn collect_some_rows(&self, bytes_max: usize, wants: fn(&[u8]) -> bool) -> ChangedRows {
+        self.machine().collectors().register(bytes_max, wants)
     }
 
     /// Returns the collected changes, and the header of the state that they lead to. That state includes entry
@@ -114,9 +128,11 @@ mod tests {
     #[test]
     fn a_row_counts_once_and_a_missed_change_ends_the_collection() {
         let collectors = RowCollectors::default();
-        let [small, large] = [1, 2].map(|rows| collectors.register(rows * cost(b"a", None)));
+        let [small, large] =
+            [1, 2].map(|rows| collectors.register(rows * cost(b"a", None), |key| key != b"other"));
         let remove = |key: &'static str, index| collectors.add(&vec![(key.into(), None)], index);
         remove("a", 1);
+        remove("other", 1);
         remove("a", 2);
         assert_eq!(small.take(), Some((2, Changes::from([("a".into(), None)]))));
         remove("b", 3);

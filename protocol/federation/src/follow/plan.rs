@@ -14,11 +14,13 @@ use protocol_metadata::metadata::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::findings::{Finding, Findings, RANGE_ROWS};
+use super::ranges::Span;
 use super::trail;
 
 /// Steps of each kind in one plan. The next plan has the rest.
 const STEPS_MAX: usize = 4_096;
-/// Copies that a plan remembers by CID, so that a renamed file need not be fetched again.
+/// Copies that a follow remembers by CID, so that a renamed file need not be fetched again.
 const ROOTS_MAX: usize = 1 << 18;
 
 /// A follow may store this many versions, and one more for each KiB of its limit. Otherwise empty
@@ -160,6 +162,25 @@ pub struct Counts {
     pub first_local_edit: Option<ObjectKey>,
 }
 
+impl Counts {
+    /// Adds the counts of a later range of paths.
+    fn add(&mut self, later: &Self) {
+        self.current += later.current;
+        self.pending += later.pending;
+        self.awaiting_consent += later.awaiting_consent;
+        self.over_limit += later.over_limit;
+        self.over_limit_bytes = self.over_limit_bytes.saturating_add(later.over_limit_bytes);
+        self.unapproved += later.unapproved;
+        self.withdrawn += later.withdrawn;
+        self.own += later.own;
+        self.invalid += later.invalid;
+        self.local_edits += later.local_edits;
+        if self.first_local_edit.is_none() {
+            self.first_local_edit.clone_from(&later.first_local_edit);
+        }
+    }
+}
+
 /// The result of a comparison.
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -169,8 +190,10 @@ pub struct Plan {
     pub is_listed: bool,
     /// The content that each postponed key still needs.
     pub postponed: BTreeMap<ObjectKey, Cid>,
-    /// The part of [`Terms::unequal`] that still applies to a file.
+    /// The part of [`Terms::unequal`] that may still apply to a file.
     pub unequal: BTreeSet<(Cid, Cid)>,
+    /// What the next comparison need not read again.
+    pub findings: Findings,
 }
 
 /// A comparison in progress.
@@ -182,12 +205,10 @@ pub struct Planner {
     imports: Vec<Import>,
     /// Replacements without consent, which go ahead unless they are too many.
     rewrites: Vec<Import>,
-    /// When each current copy was rewritten without consent.
-    rewritten: Vec<WallTime>,
-    /// Number of copies whose path the origin lists.
-    listed_copies: u64,
-    /// The content of the copies, and whether all that have it await approval.
-    roots: BTreeMap<Cid, bool>,
+    /// The range that is being compared. [`Self::finish`] turns it into the total of all ranges.
+    found: Finding,
+    /// How many more copies may be remembered by CID.
+    roots_room: usize,
 }
 
 /// Reads a page of the destination.
@@ -198,7 +219,8 @@ pub fn local_files(
 ) -> Result<Page<LocalFile>, SourceError> {
     let path_of = |key: &str| key.strip_prefix(prefix.as_str()).unwrap_or(key).to_owned();
     let after = after.map(|path| format!("{prefix}{path}"));
-    let range = ListQuery { prefix: prefix.clone(), after, ..ListQuery::default() };
+    let range =
+        ListQuery { prefix: prefix.clone(), after, limit: RANGE_ROWS, ..ListQuery::default() };
     let listing = query::list(state, bucket, &range)?;
     let mut files = BTreeMap::new();
     for NamedObject { name, object } in listing.objects {
@@ -241,44 +263,48 @@ impl Import {
 }
 
 impl Planner {
+    /// Begins a comparison of the gaps in `findings`.
     #[must_use]
-    pub fn new(terms: Terms) -> Self {
+    pub fn new(terms: Terms, findings: Findings) -> Self {
         let room = terms.follow.max_bytes.saturating_sub(terms.used_bytes);
+        let roots: usize = findings.files.values().map(|it| it.roots.len()).sum();
+        // Only a full comparison shows which pairs no longer apply.
+        let is_full = findings.files.values().next().is_none();
+        let unequal = if is_full { BTreeSet::new() } else { terms.unequal.clone() };
         Self {
             written_max: terms.follow.written_bytes.saturating_add(room),
             terms,
-            plan: Plan::default(),
+            plan: Plan { unequal, findings, ..Plan::default() },
             imports: Vec::new(),
             rewrites: Vec::new(),
-            rewritten: Vec::new(),
-            listed_copies: 0,
-            roots: BTreeMap::new(),
+            found: Finding::default(),
+            roots_room: ROOTS_MAX.saturating_sub(roots),
         }
     }
 
-    /// Compares two pages that start after the same path, as far as both reach. Returns the path
-    /// after which the next pages start.
+    /// Compares two pages from the start of a gap, as far as both reach. Returns the rest of the gap.
     pub fn merge(
         &mut self,
+        gap: Span<String>,
         (mut remote, remote_end): Page<RemoteFile>,
         (mut local, local_end): Page<LocalFile>,
-    ) -> Option<String> {
-        self.plan.is_listed |= !remote.is_empty();
-        let end = remote_end.into_iter().chain(local_end).min();
+    ) -> Option<Span<String>> {
+        let (span, rest) = gap.split(remote_end.into_iter().chain(local_end).min());
+        self.found.is_listed = remote.keys().any(|path| span.reaches(path));
         let paths: BTreeSet<String> = remote.keys().chain(local.keys()).cloned().collect();
         // The empty path is the marker of the folder itself.
-        let paths = paths.iter().filter(|path| !path.is_empty());
-        for path in paths.take_while(|path| end.as_ref().is_none_or(|end| *path <= end)) {
+        for path in paths.iter().filter(|path| !path.is_empty() && span.reaches(path)) {
             self.compare(path, remote.remove(path), local.remove(path));
         }
-        end
+        self.plan.findings.files.insert(span, core::mem::take(&mut self.found));
+        rest
     }
 
     fn compare(&mut self, path: &str, mut remote: Option<RemoteFile>, local: Option<LocalFile>) {
         let pair = local.as_ref().zip(remote.as_ref());
         let may_be_equal = pair.is_some_and(|(local, remote)| self.may_be_equal(local, remote));
         let Terms { follow, own_cluster, adopts, .. } = &self.terms;
-        let counts = &mut self.plan.counts;
+        let counts = &mut self.found.counts;
         // Adopting writes no file, so it cannot loop. The origin may have got its files back from here.
         let is_adoptable = *adopts && may_be_equal;
         // Nor can an update of an existing copy, or a copy that is not published again.
@@ -347,11 +373,13 @@ impl Planner {
         local: &LocalFile,
         record: CopyRecord,
     ) {
-        if self.roots.len() < ROOTS_MAX {
-            *self.roots.entry(record.root).or_insert(true) &= local.is_unapproved;
+        if self.roots_room > 0 {
+            self.roots_room -= 1;
+            self.found.roots.push((record.root, local.is_unapproved));
         }
         let catalog = self.catalog_of(remote.as_ref());
         let is_stale = self.terms.catalog.is_none() || catalog < record.catalog;
+        self.found.is_ahead |= is_stale;
         let is_current = remote
             .as_ref()
             .is_some_and(|it| it.root == record.root || Some(it.root) == local.origin_root);
@@ -365,8 +393,8 @@ impl Planner {
         let has_new_epoch = wanted.is_published && wanted.catalog.0 != record.catalog.0;
         // Consent covers one replacement of each copy that existed when it was given.
         let consent = self.terms.follow.consent.filter(|it| local.version < it.index);
-        self.listed_copies += u64::from(remote.is_some());
-        let counts = &mut self.plan.counts;
+        self.found.listed_copies += u64::from(remote.is_some());
+        let counts = &mut self.found.counts;
         if wanted.is_published != record.is_published || has_new_epoch || is_exposed {
             counts.pending += 1;
             if self.has_room_for_step(&name) {
@@ -379,7 +407,7 @@ impl Planner {
             Some(_) if is_current => {
                 counts.current += 1;
                 counts.unapproved += u64::from(local.is_unapproved && self.terms.publishes);
-                self.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
+                self.found.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
             }
             Some(_) if is_stale => counts.pending += 1,
             Some(remote) => {
@@ -391,8 +419,8 @@ impl Planner {
                     return self.queue(import);
                 }
                 import.copy.record.replaced_at = Some(self.terms.now);
-                self.plan.counts.awaiting_consent += 1;
-                if self.plan.counts.awaiting_consent <= REWRITES_MAX {
+                self.found.counts.awaiting_consent += 1;
+                if (self.rewrites.len() as u64) < REWRITES_MAX {
                     self.rewrites.push(import);
                 }
             }
@@ -443,14 +471,14 @@ impl Planner {
         if size > follow.max_bytes.saturating_sub(*used_bytes)
             || *used_versions >= FREE_VERSIONS + follow.max_bytes / BYTES_PER_VERSION
         {
-            let Counts { over_limit, over_limit_bytes, .. } = &mut self.plan.counts;
+            let Counts { over_limit, over_limit_bytes, .. } = &mut self.found.counts;
             *over_limit += 1;
             *over_limit_bytes = over_limit_bytes.saturating_add(size.max(BYTES_PER_VERSION));
             return;
         }
         *used_bytes += size;
         *used_versions += 1;
-        self.plan.counts.pending += 1;
+        self.found.counts.pending += 1;
         if self.terms.postponed.contains(&import.copy.name.key) {
             self.plan.postponed.insert(import.copy.name.key, import.copy.content.root);
         } else if self.imports.len() < STEPS_MAX {
@@ -459,28 +487,48 @@ impl Planner {
     }
 
     fn is_mass_rewrite(&self) -> bool {
+        let rewritten = || self.plan.findings.files.values().flat_map(|it| &it.rewritten);
         // The window ends at the latest rewrite, so that waiting never replaces consent.
-        let latest = self.rewritten.iter().copied().max().unwrap_or_default();
-        let recent = self.rewritten.iter().filter(|at| latest.since(**at) < REWRITE_WINDOW);
-        let files = self.plan.counts.awaiting_consent + recent.count() as u64;
-        files > REWRITES_MAX || (files >= MASS_REWRITE_MIN && 2 * files > self.listed_copies)
+        let latest = rewritten().copied().max().unwrap_or_default();
+        let recent = rewritten().filter(|at| latest.since(**at) < REWRITE_WINDOW);
+        let files = self.found.counts.awaiting_consent + recent.count() as u64;
+        files > REWRITES_MAX || (files >= MASS_REWRITE_MIN && 2 * files > self.found.listed_copies)
     }
 
+    /// Returns the content that both an import and a copy have, and whether all such copies await
+    /// approval.
+    fn reusable_roots(&self) -> BTreeMap<Cid, bool> {
+        let wanted: BTreeSet<Cid> = self.imports.iter().map(|it| it.copy.content.root).collect();
+        let copies = self.plan.findings.files.values().flat_map(|it| &it.roots);
+        let mut roots = BTreeMap::new();
+        for &(root, is_unapproved) in copies.filter(|(root, _)| wanted.contains(root)) {
+            *roots.entry(root).or_insert(true) &= is_unapproved;
+        }
+        roots
+    }
+
+    /// Returns the plan for the whole folder. Every gap must have been merged.
     #[must_use]
     pub fn finish(mut self) -> Plan {
+        for range in self.plan.findings.files.values() {
+            self.found.counts.add(&range.counts);
+            self.found.listed_copies += range.listed_copies;
+            self.plan.is_listed |= range.is_listed;
+        }
         if !self.is_mass_rewrite() {
-            self.plan.counts.awaiting_consent = 0;
+            self.found.counts.awaiting_consent = 0;
             for import in core::mem::take(&mut self.rewrites) {
                 self.queue(import);
             }
         }
+        let roots = self.reusable_roots();
         for mut import in self.imports {
-            if let Some((root, is_unapproved)) = self.roots.get_key_value(&import.copy.content.root)
-            {
+            if let Some((root, is_unapproved)) = roots.get_key_value(&import.copy.content.root) {
                 import.set_basis(*root, *is_unapproved, self.terms.publishes);
             }
             self.plan.steps.push(Step::Import(Box::new(import)));
         }
-        self.plan
+        self.plan.findings.files.retain(Finding::is_settled);
+        Plan { counts: self.found.counts, ..self.plan }
     }
 }

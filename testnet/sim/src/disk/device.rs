@@ -112,6 +112,8 @@ pub(super) struct State {
     pub(super) fails_next_file_sync: bool,
     pub(super) outage: Option<Outage>,
     pub(super) outage_reads: u64,
+    /// The rows that queries have requested by key or received from a scan.
+    pub(super) rows_read: u64,
     /// Whether even a single volume is on another disk than the databases.
     pub(super) has_blocks_disk: bool,
     pub(super) spindle: Spindle,
@@ -131,6 +133,7 @@ impl State {
             fails_next_file_sync: false,
             outage: None,
             outage_reads: 0,
+            rows_read: 0,
             has_blocks_disk: false,
             spindle: Spindle::default(),
         }

@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use super::device::{Device, File, QueuedBatch};
 use super::encryption::{OpenedMaps, seal_batch};
 use super::maps::{Maps, batch_bytes, limit_page};
+use super::row_count::count_rows;
 use super::volumes::file_key;
 use crate::lock::lock;
 use crate::machine::SimProcess;
@@ -217,7 +218,10 @@ impl Disk for SimDisk {
         read: impl Fn(&dyn MapReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, DiskError> {
         self.delay_read().await?;
-        read(&self.opened(&lock(&self.device.state).database(which).maps))
+        let mut state = lock(&self.device.state);
+        let (result, rows) = count_rows(&self.opened(&state.database(which).maps), read);
+        state.rows_read += rows;
+        result
     }
 
     async fn freeze(&self, which: Database) -> Result<SimView, DiskError> {

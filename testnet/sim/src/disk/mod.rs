@@ -5,6 +5,7 @@ mod encryption;
 mod handle;
 mod inspect;
 pub(crate) mod outage;
+mod row_count;
 mod spindle;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,5 @@
 //! The life of a friendship: linking, changes without gossip, an outage and a one-sided removal.
-//! Also a follow whose origin is not a friend.
+//! Also a follow whose origin is not a friend, and what one change costs both sides of a follow.
 
 use std::time::Duration;
 
@@ -9,12 +9,15 @@ use node_services::meta::Freshness;
 use protocol_api::{AddFollow, FollowState};
 use protocol_base::invite::secret_hash;
 use protocol_metadata::metadata::friends::{Audience, FriendOp, query};
-use protocol_metadata::metadata::{Actor, Op, SettingOp};
+use protocol_metadata::metadata::{Actor, ObjectName, Op, Precondition, SettingOp};
+use protocol_samples::ops;
 use testnet_sim::scenario::catalogs::clients::{OBJECTS, set_public};
 use testnet_sim::scenario::catalogs::form_clusters;
 use testnet_sim::scenario::host::Host;
 use testnet_sim::scenario::requests::{actor, new_request, object_name};
 use testnet_sim::{CrashKind, World};
+
+use super::helpers::put_object;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -138,4 +141,88 @@ async fn follow_through_outages(world: World) {
 #[test]
 fn idle_peers_steal_imports_and_a_wrong_clock_or_dead_origin_is_reported() {
     testnet_sim::run(1, false, follow_through_outages).unwrap();
+}
+
+/// Returns the rows that the origin and the follower read while one of `files` is replaced, one is
+/// withdrawn and one copy is deleted.
+async fn rows_read_for_changes(world: World, files: u64) -> [u64; 2] {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 1]).await;
+    let [origin, follower] = [0, 1].map(|at: usize| clusters[at].hosts().pop().unwrap());
+    let wait = async |seconds: u64| world.clock().sleep(Duration::from_secs(seconds)).await;
+    let status = async || {
+        let follows = follower.call(TIMEOUT, async move |node| node.follows(None).await).await;
+        follows.unwrap().unwrap().pop().map(|it| (it.state, it.files, it.used_bytes)).unwrap()
+    };
+    let run = async |host: &Host, op: Op| {
+        let done =
+            host.call(TIMEOUT, async move |node| node.meta().propose(op, actor(), TIMEOUT).await);
+        done.await.unwrap().unwrap();
+    };
+    let put = async |name: ObjectName, text: &'static str| {
+        let done = origin
+            .call(TIMEOUT, async move |node| Ok(put_object(&node, name, text.into(), false).await));
+        done.await.unwrap().unwrap();
+    };
+    let delete = |ObjectName { bucket, key }| Op::Delete {
+        bucket,
+        key,
+        precondition: Precondition::default(),
+    };
+    let file = |number: u64| object_name(&format!("out/{number}"));
+    put(file(0), "a").await;
+    for number in 1..files {
+        run(&origin, ops::copy(file(0), file(number))).await;
+    }
+    let ObjectName { bucket, key: prefix } = object_name("out/");
+    let follow = AddFollow {
+        cluster: origin.node().unwrap().cluster().to_string(),
+        from: format!("{bucket}/out/"),
+        to: format!("{bucket}/in/"),
+        max_bytes: 1 << 20,
+        publish: false,
+        adopt: false,
+    };
+    let publish = |public| {
+        Op::Setting(SettingOp::PublishFolder {
+            bucket: bucket.clone(),
+            prefix: prefix.clone(),
+            public,
+        })
+    };
+    run(&origin, publish(true)).await;
+    wait(40).await;
+    let added = follower.call(TIMEOUT, async move |node| {
+        node.add_follow(actor(), new_request(node.env()), follow).await
+    });
+    added.await.unwrap().unwrap();
+    wait(120).await;
+    assert_eq!(status().await, (FollowState::UpToDate, files, files));
+
+    let rows_read = || [&origin, &follower].map(|host| host.machine.device().rows_read());
+    let before = rows_read();
+    put(file(1), "bb").await;
+    wait(5).await;
+    assert_eq!(status().await, (FollowState::UpToDate, files, files + 2));
+    run(&origin, delete(file(10))).await;
+    wait(5).await;
+    assert_eq!(status().await, (FollowState::UpToDate, files - 1, files + 2));
+    run(&follower, delete(object_name("in/11"))).await;
+    wait(5).await;
+    assert_eq!(status().await, (FollowState::UpToDate, files - 1, files + 3));
+    let after = rows_read();
+
+    // The entries of a large folder are withdrawn before their rows change.
+    run(&origin, publish(false)).await;
+    wait(10).await;
+    assert_eq!(status().await, (FollowState::Failed, 0, files + 3));
+    [0, 1].map(|at| after[at] - before[at])
+}
+
+#[test]
+fn one_change_reads_no_more_rows_in_a_folder_ten_times_as_large() {
+    let [small, large] = [98, 980].map(|files| {
+        testnet_sim::run(1, false, async |world| rows_read_for_changes(world, files).await).unwrap()
+    });
+    // One walk of the larger folder would add about 900 rows or more.
+    assert!((0..2).all(|at| large[at] < small[at] + 600), "{small:?}, {large:?}");
 }

@@ -1,14 +1,13 @@
 //! Queries for follows and their copies.
 
 use protocol_base::Cid;
-use protocol_base::limits::LIST_ROWS_MAX;
 
 use super::keys::CopyRow;
 use super::{Adoption, CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
 use crate::metadata::command::ObjectName;
 use crate::metadata::friends::{self, Audience};
 use crate::metadata::keys::table::VERSION;
-use crate::metadata::keys::{Key, next};
+use crate::metadata::keys::{Key, next, prefix_end, versions};
 use crate::metadata::name::BucketName;
 use crate::metadata::query::{is_bucket_public, public_folders};
 use crate::metadata::s3::keys::Section;
@@ -105,19 +104,27 @@ pub(in crate::metadata) fn reaches_only_friends(
         && source.get(&Section::Website.of(bucket))?.is_none())
 }
 
-/// Returns the size and number of one page of the versions in a folder, including those of deleted
-/// objects, and the start of the next page.
-pub fn stored(
+/// Returns the row keys and sizes of the versions in a folder that follow the row `after`, including
+/// those of deleted objects.
+pub fn version_sizes(
     source: &dyn Source,
     folder: &Folder,
-    from: Option<&[u8]>,
-) -> Result<(u64, u64, Option<Vec<u8>>), SourceError> {
+    after: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<(Vec<u8>, u64)>, SourceError> {
     let prefix = Key::of(VERSION).terminated(folder.bucket.as_str()).text(&folder.prefix).end();
-    let rows = table::rows(source, &prefix, from, LIST_ROWS_MAX)?;
-    let mut bytes = 0_u64;
-    for (key, row) in &rows {
-        bytes = bytes.saturating_add(table::value::<ObjectVersion>(key, row)?.size());
+    let from = after.map(|after| next(after.to_vec()));
+    let mut sizes = Vec::new();
+    for (key, row) in table::rows(source, &prefix, from.as_deref(), limit)? {
+        sizes.push((key.to_vec(), table::value::<ObjectVersion>(&key, &row)?.size()));
     }
-    let next_page = rows.get(LIST_ROWS_MAX - 1).map(|(key, _)| next(key.to_vec()));
-    Ok((bytes, rows.len() as u64, next_page))
+    Ok(sizes)
+}
+
+/// Returns two keys between which [`version_sizes`] finds all versions of an object.
+#[must_use]
+pub fn version_bounds(name: &ObjectName) -> (Vec<u8>, Vec<u8>) {
+    let first = versions(&name.bucket, &name.key);
+    let last = prefix_end(&first);
+    (first, last)
 }

@@ -1,5 +1,8 @@
 //! Queries for public buckets and folders, their catalog scans, and the visibility of objects.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
 use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
 
 use super::{catalog, object, page};
@@ -9,7 +12,7 @@ use crate::metadata::public_bucket::{
     BucketScan, PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX, PublicBucket,
 };
 use crate::metadata::source::{Source, SourceError};
-use crate::metadata::value::{ObjectVersion, Published};
+use crate::metadata::value::{Catalog, ObjectVersion, Published};
 use crate::metadata::{keys, table};
 
 /// Returns whether a bucket is public as a whole. Cost: one read.
@@ -131,4 +134,28 @@ pub fn scan_budget(source: &dyn Source, bucket: &BucketName) -> Result<usize, So
     }
     let room = CATALOG_ENTRIES_MAX.saturating_sub(catalog(source)?.entries);
     Ok(usize::try_from(room).unwrap_or(usize::MAX).min(BUCKET_SCAN_STEP))
+}
+
+/// Returns whether [`catalog_changes`] needs the changes of a row.
+#[doc(hidden)]
+#[must_use]
+pub fn is_catalog_row(key: &[u8]) -> bool {
+    key == keys::CATALOG || key.first() == Some(&keys::table::PUBLIC)
+}
+
+/// Decodes changed rows, in which `None` is a deletion. Returns the catalog that they lead to, if it
+/// is among them, and whether each changed version still has a row in [`super::published`].
+#[doc(hidden)]
+pub fn catalog_changes(
+    rows: &BTreeMap<Bytes, Option<Bytes>>,
+) -> Result<(Option<Catalog>, BTreeMap<u64, bool>), SourceError> {
+    let (mut catalog, mut versions) = (None, BTreeMap::new());
+    for (key, row) in rows {
+        if key[..] == *keys::CATALOG {
+            catalog = row.as_ref().map(|row| table::value::<Catalog>(key, row)).transpose()?;
+        } else {
+            versions.insert(table::number_in(key)?, row.is_some());
+        }
+    }
+    Ok((catalog, versions))
 }
