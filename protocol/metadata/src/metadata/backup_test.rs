@@ -98,10 +98,11 @@ fn whatever_discards_a_name_or_a_version_removes_a_revealing_row() {
         ("a removed user", Op::RemoveUser { name: user("bob") }, true),
     ] {
         let before = world.map.clone();
-        match op {
-            Op::Put { .. } | Op::SetObject { .. } => world.user("ann", op).unwrap(),
-            _ => world.system(op).unwrap(),
-        };
+        if matches!(op, Op::Put { .. } | Op::SetObject { .. }) {
+            world.user("ann", op).unwrap();
+        } else {
+            world.system(op).unwrap();
+        }
         let mut removed = before.keys().filter(|key| !world.map.contains_key(*key));
         assert_eq!(removed.any(|key| is_revealing(key)), reveals, "{case}");
     }
