@@ -57,11 +57,20 @@ async fn blocks_use_yamux_while_their_sockets_are_down() {
 #[tokio::test]
 async fn new_sockets_carry_blocks_without_yamux() {
     let (mut a, mut b, proxy) = through_a_proxy().await;
-    proxy.freeze();
+    // The first two redials hang as well, and are then cut.
+    proxy.freeze_only(0..6);
     cut_sockets(&mut a, &mut b, &proxy).await;
+    within_deadline("the redials", async {
+        while proxy.connections() < 6 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    proxy.cut(4);
+    proxy.cut(5);
     both_have_sockets(&a, &b, 2).await;
     exchange_blocks(&mut a, &mut b).await;
-    assert_eq!(proxy.connections(), 6, "no connection was replaced");
+    assert_eq!(proxy.connections(), 8, "no connection was replaced");
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 //! address. The Yamux stream stays open, and carries the frames whenever there is no socket.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use libp2p::swarm::ConnectionId;
@@ -23,8 +24,9 @@ use crate::net::transport::{BlockSocket, HANDSHAKE_TIMEOUT, SocketPort};
 /// Two for each of 32 members. A transfer to any further member uses Yamux.
 pub(super) const SOCKETS_MAX: usize = 64;
 
-/// Lets both sides agree on the connection for blocks first, and paces the redials of a socket.
+/// Lets both sides agree on the connection for blocks first. It doubles after each failed dial.
 const DIAL_DELAY: Duration = Duration::from_secs(1);
+const DIAL_DELAY_MAX: Duration = Duration::from_secs(300);
 
 pub(super) struct BlockSockets {
     port: SocketPort,
@@ -64,16 +66,24 @@ impl BlockSockets {
         self.routes.values().filter(|route| route.socket.is_some()).count() >= SOCKETS_MAX
     }
 
-    /// Makes one attempt. After a failure, the class stays on Yamux until it moves.
+    /// Dials until a socket opens, unless the peer or the address does not support one.
     fn dial(&mut self, peer: PeerId, class: Class) {
         let is_full = self.is_full();
         let Some(route) = self.routes.get_mut(&(peer, class)) else { return };
         let Some(address) = route.address.clone().filter(|_| !is_full) else { return };
         let port = self.port.clone();
         route.dial = Some(AbortOnDropHandle::new(tokio::spawn(async move {
-            sleep(DIAL_DELAY).await;
-            let outcome = timeout(HANDSHAKE_TIMEOUT, port.dial(peer, class, &address)).await;
-            debug!(%peer, class = class.name(), ?outcome, "dialled a block socket");
+            let mut delay = DIAL_DELAY;
+            loop {
+                sleep(delay).await;
+                let dial = timeout(HANDSHAKE_TIMEOUT, port.clone().dial(peer, class, &address));
+                let Err(err) = dial.await.map_err(io::Error::from).flatten() else { return };
+                debug!(%peer, class = class.name(), %err, "cannot open a block socket");
+                if err.kind() == io::ErrorKind::Unsupported {
+                    return;
+                }
+                delay = DIAL_DELAY_MAX.min(2 * delay);
+            }
         })));
     }
 }

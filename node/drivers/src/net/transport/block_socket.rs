@@ -15,7 +15,7 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ListenError;
 use libp2p::{Multiaddr, PeerId, StreamProtocol, tcp};
-use multistream_select::{Version, dialer_select_proto};
+use multistream_select::{NegotiationError, Version, dialer_select_proto};
 use protocol_base::wire::Class;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 
 use super::muxer::{Muxer, YamuxUpgrade};
 use super::security::Security;
+use super::stack::with_linear_retransmission;
 use crate::net::members::MemberSet;
 
 const PROTOCOLS: [(Class, &str); 2] =
@@ -68,7 +69,7 @@ pub(in crate::net) struct SocketPort {
 }
 
 impl SocketPort {
-    /// Opens a block socket to a TCP address of `peer`.
+    /// Opens a block socket to `peer`. Fails with `Unsupported` if another attempt is pointless.
     pub(in crate::net) async fn dial(
         self,
         peer: PeerId,
@@ -84,7 +85,12 @@ impl SocketPort {
         }
         let name = PROTOCOLS.iter().find(|(of, _)| *of == class);
         let name = name.map(|(_, name)| StreamProtocol::new(name));
-        let (_, mut socket) = dialer_select_proto(secured, name, Version::V1).await?;
+        let (_, mut socket) = match dialer_select_proto(secured, name, Version::V1).await {
+            Err(refusal @ NegotiationError::Failed) => {
+                return Err(io::Error::new(io::ErrorKind::Unsupported, refusal));
+            }
+            negotiated => negotiated?,
+        };
         socket.read_exact(&mut [0]).await?;
         let socket = BlockSocket { peer, class, is_inbound: false, socket: Box::new(socket) };
         self.opened.send(socket).await.map_err(|_| io::Error::other("the network has stopped"))
@@ -107,7 +113,7 @@ async fn connect(address: &Multiaddr) -> io::Result<tcp::tokio::TcpStream> {
         TcpKeepalive::new().with_time(KEEP_ALIVE_INTERVAL).with_interval(KEEP_ALIVE_INTERVAL);
     options.set_tcp_keepalive(&keep_alive)?;
     options.set_tcp_user_timeout(Some(SILENCE_MAX))?;
-    Ok(tcp::tokio::TcpStream(stream))
+    Ok(with_linear_retransmission(tcp::tokio::TcpStream(stream)))
 }
 
 /// The upgrade of an encrypted TCP connection. It offers Yamux, and block sockets to members that dial.

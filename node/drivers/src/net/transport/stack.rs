@@ -223,7 +223,7 @@ fn without_dns(
 
 /// Turns off exponential backoff while few packets are in flight. Block transfers fill a slow
 /// link's queue, and three consecutive drops would otherwise delay a heartbeat past an election.
-fn with_linear_retransmission(stream: tcp::tokio::TcpStream) -> tcp::tokio::TcpStream {
+pub(super) fn with_linear_retransmission(stream: tcp::tokio::TcpStream) -> tcp::tokio::TcpStream {
     if let Err(err) = SockRef::from(&stream.0).set_tcp_thin_linear_timeouts(true) {
         debug!(%err, "cannot enable linear TCP retransmission");
     }
