@@ -36,6 +36,9 @@ const COORDINATOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a signed head is reused in responses.
 const HEAD_TTL: Duration = Duration::from_secs(5);
 
+/// How long a request waits for another's update. During a long walk, it must not keep its slot.
+const UPDATE_WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// The memory for changed rows between two requests. After more changes, all entries are read again.
 const CHANGED_BYTES_MAX: usize = 4 << 20;
 
@@ -135,7 +138,9 @@ impl LocalCatalog {
         &self,
         context: &FederationContext<E>,
     ) -> Result<Arc<EntryList>, Fault> {
-        let mut changed_rows = self.changed_rows.lock().await;
+        let lock = context.env.within(UPDATE_WAIT_MAX, self.changed_rows.lock()).await;
+        let mut changed_rows =
+            lock.ok_or_else(|| Fault::new(Kind::Busy, "the catalog is being read"))?;
         let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
         let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(known) = known.as_ref().filter(|known| known.catalog == catalog) {

@@ -229,6 +229,12 @@ impl<E: Env> FollowTask<E> {
         // During a pull, the previous snapshot remains the last complete one.
         if let Some((stored, snapshot)) = self.follows.catalogs.complete(follow.origin) {
             inputs.catalog = Some((stored.version.epoch, stored.version.sequence));
+            // An old snapshot keeps merged segments of the index on the disk.
+            if let Some(baseline) =
+                self.baseline.as_mut().filter(|it| it.inputs.catalog == inputs.catalog)
+            {
+                baseline.snapshot = Some(snapshot.clone());
+            }
             self.snapshot = Some(snapshot);
             self.progress.has_latest_catalog =
                 stored.is_latest && announced.is_some_and(|it| it.is_met_by(stored.version));
