@@ -170,7 +170,8 @@ fn run(seed: u64) -> BTreeSet<&'static str> {
 #[test]
 fn two_mounts_lose_nothing_that_was_closed() {
     let seeds = if std::env::var_os("SHOAL_FULL").is_some() { 3_000 } else { 50 };
-    let events = BTreeSet::from_iter((0..seeds).flat_map(run));
+    // This seed kills a mount that has overwritten a sent leaf since it recorded the draft.
+    let events = BTreeSet::from_iter((0..seeds).chain([1657]).flat_map(run));
     assert_eq!(
         events,
         ["conflict", "dropped", "expired", "followed", "held", "killed", "refused"].into()

@@ -109,6 +109,12 @@ impl Stream {
         (self.sent.len() - self.droppable.len()) as u64
     }
 
+    /// Forgets the sent leaves that the journal still has. After a kill, they may be newer than their record says.
+    pub(crate) fn forget_droppable(&mut self) {
+        let droppable = std::mem::take(&mut self.droppable);
+        self.sent.retain(|leaf, _| !droppable.contains(leaf));
+    }
+
     /// Gives up the upload. The leaves that were dropped are then lost.
     pub(crate) fn reset(&mut self) {
         *self = Self { sent: self.dropped(0..u64::MAX).collect(), ..Self::default() };

@@ -101,7 +101,8 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         for record in records {
             match record {
                 Record::Draft(unsent) => {
-                    let Unsent { path, base, draft, .. } = *unsent;
+                    let Unsent { path, base, mut draft, .. } = *unsent;
+                    draft.stream.forget_droppable();
                     let (upload, is_held) =
                         (draft.stream.upload.clone(), draft.held_base.is_some());
                     let ino = nodes.add(Node {
