@@ -183,7 +183,10 @@ impl PeerSession {
         class: Class,
         opens: &mut StreamsToOpen,
     ) -> Opened {
-        if self.connection_for(class) != Some(id) {
+        let current = self.connection_for(class);
+        if current != Some(id) {
+            // This stream may have arrived after its successor, and led the following side back.
+            opens.extend(current.filter(|_| self.chooses).map(|current| (current, class)));
             return Opened::Stale;
         }
         match (self.state, class) {

@@ -79,22 +79,24 @@ impl Pair {
         }
     }
 
-    /// Delivers all streams in flight, interleaving connections at random.
+    /// Delivers a stream from a random connection. Returns `None` if none is in flight.
+    fn deliver(&mut self) -> Option<()> {
+        let side = usize::from(self.prng.chance(1, 2));
+        let from = if self.opening[side].is_empty() { 1 - side } else { side };
+        let first = self.prng.index(self.opening[from].len())?;
+        let connection = self.opening[from][first].0;
+        let at = self.opening[from].iter().position(|(other, _)| *other == connection).unwrap();
+        let (connection, class) = self.opening[from].remove(at).unwrap();
+        self.step(1 - from, |remote, opens| remote.accepted(connection, class, opens));
+        self.step(from, |remote, opens| {
+            remote.opened(connection, class, opens);
+        });
+        Some(())
+    }
+
+    /// Delivers all streams in flight.
     fn settle(&mut self) {
-        for _ in 0..1000 {
-            let side = usize::from(self.prng.chance(1, 2));
-            let from = if self.opening[side].is_empty() { 1 - side } else { side };
-            let waiting = self.opening[from].len();
-            let Some(first) = self.prng.index(waiting) else { return };
-            let connection = self.opening[from][first].0;
-            let at = self.opening[from].iter().position(|(other, _)| *other == connection).unwrap();
-            let (connection, class) = self.opening[from].remove(at).unwrap();
-            self.step(1 - from, |remote, opens| remote.accepted(connection, class, opens));
-            self.step(from, |remote, opens| {
-                remote.opened(connection, class, opens);
-            });
-        }
-        panic!("the sides did not converge");
+        assert!((0..1000).any(|_| self.deliver().is_none()), "the sides did not converge");
     }
 
     fn assignments(&self, side: usize) -> [Option<ConnectionId>; 3] {
@@ -172,6 +174,20 @@ fn both_sides_use_the_same_connections_after_two_dials_at_once() {
         pair.connect(2);
         pair.settle();
         assert_eq!(pair.assignments(0), pair.assignments(1), "seed {seed}");
+    }
+}
+
+#[test]
+fn late_streams_on_the_first_connection_do_not_move_blocks_back() {
+    for seed in 0..400 {
+        let mut pair = Pair::new(seed);
+        pair.connect(1);
+        for _ in 0..seed % 6 {
+            pair.deliver();
+        }
+        pair.connect(1);
+        pair.settle();
+        pair.assert_healthy();
     }
 }
 
