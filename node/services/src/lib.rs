@@ -5,7 +5,6 @@
 mod compat;
 pub mod index;
 pub mod meta;
-pub mod pacing;
 pub mod peers;
 pub mod sessions;
 pub mod store;

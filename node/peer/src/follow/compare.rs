@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_runtime::env::Env;
 use node_services::index::{CatalogSnapshot, Document};
 use node_services::meta::Freshness;
-use node_services::pacing::WalkPacer;
+use node_services::meta::walk_pacer::WalkPacer;
 use protocol_base::{Cid, Fault, Kind, WallTime};
 use protocol_federation::follow::{
     Findings, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files, local_versions,

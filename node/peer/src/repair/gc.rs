@@ -14,8 +14,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use node_runtime::env::Env;
+use node_services::meta::walk_pacer::WalkPacer;
 use node_services::meta::{EffectEvent, Effects, Freshness};
-use node_services::pacing::WalkPacer;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use protocol_base::fault_injection::Bug;

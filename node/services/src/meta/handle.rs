@@ -42,8 +42,8 @@ use super::settings::MetaSettings;
 use super::snapshot::Receiver;
 use super::status::{MetaStatus, RaftId, StatusWatch};
 use super::types::{Raft, RaftNode};
+use super::walk_pacer::{RestQueue, WalkPacer};
 use super::watch::{FairSender, channel};
-use crate::pacing::{RestQueue, WalkPacer};
 
 /// How long a stopping leader waits for its successor to take over.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -58,6 +58,7 @@ mod sweep;
 mod timeouts;
 mod types;
 mod usage_count;
+pub mod walk_pacer;
 mod watch;
 mod webhooks;
 

@@ -7,7 +7,7 @@ use protocol_base::Instant;
 use protocol_base::limits::FULL_SCAN_INTERVAL;
 
 use super::handle::Meta;
-use crate::pacing::WalkPacer;
+use super::walk_pacer::WalkPacer;
 
 /// The rows that one log entry justifies reading. A sweep of no more rows is always worth repeating.
 const ROWS_PER_CHANGE: u64 = 1_000;

@@ -12,7 +12,7 @@ use protocol_base::placement::Partition;
 use protocol_blocks::repair::Summary;
 
 use super::{InventoryPage, InventoryQuery, Store, StoreError};
-use crate::pacing::WalkPacer;
+use crate::meta::walk_pacer::WalkPacer;
 
 /// Rows added to a summary at a time.
 const PAGE_ROWS: usize = 4096;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use node_drivers::env::real::RealEnv;
 use node_runtime::env::Env;
 use node_services::meta::Meta;
-use node_services::pacing::WalkPacer;
+use node_services::meta::walk_pacer::WalkPacer;
 use tokio_util::sync::CancellationToken;
 
 /// The rests of a pass shorten the pause that follows it, so they must be shorter than the longest pause.

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::index::ContentIndex;
+use node_services::meta::walk_pacer::WalkPacer;
 use node_services::meta::{Effects, Freshness};
-use node_services::pacing::WalkPacer;
 use protocol_base::{Fault, Instant, Kind};
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::{BucketName, Effect, ObjectName};
