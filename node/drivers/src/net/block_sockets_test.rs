@@ -97,14 +97,14 @@ async fn a_writer_leaves_a_stalled_socket_when_its_class_moves() {
 
 #[tokio::test]
 async fn a_socket_needs_a_session_and_the_expected_peer() {
-    let (member, stranger) = (generate(), generate());
+    let (member, non_member) = (generate(), generate());
     let members = [peer_id_of(&member)].into();
     let listener = TestPeer::start(PeerOptions { members, ..PeerOptions::default() }).await;
     let address = listener.address.parse().unwrap();
     let cases = [
-        (&stranger, listener.id, "negotiation"),
+        (&non_member, listener.id, "negotiation"),
         (&member, listener.id, "end of file"),
-        (&member, peer_id_of(&stranger), "different peer"),
+        (&member, peer_id_of(&non_member), "different peer"),
     ];
     for (key, expected, reason) in cases {
         let (opened, _sockets) = mpsc::channel(1);
