@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -19,6 +20,14 @@ const GC: &str = "PUT /api/v1/cluster/gc";
 const RESUME: &str = r#"{"paused": false}"#;
 const GIVE_UP: &str = "gc --resume --give-up-newer-names";
 
+/// Returns a free port below the ephemeral range, which no connection takes while the peer is down.
+fn lasting_port() -> u16 {
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    let numbers = (0..100).map(|_| std::process::id() * 61 + GIVEN.fetch_add(1, Ordering::Relaxed));
+    let mut ports = numbers.map(|number| u16::try_from(10_000 + number % 22_000).unwrap());
+    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("no port is free")
+}
+
 /// A peer's directories, and the flags that it keeps across restarts.
 struct Machine {
     dir: TempDir,
@@ -27,7 +36,7 @@ struct Machine {
 
 impl Machine {
     fn new(name: &str, flags: &[&str]) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = lasting_port();
         let own = [format!("--name={name}"), format!("--listen=/ip4/127.0.0.1/tcp/{port}")];
         let flags = flags.iter().map(ToString::to_string).chain(own).collect();
         Self { dir: workspace(), flags }
