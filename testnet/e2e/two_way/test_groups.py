@@ -167,6 +167,21 @@ def test_repository(fixture: Fixture) -> None:
     converge(laptop, desktop)
 
 
+def test_packed_objects_are_not_moved_to_a_copy(fixture: Fixture) -> None:
+    """Each directory of loose objects seems to have moved to the copy, but the desktop's commit still needs it."""
+    laptop, desktop = fixture.pair({"note": b"note"})
+    commit(laptop, "first")
+    converge(laptop, desktop)
+    shutil.copytree(laptop.folder / "project", laptop.folder / "copy")
+    git(laptop, "gc", "--quiet")
+    commit(desktop, "second")
+    converge(laptop, desktop)
+    repositories = [*desktop.folder.glob("project/.git*"), desktop.folder / "copy/.git"]
+    assert len(repositories) == 3, repositories
+    for repository in repositories:
+        run("git", "--git-dir", repository, "fsck", "--strict")
+
+
 def test_fetch_beside_commit(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair({"note": b"note"})
     origin = fixture.computer("origin")

@@ -168,6 +168,9 @@ impl View {
                 }
             }
         }
+        // A repository changes only as a whole, even if a part of it turns up in a copy.
+        let is_in_repository = |folder: &str| self.root_of(folder).ends_with('/');
+        candidates.retain(|(from, to), _| !is_in_repository(from) && !is_in_repository(to));
         let mut unfinished = Vec::new();
         for ((from, to), paths) in candidates {
             if self.folders.get(&from).is_none_or(|it| it.is_remote) {
