@@ -143,8 +143,8 @@ fn an_unencrypted_machine_does_not_join_an_encrypted_cluster_unnoticed() {
     let link = format!("https://{}/#ca={}", founder.http, certificate_fingerprint(&founder.root()));
     let token = founder.read("data/shoal/admin-token");
     assert!(laptop.run(&format!("login {link} --token {}", token.trim())).status.success());
-    let findings = String::from_utf8(laptop.run("doctor --json").stdout).unwrap();
-    assert!(findings.contains("unencrypted on shed"), "{findings}");
+    // A peer reuses its status for a second, and a join can take less.
+    administration::expect(&mut laptop.command("doctor --json"), 0, "unencrypted on shed");
     let line = String::from_utf8(laptop.run("cluster invite").stderr).unwrap();
     assert!(line.contains("--encryption-key-file KEY_FILE"), "{line}");
 }

@@ -12,7 +12,7 @@ use super::home::{CONFIG, Home, TIMEOUT};
 use super::{CLUSTER_ID, founder, secret};
 
 /// Repeats a command until it exits with `status` and prints `expected`, and returns what it printed.
-fn expect(command: &mut Command, status: i32, expected: &str) -> String {
+pub(super) fn expect(command: &mut Command, status: i32, expected: &str) -> String {
     let start = Instant::now();
     loop {
         let output = command.output().unwrap();
