@@ -304,7 +304,10 @@ step_upgrade() {
 
 step_home() { e2e machines home alerts_arrive; }
 
-step_friends() { e2e machines friends two_homes relays; }
+step_friends() {
+    export_releases
+    e2e machines friends two_homes relays
+}
 
 step_applications() {
     $has_applications || { echo "The programs come from conda-forge, which needs micromamba, mamba or conda."; return 77; }

@@ -29,10 +29,16 @@ export async function invite(ui, name) {
   return ticket;
 }
 
-export async function addFriend(ui, ticket, name) {
+/** `warning` is what the console must say about the new link, if anything. */
+export async function addFriend(ui, ticket, name, warning) {
   await openFriends(ui);
   await ui.click("Accept an invitation");
-  await ui.complete("Add friend", { Invitation: ticket, "Friend's name": name });
+  await ui.submit("Add friend", { Invitation: ticket, "Friend's name": name });
+  if (warning) {
+    await expect(ui.page.getByRole("dialog", { name: "Friend added" })).toContainText(warning);
+    await ui.click("Done", ui.dialog);
+  }
+  await expect(ui.dialog).toBeHidden();
   await expect(friendRow(ui, name)).toBeVisible();
 }
 

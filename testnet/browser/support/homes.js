@@ -16,7 +16,7 @@ ui.page.setDefaultTimeout(config.use.actionTimeout);
 await runSteps({
   acceptInvitation: (link, password) => acceptInvitation(ui, link, password),
   invite: (name) => friends.invite(ui, name),
-  addFriend: (ticket, name) => friends.addFriend(ui, ticket, name),
+  addFriend: (ticket, name, warning) => friends.addFriend(ui, ticket, name, warning),
 
   /** Waits until a friend is reached, by `route` if that is given. Returns the route. */
   async reached(name, route) {

@@ -57,7 +57,9 @@ def share_in_browsers(ann, bob, route, hub=None):
     browsers = {home: home.open_browser() for home in (ann, bob, hub) if home}
 
     def link(inviter, guest):
-        browsers[guest].step("addFriend", browsers[inviter].step("invite", guest.name), inviter.name)
+        # Unlike a relay's address, a numeric one may change.
+        warning = None if hub and inviter is ann else "this link may not heal"
+        browsers[guest].step("addFriend", browsers[inviter].step("invite", guest.name), inviter.name, warning)
 
     if hub:
         link(hub, ann)
