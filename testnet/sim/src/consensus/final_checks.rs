@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_services::meta::MetaStatus;
 use protocol_base::Prng;
 use protocol_metadata::metadata::voters::voter_count;
 
@@ -81,10 +82,21 @@ async fn check_voter_set(group: &Group, end: u64) {
             }
         }
         if group.world.clock().nanos() >= end {
-            let detail = format!("the voter set is incomplete: {status:?}");
-            group.history.record_violation(Property::Heals, detail);
+            if !status.as_ref().is_some_and(|status| lacks_candidates(group, status)) {
+                let detail = format!("the voter set is incomplete: {status:?}");
+                group.history.record_violation(Property::Heals, detail);
+            }
             return;
         }
         group.world.clock().sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Returns whether voters are missing only because every learner has lost its disk. The nemesis does
+/// not remove such a member if it was down or still joining at the time.
+fn lacks_candidates(group: &Group, status: &MetaStatus) -> bool {
+    let active: Vec<_> = group.active_hosts().iter().map(|host| host.machine.peer()).collect();
+    !status.is_joint
+        && status.voters().len() < voter_count(status.members.len())
+        && status.members.iter().all(|member| member.is_voter || !active.contains(&member.peer))
 }
