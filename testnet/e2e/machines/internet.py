@@ -98,7 +98,7 @@ class Host(Namespace):
         # The emulator needs packets that fit the MTU, and IPv6 would bypass it.
         self.ip("link set eth0 gso_max_segs 1 addrgenmode none")
         self.ip("link set eth0 up")
-        self.change_address()
+        self.take_address()
         network.hosts.append(self)
         if network.ipv6_prefix:
             self.use_ipv6(network.ipv6_prefix)
@@ -113,13 +113,18 @@ class Host(Namespace):
         self.ip(f"address add {prefix}::{number}/64 dev eth0 mngtmpaddr valid_lft 86400 preferred_lft 86400")
         self.ip("-6 route replace default via fe80::1 dev eth0")
 
-    def change_address(self):
+    def take_address(self):
         self.address = next(self.network.addresses)
         self.ip("address flush dev eth0")
         self.ip(f"address add {self.address}/{self.network.prefix_length} dev eth0")
         self.ip(f"route replace default via {self.network.gateway_address} dev eth0 onlink")
+
+    def change_address(self):
+        old = self.address
+        self.take_address()
         # Otherwise connections to a forwarded port would continue at the old address.
-        self.network.gateway.ip("neighbour flush dev switch")
+        # Unlike `neighbour flush`, this does not fail if traffic keeps creating entries.
+        self.network.gateway.ip(f"neighbour replace {old} dev switch nud failed")
 
     def unplug(self):
         self.network.gateway.ip(f"link set {self.name} nomaster")
