@@ -15,20 +15,27 @@ is_among() { [[ " ${*:2} " == *" $1 "* || " ${*:2} " == *" ${1%%:*} "* ]]; } # S
 
 # Runs a step in a subshell. Testing the subshell's status directly would disable `set -e` in it.
 run_step() { # STEP
-    local start=$SECONDS status outcome=FAILED part=()
+    local start=$SECONDS statuses outcome=FAILED part=()
     [[ $1 != *:* ]] || part=("${1#*:}")
     set +e
-    (
-        set -e
-        trap 'jobs -p | xargs -r kill 2>/dev/null || true' EXIT
-        if is_among "$1" "${computing_steps[@]}"; then renice -n 19 -p $BASHPID >/dev/null; fi
-        "step_${1%%:*}" "${part[@]}"
-    ) >"$(file_of "$1" log)" 2>&1 </dev/null
-    status=$?
+    # Only the outer shell holds the pipe, so the pipe closes when the step ends, whatever the step leaves running.
+    {
+        echo $BASHPID
+        (
+            set -e
+            trap 'jobs -p | xargs -r kill 2>/dev/null || true' EXIT
+            if is_among "$1" "${computing_steps[@]}"; then renice -n 19 -p $BASHPID >/dev/null; fi
+            TESTNET_STEP_LOG=$(file_of "$1" log)
+            export TESTNET_STEP_LOG
+            "step_${1%%:*}" "${part[@]}"
+        ) >"$(file_of "$1" log)" 2>&1 </dev/null
+        exit
+    } 2>/dev/null | enforce_deadline "$1"
+    statuses=${PIPESTATUS[*]}
     set -e
-    case $status in
-        0) outcome=ok ;;
-        77) outcome=skipped ;;
+    case $statuses in
+        "0 0") outcome=ok ;;
+        "77 0") outcome=skipped ;;
     esac
     if $resumes && [ $outcome = ok ]; then save_pass "$1"; fi
     # A later run must not reuse an earlier pass of a step that has since failed.

@@ -15,11 +15,13 @@ lanes=(
     "browser surfaces s3 scenarios more_scenarios https upgrade home friends applications"
     "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends"
 )
-# These steps only compute and have no timeouts. They run at the lowest priority, so that they cannot starve the others.
+# These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
 computing_steps=(
     long_tests:{cli_sync,sim-tests,protocol-tests,protocol_{metadata,blocks,federation,base}} tests:sim-tests
     clippy api fuzz simulation more_simulation bugs sha_lanes models rustdoc deny eslint mypy ruff shellcheck format links alerts
 )
+# These steps may have to compile every dependency, so they have the longest deadline.
+compiling_steps=(build releases clippy api sha_lanes rustdoc deny fuzz)
 # These steps need an idle machine, so they run last.
 lone_steps=(more_scenarios:backlog)
 
@@ -138,25 +140,33 @@ rust_tests() { # BINARY_NAME TEST_ARGUMENT...
     IFS=$'\t' read -r _ manifest binary < <(grep -P "^\Q$1\E\t" "$logs/test-binaries")
     cd "$(dirname "$manifest")" || return
     export_size
-    CARGO_MANIFEST_DIR=$PWD RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 2))} "$binary" --quiet "${@:2}"
+    CARGO_MANIFEST_DIR=$PWD RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 2))} "$binary" "${@:2}"
+}
+
+list_rust_tests() { rust_tests "$@" --list --format terse | sed 's/: test$//'; } # BINARY_NAME TEST_ARGUMENT...
+
+# Lists the tests beside the step's log, so that unfinished_tests can name those that hang, and then runs them.
+run_rust_tests() { # BINARY_NAME TEST_ARGUMENT...
+    list_rust_tests "$@" >"${TESTNET_STEP_LOG%.log}.tests"
+    rust_tests "$@"
 }
 
 # Prints the test binaries in which the arguments select a test.
 binaries_with() { # TEST_ARGUMENT...
     local name listed
     while read -r name _; do
-        listed=$(rust_tests "$name" --list "$@") || fail "cannot list the tests of $name"
+        listed=$(list_rust_tests "$name" "$@") || fail "cannot list the tests of $name"
         [ -z "$listed" ] || echo "$name"
     done <"$logs/test-binaries"
 }
 
 parts_tests() { binaries_with; }
-step_tests() { rust_tests "$1"; }
+step_tests() { run_rust_tests "$1"; }
 
 # A test is ignored if it is long, needs another program or is a benchmark.
 long_tests=(--ignored --skip bench_test --skip full_only_)
 parts_long_tests() { binaries_with "${long_tests[@]}"; }
-step_long_tests() { rust_tests "$1" "${long_tests[@]}"; }
+step_long_tests() { run_rust_tests "$1" "${long_tests[@]}"; }
 
 # Tests the vector hashing without rebuilding the crates that use it. The first two packages select the dependencies' features.
 step_sha_lanes() {
@@ -227,7 +237,7 @@ parts_models() {
     binaries_with --ignored full_only_
 }
 step_models() {
-    if [[ $1 == @(overlay|placement) ]]; then sim --scenario "$1"; else rust_tests "$1" --ignored full_only_; fi
+    if [[ $1 == @(overlay|placement) ]]; then sim --scenario "$1"; else run_rust_tests "$1" --ignored full_only_; fi
 }
 
 # The time limit per input is generous, because this step runs at the lowest priority.

@@ -6,7 +6,7 @@ uses_browser() {
 }
 
 install_tools() {
-    local programs=()
+    local programs=(ps:procps)
     if selected shellcheck; then programs+=(shellcheck:shellcheck); fi
     if selected long_tests manual more_scenarios; then programs+=(ip:iproute2); fi
     if $full && selected more_scenarios; then programs+=(nft:nftables); fi
