@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::marker::PhantomData;
 
 /// Whether this build contains the bugs. The simulator turns on the feature in every profile.
-const COMPILED_IN: bool = cfg!(any(debug_assertions, feature = "fault-injection"));
+pub(crate) const COMPILED_IN: bool = cfg!(any(debug_assertions, feature = "fault-injection"));
 
 /// A bug that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

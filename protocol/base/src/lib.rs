@@ -17,6 +17,7 @@ pub mod fault_injection;
 pub mod format;
 pub mod id;
 pub mod index;
+pub mod invariant;
 pub mod invite;
 pub mod lane_queue;
 pub mod level;
