@@ -1,40 +1,25 @@
 //! Configures the libp2p protocols and combines them into one network behaviour.
 
-use std::time::Duration;
-
 use libp2p::identity::Keypair;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, autonat, dcutr, identify, kad, mdns, relay};
+use libp2p::{autonat, dcutr, identify, mdns, relay};
 use node_runtime::env::GuestProtocol;
-use protocol_base::limits::PROVIDER_KEPT;
 
 use super::connection_limits::ConnectionLimits;
 use super::connections::Connections;
+use super::discovery::kademlia::{self, Kademlia};
+use super::discovery::multicast;
 use super::gossip;
 use super::guests::{GuestBehaviour, Limits, guests};
 use super::members::MemberSet;
 use super::nat::{self, DialFilter, DialRule};
 use super::pings::Pings;
-use super::provider_store::ProviderStore;
 use super::sessions::Sessions;
 use super::settings::{NetSettings, StartError};
 
-/// A private protocol name keeps this DHT separate from the public IPFS one.
-pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
-
 /// The protocol version that this peer reports through identify.
 const IDENTIFY_PROTOCOL: &str = "/shoal/id/1";
-
-/// Timeout of a Kademlia query. Offline peers tie up a query's parallel requests: in a simulation
-/// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
-/// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
-/// refreshes do not overlap.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
-
-/// Interval between Kademlia routing table refreshes, each of which costs a few kilobytes per
-/// peer. The library also refreshes a small table when it gains a peer.
-const REFRESH_PERIOD: Duration = Duration::from_secs(600);
 
 /// All protocols of a peer. `limits` comes first so that it rejects a connection before the other
 /// behaviours see it.
@@ -47,7 +32,7 @@ pub(super) struct ShoalBehaviour {
     pub(super) autonat: DialFilter<autonat::Behaviour>,
     pub(super) dcutr: DialFilter<dcutr::Behaviour>,
     pub(super) identify: identify::Behaviour,
-    pub(super) kad: kad::Behaviour<ProviderStore>,
+    pub(super) kad: Kademlia,
     pub(super) ping: Pings,
     pub(super) mdns: Toggle<mdns::tokio::Behaviour>,
     pub(super) guests: GuestBehaviour,
@@ -70,10 +55,7 @@ impl ShoalBehaviour {
     ) -> Result<Self, StartError> {
         let local = key.public().to_peer_id();
         let connections_max = settings.connections_max as usize;
-        let mdns = with_mdns
-            .then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local))
-            .transpose()
-            .map_err(|source| StartError::Setup { source: source.into() })?;
+        let mdns = with_mdns.then(|| multicast::behaviour(local)).transpose()?;
         let identify = identify::Config::new(IDENTIFY_PROTOCOL.to_owned(), key.public())
             .with_agent_version(settings.agent_version.clone())
             // The swarm task chooses and pushes this peer's addresses, and `Sessions` stores the others'.
@@ -95,7 +77,7 @@ impl ShoalBehaviour {
                 DialRule::HolePunching(connections.clone()),
             ),
             identify: identify::Behaviour::new(identify),
-            kad: kademlia(local),
+            kad: kademlia::behaviour(local),
             ping: Pings::new(members.clone(), connections),
             mdns: mdns.into(),
             guests: guests(&Limits::of(GuestProtocol::Join, settings.guest_rate)),
@@ -103,21 +85,4 @@ impl ShoalBehaviour {
             gossip: gossip::behaviour()?,
         })
     }
-}
-
-fn kademlia(local: PeerId) -> kad::Behaviour<ProviderStore> {
-    let mut config = kad::Config::new(KAD_PROTOCOL);
-    config
-        .set_query_timeout(QUERY_TIMEOUT)
-        .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
-        // Inspect records before storing them: only provider records are kept, and their addresses
-        // are filtered.
-        .set_record_filtering(kad::StoreInserts::FilterBoth)
-        .set_provider_record_ttl(Some(PROVIDER_KEPT))
-        // The federation subsystem decides when to republish.
-        .set_provider_publication_interval(None);
-    let mut kad = kad::Behaviour::with_config(local, ProviderStore::new(local), config);
-    // In automatic mode, a peer serves no queries until it has a confirmed external address.
-    kad.set_mode(Some(kad::Mode::Server));
-    kad
 }

@@ -9,7 +9,7 @@ use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, ToSwarm, dummy};
 use libp2p::{Multiaddr, PeerId};
 
-use super::discovery::is_relayed;
+use super::addresses::is_relayed;
 use super::members::{MemberSet, Role};
 use super::nat::{CIRCUITS_PER_PEER_MAX, NON_MEMBER_CIRCUITS_MAX};
 

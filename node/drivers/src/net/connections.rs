@@ -12,7 +12,7 @@ use node_runtime::env::Route;
 use protocol_api::Link;
 use protocol_base::address::is_public_ip;
 
-use super::discovery::{ip_of, is_quic, peer_of};
+use super::addresses::{ip_of, is_quic, peer_of};
 use super::identity::peer_from_libp2p;
 use super::members::MemberSet;
 

@@ -7,13 +7,13 @@
 //! of blocks then moves to a socket of its own.
 //!
 //! Peers outside the cluster (*guests*) can only send rate-limited requests and take part in the
-//! overlay. Those of friends may also reserve a slot on the relay. Apart from discovery, the layers
-//! above decide which peers to contact.
+//! overlay. Those of friends may also reserve a slot on the relay. Apart from `discovery`, the
+//! layers above decide which peers to contact.
 //!
 //! The *overlay* is the network that peers of all clusters form to find and read public content.
 
+mod addresses;
 mod behaviour;
-mod bootstrap;
 mod connection_limits;
 mod connections;
 mod discovery;
@@ -27,8 +27,6 @@ mod nat;
 mod outboxes;
 mod pending_connects;
 mod pings;
-mod provider_queries;
-mod provider_store;
 mod real;
 mod sessions;
 mod settings;
@@ -51,8 +49,6 @@ mod guests_test;
 mod members_test;
 #[cfg(test)]
 mod nat_test;
-#[cfg(test)]
-mod provider_queries_test;
 #[cfg(test)]
 mod real_test;
 #[cfg(test)]

@@ -25,8 +25,8 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol};
 use tokio::time::timeout;
 
+use super::addresses::{is_quic, is_relayed};
 use super::connections::Connections;
-use super::discovery::{is_quic, is_relayed};
 use super::members::MemberSet;
 use crate::env::timers::sleep;
 

@@ -24,8 +24,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::addresses::addresses_by_peer;
 use super::connections::Connections;
-use super::discovery::{OverlayPeers, addresses_by_peer};
+use super::discovery::OverlayPeers;
 use super::guests::Reply;
 use super::identity::{peer_from_libp2p, peer_id_of, peer_to_libp2p};
 use super::latest::Latest;

@@ -3,7 +3,7 @@
 use libp2p::multiaddr::Protocol;
 use protocol_base::address::{is_host_name, parse_host};
 
-use super::discovery::is_usable;
+use super::addresses::is_usable;
 use super::identity::SecretKey;
 
 /// Longest announced address. It leaves room for a peer id and `/p2p-circuit` within

@@ -16,8 +16,8 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId};
 use protocol_base::address::is_public_ip;
 
+use crate::net::addresses::{ip_of, is_quic, is_usable, without_peer};
 use crate::net::connections::Connections;
-use crate::net::discovery::{ip_of, is_quic, is_usable, without_peer};
 use crate::net::members::MemberSet;
 
 /// The addresses of a non-member that one attempt at hole punching dials.

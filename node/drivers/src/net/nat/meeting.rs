@@ -21,7 +21,7 @@ use libp2p::multiaddr::Protocol;
 use protocol_base::address::is_public_ip;
 use socket2::{Domain, Socket, Type};
 
-use crate::net::discovery::{ip_of, is_relayed};
+use crate::net::addresses::{ip_of, is_relayed};
 
 /// The schedule's unit. A flow that is refreshed this often stays open.
 pub(in crate::net) const SLOT: Duration = Duration::from_secs(15);

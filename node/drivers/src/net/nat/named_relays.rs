@@ -11,7 +11,7 @@ use libp2p::{Multiaddr, PeerId};
 use node_runtime::env::NamedRelay;
 use protocol_base::address::RelayState;
 
-use crate::net::discovery::peer_of;
+use crate::net::addresses::peer_of;
 
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);

@@ -14,7 +14,7 @@ use protocol_base::limits::PEER_ADDRESSES_MAX;
 
 use super::upnp::{Mapping, port_of};
 use super::{NamedRelays, RESERVATION_DURATION};
-use crate::net::discovery::{ip_of, is_quic, usable};
+use crate::net::addresses::{ip_of, is_quic, usable};
 use crate::net::identity::peer_from_libp2p;
 use crate::net::members::Role;
 

@@ -20,7 +20,7 @@ use reqwest::{Client, RequestBuilder, Url};
 use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout};
 
-use crate::net::discovery::{ip_of, is_quic};
+use crate::net::addresses::{ip_of, is_quic};
 use crate::net::latest::Latest;
 
 const SSDP_GROUP: &str = "239.255.255.250:1900";

@@ -25,7 +25,7 @@ use protocol_base::wire::Class;
 use super::admission::Admission;
 use super::handler::{HandlerCommand, HandlerEvent, SessionHandler};
 use super::remote::{Connection, Opened, PeerSession, StreamsToOpen};
-use crate::net::discovery::without_peer;
+use crate::net::addresses::without_peer;
 use crate::net::identity::peer_from_libp2p;
 
 /// Capacity of the address book: enough for the largest cluster.

@@ -1,26 +1,26 @@
 //! Handles swarm events: connections, identify results, pings, guest requests and session streams.
 //!
-//! Handlers do not block, and each emits only a few `NetEvent`s.
+//! Handlers do not block, and each emits only a few `NetEvent`s. Kademlia and multicast DNS events
+//! go to [`discovery`](crate::net::discovery).
 
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, autonat, identify, kad, mdns, ping, request_response};
+use libp2p::{Multiaddr, PeerId, autonat, identify, ping, request_response};
 use node_runtime::env::{GuestProtocol, NetEvent};
 use tracing::{debug, info, warn};
 
 use super::SwarmTask;
-use crate::net::behaviour::{KAD_PROTOCOL, ShoalBehaviourEvent};
-use crate::net::discovery::{best_contact, is_relayed, usable, usable_with_relays};
+use super::relays::is_only_for_relaying;
+use crate::net::addresses::is_relayed;
+use crate::net::behaviour::ShoalBehaviourEvent;
 use crate::net::gossip;
 use crate::net::guests::GuestEvent;
-use crate::net::identity::peer_from_libp2p;
 use crate::net::members::Role;
 use crate::net::sessions::SessionEvent;
-use crate::net::transport::{PunchPorts, is_block_socket, is_wrong_peer};
+use crate::net::transport::is_block_socket;
 
 /// A second connection to a friend's peer closes after this long without a transfer.
 const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
@@ -62,7 +62,7 @@ impl SwarmTask {
                 );
                 self.parts.connections.insert(connection_id, peer_id, endpoint, Instant::now());
                 self.non_members.connected(peer_id);
-                self.bootstrap.reached(connection_id, peer_id);
+                self.discovery.on_connected(connection_id, peer_id);
                 self.count_connections();
                 if gossip::is_graylisted(&self.swarm.behaviour().gossip, &peer_id) {
                     self.disconnect_graylisted(peer_id);
@@ -156,9 +156,7 @@ impl SwarmTask {
             return;
         }
         debug!(%peer, "connection closed: peer sent too many invalid messages");
-        behaviour.kad.remove_peer(&peer);
-        // The table stays consistent even if the lock is poisoned.
-        self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner).forget(&peer);
+        self.discovery.forget(&mut behaviour.kad, &peer);
         // The peer may already have disconnected.
         let _was_connected = self.swarm.disconnect_peer_id(peer);
     }
@@ -176,11 +174,7 @@ impl SwarmTask {
 
     fn on_dial_error(&mut self, dial: ConnectionId, peer: Option<PeerId>, error: &DialError) {
         debug!(?peer, err = %error, "dial failed");
-        if matches!(error, DialError::LocalPeerId { .. }) {
-            self.bootstrap.forget_own(dial);
-        } else {
-            self.bootstrap.failed(dial, is_wrong_peer(error));
-        }
+        self.discovery.on_dial_error(dial, error);
         self.non_members.dial_failed(dial);
         match peer {
             // The peer may have connected to us meanwhile.
@@ -203,29 +197,14 @@ impl SwarmTask {
                 self.observe(connection_id, peer_id, &info);
                 self.on_identified(peer_id, info);
             }
-            ShoalBehaviourEvent::Kad(kad::Event::RoutingUpdated { peer, addresses, .. })
-                if addresses.iter().any(PunchPorts::is_target) =>
-            {
-                self.forget_punch_port(peer, addresses.into_vec());
+            ShoalBehaviourEvent::Kad(event) => {
+                let (members, relays) = (&self.parts.members, &self.reachability.named_relays);
+                let is_left_out = |peer: &PeerId| is_only_for_relaying(members, relays, peer);
+                self.discovery.on_kademlia(&mut self.swarm, event, is_left_out, Instant::now());
             }
-            ShoalBehaviourEvent::Kad(
-                kad::Event::RoutingUpdated { peer, .. }
-                | kad::Event::RoutablePeer { peer, .. }
-                | kad::Event::PendingRoutablePeer { peer, .. },
-            ) => {
-                // Otherwise a relay would introduce all of its users to each other.
-                if self.is_only_for_relaying(&peer) {
-                    self.swarm.behaviour_mut().kad.remove_peer(&peer);
-                } else if !self.swarm.is_connected(&peer) {
-                    self.dial_queue.add(peer, Instant::now());
-                }
-            }
-            ShoalBehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
-                for (peer, address) in found {
-                    let addresses = usable([address]);
-                    self.swarm.behaviour_mut().sessions.add_addresses(peer, addresses);
-                    self.dial_queue.add(peer, Instant::now());
-                }
+            ShoalBehaviourEvent::Mdns(event) => {
+                let sessions = &mut self.swarm.behaviour_mut().sessions;
+                self.discovery.on_multicast(sessions, event, Instant::now());
             }
             ShoalBehaviourEvent::Ping(event) => self.on_ping(event),
             ShoalBehaviourEvent::RelayServer(event) => self.on_relay_server(&event),
@@ -238,17 +217,7 @@ impl SwarmTask {
                 self.gossip_validator.on_event(&mut self.swarm.behaviour_mut().gossip, event);
             }
             ShoalBehaviourEvent::Limits(never) => match never {},
-            ShoalBehaviourEvent::Kad(event) => {
-                let own = *self.swarm.local_peer_id();
-                let behaviour = self.swarm.behaviour_mut();
-                self.provider_queries.on_event(
-                    &mut behaviour.kad,
-                    &mut behaviour.sessions,
-                    own,
-                    event,
-                );
-            }
-            ShoalBehaviourEvent::Identify(_) | ShoalBehaviourEvent::Mdns(_) => {}
+            ShoalBehaviourEvent::Identify(_) => {}
         }
     }
 
@@ -290,32 +259,11 @@ impl SwarmTask {
     }
 
     fn on_identified(&mut self, peer: PeerId, info: identify::Info) {
-        let is_in_overlay =
-            info.protocols.contains(&KAD_PROTOCOL) && !self.is_only_for_relaying(&peer);
         self.private_addresses.set_announced(peer, &info.listen_addrs, Instant::now());
-        let addresses = usable_with_relays(info.listen_addrs);
+        let is_left_out =
+            is_only_for_relaying(&self.parts.members, &self.reachability.named_relays, &peer);
         let behaviour = self.swarm.behaviour_mut();
-        behaviour.sessions.add_addresses(peer, addresses.clone());
-        if info.protocols.contains(&KAD_PROTOCOL) {
-            for address in &addresses {
-                behaviour.kad.add_address(&peer, address.clone());
-            }
-        }
-        let is_member = behaviour.sessions.admits(&peer);
-        // The table stays consistent even if the lock is poisoned.
-        let mut overlay_peers =
-            self.parts.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner);
-        match best_contact(&addresses) {
-            Some(address) if is_in_overlay && !is_member => {
-                overlay_peers.insert(peer, address.clone())
-            }
-            Some(_) | None => overlay_peers.forget(&peer),
-        }
-        drop(overlay_peers);
-        if is_member && let Some(peer) = peer_from_libp2p(&peer) {
-            let addresses = addresses.iter().map(Multiaddr::to_string).collect();
-            self.backlog.push_back(NetEvent::Discovered { peer, addresses });
-        }
+        self.backlog.extend(self.discovery.on_identified(behaviour, peer, info, is_left_out));
     }
 
     fn on_guest(&mut self, protocol: GuestProtocol, event: GuestEvent) {

@@ -14,7 +14,7 @@ use tracing::{debug, warn};
 
 use super::SwarmTask;
 use super::non_members::PENDING_DIALS_MAX;
-use crate::net::discovery::{addresses_by_peer, ip_of, is_loopback, is_quic};
+use crate::net::addresses::{addresses_by_peer, ip_of, is_loopback, is_quic};
 use crate::net::nat::interfaces::{ANY_REMOTE_IPV4, short_lived_ipv6, source_for};
 use crate::net::nat::meeting::{SLOT, Step, open_router, public_hosts, resolve, step};
 use crate::net::transport::{PunchPorts, punch_port_of, quic_address};
@@ -223,13 +223,6 @@ impl SwarmTask {
         match self.swarm.listen_on(self.meetings.ports.claim(free)) {
             Ok(id) => drop(self.meetings.listeners.insert(host, (id, free.port()))),
             Err(err) => debug!(%err, "cannot open a port for hole punching"),
-        }
-    }
-
-    /// Keeps Kademlia from dialling a punch port between rounds, and from passing it on.
-    pub(super) fn forget_punch_port(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
-        for address in addresses.iter().filter(|at| PunchPorts::is_target(at)) {
-            self.swarm.behaviour_mut().kad.remove_address(&peer, address);
         }
     }
 }

@@ -33,10 +33,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use super::addresses::{is_loopback, is_relayed, usable_with_relays};
 use super::behaviour::ShoalBehaviour;
-use super::bootstrap::Bootstrap;
 use super::connections::Connections;
-use super::discovery::{DialQueue, OverlayPeers, is_loopback, is_relayed, usable_with_relays};
+use super::discovery::{Discovery, OverlayPeers};
 use super::gossip::{self, GossipValidator};
 use super::guests::{self, GuestBehaviour, GuestClient, GuestServer, Limits, Reply};
 use super::identity::{keypair, peer_from_libp2p, peer_to_libp2p};
@@ -47,7 +47,6 @@ use super::nat::upnp::{self, Mapping};
 use super::nat::{NamedRelays, Observation, Reachability};
 use super::outboxes::{Outboxes, PerClass};
 use super::pending_connects::{PendingConnects, notify};
-use super::provider_queries::ProviderQueries;
 use super::sessions::Admission;
 use super::settings::{NetOptions, NetSettings, StartError, with_bare_host};
 use super::stream_tasks::{StreamFailure, StreamTasks};
@@ -59,9 +58,6 @@ use ticker::Ticker;
 
 /// Events buffered while their channel is full. At this limit the task stops polling the swarm.
 const BACKLOG_MAX: usize = 1024;
-
-/// Discovered peers are dialled only while fewer than this many dials are pending.
-const DISCOVERY_DIALS_MAX: u32 = 8;
 
 /// Addresses that one dial tries at once. A relay must not wait for private addresses to time out.
 const DIAL_CONCURRENCY: NonZeroU8 = NonZeroU8::new(16).expect("16 is not zero");
@@ -120,8 +116,7 @@ pub(super) struct SwarmShared {
 pub(super) struct SwarmTask {
     parts: SwarmShared,
     swarm: Swarm<ShoalBehaviour>,
-    bootstrap: Bootstrap,
-    dial_queue: DialQueue,
+    discovery: Discovery,
     limiter: LogLimiter,
     started: Instant,
     reachability: Reachability,
@@ -146,7 +141,6 @@ pub(super) struct SwarmTask {
     guests: GuestEndpoint,
     overlay: GuestEndpoint,
     gossip_validator: GossipValidator,
-    provider_queries: ProviderQueries,
 }
 
 /// The server and client sides of one guest protocol.
@@ -234,11 +228,11 @@ impl SwarmTask {
         let guests = GuestEndpoint::new(limits(GuestProtocol::Join), parts.guests.clone());
         let overlay = GuestEndpoint::new(limits(GuestProtocol::Overlay), parts.overlay.clone());
         let gossip_validator = GossipValidator::new(parts.gossip.clone());
+        let discovery = Discovery::new(bootstrap, Arc::clone(&parts.overlay_peers), Instant::now());
         let mut task = Self {
             parts,
             swarm,
-            bootstrap: Bootstrap::new(bootstrap, Instant::now()),
-            dial_queue: DialQueue::new(),
+            discovery,
             limiter: LogLimiter::new(),
             started: Instant::now(),
             reachability: Reachability::new(announced.clone()),
@@ -260,7 +254,6 @@ impl SwarmTask {
             guests,
             overlay,
             gossip_validator,
-            provider_queries: ProviderQueries::default(),
         };
         for address in announced.iter().filter(|address| upnp::port_of(address) != 0) {
             task.test_announced(address);
@@ -348,16 +341,10 @@ impl SwarmTask {
 
     fn on_tick(&mut self) {
         let now = Instant::now();
-        for dial in self.bootstrap.due(self.stream_tasks.is_empty(), now) {
-            let connection = dial.connection_id();
-            if let Err(err) = self.swarm.dial(dial) {
-                debug!(%err, "cannot dial bootstrap address");
-                self.bootstrap.failed(connection, false);
-            }
-        }
-        self.provider_queries.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
+        self.discovery.dial_bootstrap(&mut self.swarm, self.stream_tasks.is_empty(), now);
+        self.discovery.providers.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);
-        self.dial_discovered(now);
+        self.discovery.dial_discovered(&mut self.swarm, now);
         self.dial_friend(now);
         self.run_meetings(now);
         self.review_circuits(now);
@@ -383,20 +370,6 @@ impl SwarmTask {
         if self.relay_peers.contains(&peer) {
             // Reservations and circuits end only with their connection.
             let _was_connected = self.swarm.disconnect_peer_id(peer);
-        }
-    }
-
-    /// Dials discovered peers.
-    fn dial_discovered(&mut self, now: Instant) {
-        while self.swarm.network_info().connection_counters().num_pending_outgoing()
-            < DISCOVERY_DIALS_MAX
-        {
-            let Some(peer) = self.dial_queue.next(now) else { return };
-            if !self.swarm.is_connected(&peer)
-                && let Err(err) = self.swarm.dial(peer)
-            {
-                debug!(%peer, %err, "cannot dial peer");
-            }
         }
     }
 
@@ -429,10 +402,10 @@ impl SwarmTask {
                 gossip::publish(&mut self.swarm.behaviour_mut().gossip, &bytes);
             }
             Command::Provide { name, done } => {
-                self.provider_queries.announce(&mut self.swarm.behaviour_mut().kad, name, done);
+                self.discovery.providers.announce(&mut self.swarm.behaviour_mut().kad, name, done);
             }
             Command::FindProviders { name, found } => {
-                self.provider_queries.find(&mut self.swarm.behaviour_mut().kad, name, found);
+                self.discovery.providers.find(&mut self.swarm.behaviour_mut().kad, name, found);
             }
         }
     }

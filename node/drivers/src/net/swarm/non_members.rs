@@ -12,7 +12,7 @@ use tracing::debug;
 
 use super::SwarmTask;
 use super::meetings::Wanted;
-use crate::net::discovery::{addresses_by_peer, is_relayed};
+use crate::net::addresses::{addresses_by_peer, is_relayed};
 use crate::net::identity::peer_to_libp2p;
 use crate::net::members::Role;
 use crate::net::pending_connects::notify;

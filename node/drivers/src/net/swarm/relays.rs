@@ -10,7 +10,9 @@ use libp2p::{Multiaddr, PeerId, relay};
 use tracing::{debug, info};
 
 use super::SwarmTask;
-use crate::net::discovery::is_relayed;
+use crate::net::addresses::is_relayed;
+use crate::net::members::MemberSet;
+use crate::net::nat::NamedRelays;
 
 /// A relay that ends its circuits sooner is used only to punch holes. Kubo allows two minutes and
 /// 128 KiB, which is less than one block.
@@ -21,6 +23,15 @@ const USEFUL_BYTES_MIN: u64 = 64 << 20;
 fn is_small(duration: Option<Duration>, bytes: Option<u64>) -> bool {
     duration.is_some_and(|it| !it.is_zero() && it < USEFUL_DURATION_MIN)
         || bytes.is_some_and(|it| (1..USEFUL_BYTES_MIN).contains(&it))
+}
+
+/// Returns whether a peer is known only as a named relay, or as a client of this peer's relay.
+pub(super) fn is_only_for_relaying(
+    members: &MemberSet,
+    named: &NamedRelays,
+    peer: &PeerId,
+) -> bool {
+    members.is_stranger(peer) && (members.is_relay_client(peer) || named.contains(peer))
 }
 
 impl SwarmTask {
@@ -39,13 +50,6 @@ impl SwarmTask {
         let reason = format!("{reason:?}");
         let is_refusal = causes.iter().any(|cause| reason.contains(&format!("({cause}")));
         self.reachability.named_relays.closed(listener, is_refusal)
-    }
-
-    /// Returns whether a peer is known only as a named relay, or as a client of this peer's relay.
-    pub(super) fn is_only_for_relaying(&self, peer: &PeerId) -> bool {
-        let members = &self.parts.members;
-        members.is_stranger(peer)
-            && (members.is_relay_client(peer) || self.reachability.named_relays.contains(peer))
     }
 
     pub(super) fn on_relay_client(&mut self, event: &relay::client::Event) {

@@ -17,7 +17,7 @@ use protocol_base::address::is_public_ip;
 use tracing::{debug, info, warn};
 
 use super::SwarmTask;
-use crate::net::discovery::{ip_of, is_quic, is_relayed, usable, without_peer};
+use crate::net::addresses::{ip_of, is_quic, is_relayed, usable, without_peer};
 use crate::net::members::{MemberSet, Role};
 use crate::net::nat::upnp::Mapping;
 use crate::net::nat::{Observation, Verdict};

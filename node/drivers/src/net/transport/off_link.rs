@@ -23,7 +23,7 @@ use lru::LruCache;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::PEER_ADDRESSES_MAX;
 
-use crate::net::discovery::{ip_of, is_relayed, peer_of};
+use crate::net::addresses::{ip_of, is_relayed, peer_of};
 use crate::net::members::{MemberSet, Role};
 use crate::net::nat::interfaces::source_for;
 

@@ -16,7 +16,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use protocol_base::address::is_public_ip;
 
-use crate::net::discovery::{ip_of, is_quic, is_relayed, peer_of};
+use crate::net::addresses::{ip_of, is_quic, is_relayed, peer_of};
 use crate::net::nat::upnp::{port_of, public_port_of};
 
 /// Returns a peer's punch port, from 10000 to 19999. Friends compute it, so it must never change.

@@ -23,7 +23,7 @@ use super::punch_port::{PunchPort, PunchPorts};
 use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
 use super::tls::Tls;
-use crate::net::discovery::peer_of;
+use crate::net::addresses::peer_of;
 use crate::net::members::MemberSet;
 use crate::net::settings::StartError;
 

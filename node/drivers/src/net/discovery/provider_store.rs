@@ -23,7 +23,7 @@ const EXPIRY_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
 type Key = [u8; 32];
 
-pub(super) struct ProviderStore {
+pub(in crate::net) struct ProviderStore {
     own: PeerId,
     by_key: BTreeMap<Key, Vec<ProviderRecord>>,
     /// Number of records per provider.

@@ -3,7 +3,7 @@
 use node_runtime::env::Net;
 use protocol_federation::catalog::ProviderKey;
 
-use super::test_peer::{PeerOptions, TestPeer, within_deadline};
+use crate::net::test_peer::{PeerOptions, TestPeer, within_deadline};
 
 #[tokio::test]
 async fn lookup_finds_an_announced_provider() {

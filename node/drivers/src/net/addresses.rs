@@ -1,83 +1,11 @@
-//! Filters and ranks peer addresses, and tracks discovered peers for the swarm task to dial.
+//! Inspects multiaddresses, and filters and ranks those that other peers report.
 
-use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::num::NonZeroUsize;
-use std::time::{Duration, Instant};
 
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
-use lru::LruCache;
 use protocol_base::address::is_public_ip;
 use protocol_base::limits::{ADDRESS_BYTES_MAX, PEER_ADDRESSES_MAX};
-
-/// Capacity of the dial queue. Kademlia reports dropped peers again later.
-const WAITING_MAX: usize = 256;
-
-/// Number of peers whose last dial time is remembered.
-const RECENT_DIALS_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("4096 is not zero");
-
-/// Minimum interval between dials to one discovered peer, which may be unreachable or in another
-/// cluster.
-const RETRY_AFTER: Duration = Duration::from_secs(30);
-
-/// Discovered peers that are waiting to be dialled.
-#[derive(Debug)]
-pub(super) struct DialQueue {
-    waiting: VecDeque<PeerId>,
-    tried: LruCache<PeerId, Instant>,
-}
-
-impl DialQueue {
-    pub(super) fn new() -> Self {
-        Self { waiting: VecDeque::new(), tried: LruCache::new(RECENT_DIALS_MAX) }
-    }
-
-    /// Queues a peer, unless it is already queued, was dialled recently, or the queue is full.
-    pub(super) fn add(&mut self, peer: PeerId, now: Instant) {
-        let is_recent = self
-            .tried
-            .get(&peer)
-            .is_some_and(|at| now.saturating_duration_since(*at) < RETRY_AFTER);
-        if !is_recent && self.waiting.len() < WAITING_MAX && !self.waiting.contains(&peer) {
-            self.waiting.push_back(peer);
-        }
-    }
-
-    /// Returns the next peer to dial and records the attempt.
-    pub(super) fn next(&mut self, now: Instant) -> Option<PeerId> {
-        let peer = self.waiting.pop_front()?;
-        self.tried.put(peer, now);
-        Some(peer)
-    }
-}
-
-/// Recently seen peers of other clusters, with one address each. Uses about 100 KiB.
-#[derive(Debug)]
-pub(super) struct OverlayPeers(LruCache<PeerId, Multiaddr>);
-
-/// Enough contacts to discover the rest of the overlay.
-const OVERLAY_PEERS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
-
-impl OverlayPeers {
-    pub(super) fn new() -> Self {
-        Self(LruCache::new(OVERLAY_PEERS_MAX))
-    }
-
-    pub(super) fn insert(&mut self, peer: PeerId, address: Multiaddr) {
-        self.0.put(peer, address);
-    }
-
-    /// Removes a peer that is a member, unreachable or banned.
-    pub(super) fn forget(&mut self, peer: &PeerId) {
-        self.0.pop(peer);
-    }
-
-    /// Returns addresses that end in `/p2p/<id>`, most recently seen first.
-    pub(super) fn addresses(&self) -> Vec<String> {
-        self.0.iter().map(|(peer, address)| format!("{address}/p2p/{peer}")).collect()
-    }
-}
 
 /// Returns at most [`PEER_ADDRESSES_MAX`] diallable addresses without their `/p2p` suffix: TCP
 /// before QUIC, then public before private. Relay addresses are dropped.
@@ -205,9 +133,7 @@ pub(super) fn is_usable(address: &Multiaddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
-    use super::{DialQueue, RETRY_AFTER, WAITING_MAX, peer_of, usable, without_peer};
-    use std::time::Instant;
+    use super::{peer_of, usable, without_peer};
 
     use libp2p::{Multiaddr, PeerId};
 
@@ -244,23 +170,5 @@ mod tests {
         let named = plain.clone().with_p2p(peer).unwrap();
         assert_eq!((peer_of(&plain), peer_of(&named)), (None, Some(peer)));
         assert_eq!((without_peer(named), without_peer(plain.clone())), (plain.clone(), plain));
-    }
-
-    #[test]
-    fn dial_queue_is_bounded_and_skips_recent_peers() {
-        let mut dial_queue = DialQueue::new();
-        let start = Instant::now();
-        let peer = PeerId::random();
-        dial_queue.add(peer, start);
-        dial_queue.add(peer, start);
-        assert_eq!(dial_queue.next(start), Some(peer));
-        dial_queue.add(peer, start);
-        assert_eq!(dial_queue.next(start), None);
-        dial_queue.add(peer, start + RETRY_AFTER);
-        assert_eq!(dial_queue.next(start + RETRY_AFTER), Some(peer));
-        for _ in 0..WAITING_MAX + 10 {
-            dial_queue.add(PeerId::random(), start);
-        }
-        assert_eq!(dial_queue.waiting.len(), WAITING_MAX);
     }
 }

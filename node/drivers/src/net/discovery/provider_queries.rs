@@ -15,22 +15,20 @@ use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
-use super::discovery::{best_contact, usable_with_relays};
-use super::provider_store::ProviderStore;
-use super::sessions::Sessions;
-
-type Kademlia = kad::Behaviour<ProviderStore>;
+use super::kademlia::Kademlia;
+use crate::net::addresses::{best_contact, usable_with_relays};
+use crate::net::sessions::Sessions;
 
 /// The running provider queries and their callers.
 #[derive(Debug, Default)]
-pub(super) struct ProviderQueries {
+pub(in crate::net) struct ProviderQueries {
     announcements: Vec<(QueryId, oneshot::Sender<bool>)>,
     lookups: Vec<(QueryId, mpsc::Sender<String>)>,
 }
 
 impl ProviderQueries {
     /// Announces this peer as a provider of `name`. `done` receives whether that succeeded.
-    pub(super) fn announce(
+    pub(in crate::net) fn announce(
         &mut self,
         kad: &mut Kademlia,
         name: ProviderKey,
@@ -45,7 +43,7 @@ impl ProviderQueries {
     }
 
     /// Starts a lookup that sends the addresses of providers to `found`.
-    pub(super) fn find(
+    pub(in crate::net) fn find(
         &mut self,
         kad: &mut Kademlia,
         name: ProviderKey,
@@ -59,7 +57,7 @@ impl ProviderQueries {
     }
 
     /// Cancels lookups whose callers have gone.
-    pub(super) fn cancel_abandoned(&mut self, kad: &mut Kademlia) {
+    pub(in crate::net) fn cancel_abandoned(&mut self, kad: &mut Kademlia) {
         self.lookups.retain(|(query, found)| {
             if found.is_closed()
                 && let Some(mut query) = kad.query_mut(query)

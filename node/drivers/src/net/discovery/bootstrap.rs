@@ -1,7 +1,7 @@
 //! Schedules dials to the bootstrap addresses.
 //!
 //! Each address is dialled with exponential backoff until it responds, and again whenever no member
-//! is connected. The swarm task performs the dials.
+//! is connected. [`Discovery::dial_bootstrap`](super::Discovery::dial_bootstrap) performs the dials.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use libp2p::swarm::ConnectionId;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::{Multiaddr, PeerId};
 
-use super::discovery::{peer_of, without_peer};
+use crate::net::addresses::{peer_of, without_peer};
 
 /// Initial backoff. It is short so that peers started together connect within a second or two.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(500);
@@ -17,7 +17,7 @@ const RETRY_AFTER_MIN: Duration = Duration::from_millis(500);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 
 /// Bootstrap addresses beyond this many are ignored.
-pub(super) const ADDRESSES_MAX: usize = 64;
+const ADDRESSES_MAX: usize = 64;
 
 #[derive(Debug)]
 struct BootstrapAddress {

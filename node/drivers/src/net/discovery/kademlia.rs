@@ -1,0 +1,87 @@
+//! Configures Kademlia, and acts on the peers that it finds.
+//!
+//! The library keeps the routing table and runs the lookups that refresh it. Every peer is a
+//! Kademlia server, even behind NAT. The DHT stores provider records and no values.
+
+use std::time::{Duration, Instant};
+
+use libp2p::{PeerId, StreamProtocol, Swarm, kad};
+use protocol_base::limits::PROVIDER_KEPT;
+
+use super::Discovery;
+use super::provider_store::ProviderStore;
+use crate::net::behaviour::ShoalBehaviour;
+use crate::net::transport::PunchPorts;
+
+/// A private protocol name keeps this DHT separate from the public IPFS one.
+pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
+
+/// Timeout of a Kademlia query. Offline peers tie up a query's parallel requests: in a simulation
+/// with a quarter of the known peers offline, only 70 to 92% of queries finished within 10 s.
+/// Callers that cannot wait use the first results. It is shorter than [`REFRESH_PERIOD`], so
+/// refreshes do not overlap.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// Interval between Kademlia routing table refreshes, each of which costs a few kilobytes per
+/// peer. The library also refreshes a small table when it gains a peer.
+const REFRESH_PERIOD: Duration = Duration::from_secs(600);
+
+pub(in crate::net) type Kademlia = kad::Behaviour<ProviderStore>;
+
+pub(in crate::net) fn behaviour(local: PeerId) -> Kademlia {
+    let mut config = kad::Config::new(KAD_PROTOCOL);
+    config
+        .set_query_timeout(QUERY_TIMEOUT)
+        .set_periodic_bootstrap_interval(Some(REFRESH_PERIOD))
+        // Inspect records before storing them: only provider records are kept, and their addresses
+        // are filtered.
+        .set_record_filtering(kad::StoreInserts::FilterBoth)
+        .set_provider_record_ttl(Some(PROVIDER_KEPT))
+        // The federation subsystem decides when to republish.
+        .set_provider_publication_interval(None);
+    let mut kad = kad::Behaviour::with_config(local, ProviderStore::new(local), config);
+    // In automatic mode, a peer serves no queries until it has a confirmed external address.
+    kad.set_mode(Some(kad::Mode::Server));
+    kad
+}
+
+impl Discovery {
+    /// Queues a dial to each routable peer that is not connected, and passes the other events to
+    /// the provider queries.
+    pub(in crate::net) fn on_kademlia(
+        &mut self,
+        swarm: &mut Swarm<ShoalBehaviour>,
+        event: kad::Event,
+        is_only_for_relaying: impl Fn(&PeerId) -> bool,
+        now: Instant,
+    ) {
+        match event {
+            // Kademlia must neither dial a punch port between meetings nor pass it on.
+            kad::Event::RoutingUpdated { peer, addresses, .. }
+                if addresses.iter().any(PunchPorts::is_target) =>
+            {
+                for address in addresses.iter().filter(|at| PunchPorts::is_target(at)) {
+                    swarm.behaviour_mut().kad.remove_address(&peer, address);
+                }
+            }
+            kad::Event::RoutingUpdated { peer, .. }
+            | kad::Event::RoutablePeer { peer, .. }
+            | kad::Event::PendingRoutablePeer { peer, .. } => {
+                // Otherwise a relay would introduce all of its users to each other.
+                if is_only_for_relaying(&peer) {
+                    swarm.behaviour_mut().kad.remove_peer(&peer);
+                } else if !swarm.is_connected(&peer) {
+                    self.dial_queue.add(peer, now);
+                }
+            }
+            kad::Event::InboundRequest { .. }
+            | kad::Event::OutboundQueryProgressed { .. }
+            | kad::Event::UnroutablePeer { .. }
+            | kad::Event::ModeChanged { .. } => {
+                let own = *swarm.local_peer_id();
+                let ShoalBehaviour { kad, sessions, .. } = swarm.behaviour_mut();
+                self.providers.on_event(kad, sessions, own, event);
+            }
+        }
+    }
+}

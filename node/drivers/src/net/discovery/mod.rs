@@ -1,0 +1,166 @@
+//! Peer discovery: how one address becomes a cluster.
+//!
+//! The peers of all clusters form one *overlay*, with one Kademlia DHT. Discovery finds peers and
+//! connects to them, but admits none. A peer is a *member* only once the cluster has committed it
+//! through Raft, and only members open a *session*, the streams that carry the cluster's traffic.
+//!
+//! 1. A peer needs one contact. [`bootstrap`] schedules dials to the configured addresses, and
+//!    [`multicast`] finds peers on the local network. The layers above dial the addresses in a
+//!    ticket, and those of members, which they save across restarts and gossip within the cluster.
+//! 2. On each connection, both sides report their addresses with libp2p's identify protocol.
+//!    [`Discovery::on_identified`] adds the [usable](super::addresses) ones to the address book in
+//!    `Sessions` and to the routing table.
+//! 3. [`kademlia`] refreshes that table periodically, and when a small table gains a peer. A
+//!    refresh asks known peers for the peers closest to this peer's id, and then to random ids.
+//!    It connects to those that it queries, which repeats step 2.
+//! 4. A peer that multicast DNS or the routing table reports waits in the [`dial_queue`]. The swarm
+//!    task's tick dials a few at a time, skipping those that are connected.
+//! 5. An identified member is reported as [`NetEvent::Discovered`], and the peer table then asks for
+//!    a session with it. A non-member becomes one of the [`overlay_peers`], which federation asks
+//!    for catalog heads. Non-members known only as relays or relay clients are left out.
+//!
+//! The DHT also finds content: [`provider_queries`] announces and looks up the providers of a key,
+//! and [`provider_store`] holds the records. Nothing here looks up a particular peer by its id, and
+//! nothing here is saved to disk.
+//!
+//! Source: Maymounkov and Mazières, "Kademlia: a peer-to-peer information system based on the XOR
+//! metric", 2002.
+
+mod bootstrap;
+mod dial_queue;
+pub(super) mod kademlia;
+pub(super) mod multicast;
+mod overlay_peers;
+mod provider_queries;
+mod provider_store;
+
+#[cfg(test)]
+mod provider_queries_test;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use libp2p::swarm::{ConnectionId, DialError};
+use libp2p::{Multiaddr, PeerId, Swarm, identify};
+use node_runtime::env::NetEvent;
+use tracing::debug;
+
+use super::addresses::{best_contact, usable_with_relays};
+use super::behaviour::ShoalBehaviour;
+use super::identity::peer_from_libp2p;
+use super::transport::is_wrong_peer;
+use bootstrap::Bootstrap;
+use dial_queue::DialQueue;
+use kademlia::{KAD_PROTOCOL, Kademlia};
+pub(super) use overlay_peers::OverlayPeers;
+use provider_queries::ProviderQueries;
+
+/// Discovered peers are dialled only while fewer than this many dials are pending.
+const DISCOVERY_DIALS_MAX: u32 = 8;
+
+/// The state of discovery. The swarm task owns it, and supplies the events and the time.
+pub(super) struct Discovery {
+    bootstrap: Bootstrap,
+    dial_queue: DialQueue,
+    /// Shared with `RealNet`, which only reads it.
+    overlay_peers: Arc<Mutex<OverlayPeers>>,
+    pub(super) providers: ProviderQueries,
+}
+
+impl Discovery {
+    pub(super) fn new(
+        bootstrap: Vec<Multiaddr>,
+        overlay_peers: Arc<Mutex<OverlayPeers>>,
+        now: Instant,
+    ) -> Self {
+        Self {
+            bootstrap: Bootstrap::new(bootstrap, now),
+            dial_queue: DialQueue::new(),
+            overlay_peers,
+            providers: ProviderQueries::default(),
+        }
+    }
+
+    /// Dials the bootstrap addresses that are due. `is_alone` means that no member is connected.
+    pub(super) fn dial_bootstrap(
+        &mut self,
+        swarm: &mut Swarm<ShoalBehaviour>,
+        is_alone: bool,
+        now: Instant,
+    ) {
+        for dial in self.bootstrap.due(is_alone, now) {
+            let connection = dial.connection_id();
+            if let Err(err) = swarm.dial(dial) {
+                debug!(%err, "cannot dial bootstrap address");
+                self.bootstrap.failed(connection, false);
+            }
+        }
+    }
+
+    /// Dials the peers in the dial queue, while there is room for more dials.
+    pub(super) fn dial_discovered(&mut self, swarm: &mut Swarm<ShoalBehaviour>, now: Instant) {
+        while swarm.network_info().connection_counters().num_pending_outgoing()
+            < DISCOVERY_DIALS_MAX
+        {
+            let Some(peer) = self.dial_queue.next(now) else { return };
+            if !swarm.is_connected(&peer)
+                && let Err(err) = swarm.dial(peer)
+            {
+                debug!(%peer, %err, "cannot dial peer");
+            }
+        }
+    }
+
+    pub(super) fn on_connected(&mut self, connection: ConnectionId, peer: PeerId) {
+        self.bootstrap.reached(connection, peer);
+    }
+
+    pub(super) fn on_dial_error(&mut self, dial: ConnectionId, error: &DialError) {
+        if matches!(error, DialError::LocalPeerId { .. }) {
+            self.bootstrap.forget_own(dial);
+        } else {
+            self.bootstrap.failed(dial, is_wrong_peer(error));
+        }
+    }
+
+    /// Records the addresses that a peer reported. Returns the event to emit if it is a member.
+    pub(super) fn on_identified(
+        &mut self,
+        behaviour: &mut ShoalBehaviour,
+        peer: PeerId,
+        info: identify::Info,
+        is_only_for_relaying: bool,
+    ) -> Option<NetEvent> {
+        let has_kademlia = info.protocols.contains(&KAD_PROTOCOL);
+        let addresses = usable_with_relays(info.listen_addrs);
+        behaviour.sessions.add_addresses(peer, addresses.clone());
+        if has_kademlia {
+            for address in &addresses {
+                behaviour.kad.add_address(&peer, address.clone());
+            }
+        }
+        let is_member = behaviour.sessions.admits(&peer);
+        match best_contact(&addresses) {
+            Some(address) if has_kademlia && !is_only_for_relaying && !is_member => {
+                self.overlay_peers().insert(peer, address.clone());
+            }
+            Some(_) | None => self.overlay_peers().forget(&peer),
+        }
+        if !is_member {
+            return None;
+        }
+        let addresses = addresses.iter().map(Multiaddr::to_string).collect();
+        Some(NetEvent::Discovered { peer: peer_from_libp2p(&peer)?, addresses })
+    }
+
+    /// Removes a peer from the routing table and from the overlay contacts.
+    pub(super) fn forget(&mut self, kad: &mut Kademlia, peer: &PeerId) {
+        kad.remove_peer(peer);
+        self.overlay_peers().forget(peer);
+    }
+
+    fn overlay_peers(&self) -> MutexGuard<'_, OverlayPeers> {
+        // The table stays consistent even if the lock is poisoned.
+        self.overlay_peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
