@@ -5,7 +5,6 @@ mod admin;
 pub(crate) mod alert;
 pub(crate) mod bucket_settings;
 mod car;
-pub(crate) mod changes;
 pub(crate) mod folder;
 pub(crate) mod friend;
 mod guess;
@@ -22,6 +21,7 @@ pub(crate) mod shortcut;
 pub(crate) mod sync;
 mod sync_watch;
 pub(crate) mod unreadable;
+pub(crate) mod watch;
 pub(crate) mod webhook;
 
 use clap::{Args, Parser, Subcommand};
@@ -264,7 +264,7 @@ pub(crate) enum Command {
                       The command runs until it is interrupted, and waits out outages. \
                       A `reset` line means that changes may have been missed."
     )]
-    Watch(changes::ChangesArgs),
+    Watch(watch::WatchArgs),
     /// Search object names, tags and the text of documents
     #[command(
         after_help = "Examples:\n  shoal search holiday oslo\n  shoal search invoice --in home-admin/Work\n  shoal search 'oslo -draft type:image size:>1MB'\n  \

@@ -24,7 +24,9 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::args::{ClusterCommand, Invite, PeerChange};
-use crate::commands::{backup, ca, contents, member_removal, replace, settings, setup_line};
+use crate::commands::{
+    ca, cluster_backup, contents, member_removal, replace, settings, setup_line,
+};
 use crate::render;
 
 /// How long one drain request waits. It must be well below the request timeout.
@@ -142,7 +144,7 @@ pub(crate) async fn run(
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,
         ClusterCommand::Backup { file, force, encryption_key_file } => {
-            backup::run(endpoints, file, *force, encryption_key_file.as_deref(), json).await
+            cluster_backup::run(endpoints, file, *force, encryption_key_file.as_deref(), json).await
         }
     }
 }

@@ -5,15 +5,14 @@ mod account;
 mod account_state;
 mod alert;
 mod audit;
-mod backup;
 mod bucket;
 mod bucket_settings;
 mod ca;
 mod car;
 mod catalog;
-mod changes;
 mod class;
 mod cluster;
+mod cluster_backup;
 mod confirm;
 mod contents;
 mod copy;
@@ -67,6 +66,7 @@ mod trash_list;
 mod unreadable;
 mod upload;
 mod vacated;
+mod watch;
 mod webhook;
 
 use std::slice;
@@ -142,7 +142,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Mkdir { folder } => mkdir::run(endpoints, folder, json).await,
         Command::Du { place } => du::run(endpoints, place.as_ref(), json).await,
         Command::Home { create } => home::run(endpoints, *create, json).await,
-        Command::Watch(args) => changes::run(endpoints, args, json).await,
+        Command::Watch(args) => watch::run(endpoints, args, json).await,
         Command::Search(args) => search::run(endpoints, args, json).await,
         Command::Rm(args) => {
             let removal = Box::pin(remove::run(endpoints, args, json));

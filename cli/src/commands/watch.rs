@@ -13,7 +13,7 @@ use cli_client::endpoint::Endpoints;
 use protocol_api::{FeedReset, ObjectChange};
 use serde_json::json;
 
-use crate::args::changes::ChangesArgs;
+use crate::args::watch::WatchArgs;
 
 /// The pause after every endpoint has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// An error that retrying cannot fix, such as a removed bucket or a revoked token.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    args: &ChangesArgs,
+    args: &WatchArgs,
     json: bool,
 ) -> Result<(), Failure> {
     let location = &args.location;

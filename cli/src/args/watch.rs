@@ -4,7 +4,7 @@ use clap::Args;
 use cli_base::target::BucketPrefix;
 
 #[derive(Debug, Args)]
-pub(crate) struct ChangesArgs {
+pub(crate) struct WatchArgs {
     /// Bucket and key prefix to watch
     #[arg(value_name = "BUCKET[/PREFIX]")]
     pub(crate) location: BucketPrefix,
