@@ -7,6 +7,7 @@
 //! exports a new one only when an outside program needs it.
 
 mod exports;
+mod released;
 
 pub use exports::api::*;
 pub use exports::drivers::*;

@@ -12,11 +12,14 @@ pub mod disk {
 /// libp2p.
 pub mod net {
     pub use node_drivers::net::{
-        GossipParams, NetMetrics, NetOptions, NetSettings, RealNet, StartError, check_address,
-        gossip_params,
+        NetMetrics, NetOptions, NetSettings, RealNet, StartError, check_address,
     };
+
+    pub use crate::released::gossip::{GossipParams, gossip_params};
     #[doc(hidden)]
-    pub use node_drivers::net::{GossipParams as GossipHabits, gossip_params as gossip_habits};
+    pub use crate::released::gossip::{
+        GossipParams as GossipHabits, gossip_params as gossip_habits,
+    };
 
     /// A peer's Ed25519 key, and conversions between Shoal and libp2p peer ids.
     pub mod identity {

@@ -1,11 +1,26 @@
 //! Broadcasts catalog heads across the overlay with gossipsub.
 //!
-//! There is one topic. Messages are a few KiB at most, carry their own signature, and are
-//! identified by their hash. A message is forwarded only after the receiving service has validated
-//! it, and a peer that sends invalid messages is soon graylisted. This module does not parse
-//! messages.
-//!
 //! The *overlay* is the network that peers of all clusters form to find and read public content.
+//! Every peer subscribes to one topic, and keeps a few of its connected peers as its *mesh*. At each
+//! heartbeat it grafts or prunes peers to keep the mesh within the bounds in [`GOSSIP_CONFIG`].
+//!
+//! A publisher sends its message to all connected subscribers, and each of them forwards it to its
+//! own mesh. A message is identified by its hash, so duplicates are dropped. For a few heartbeats a
+//! peer also advertises the id to some peers outside its mesh (`IHAVE`), which request the message
+//! if they lack it (`IWANT`). After that, gossip does not deliver it to a peer that missed it.
+//!
+//! Messages are a few KiB at most and carry their own signature, but this module does not parse
+//! them. [`GossipValidator`] passes each one to the catalog registry, and gossipsub holds it until
+//! the verdict arrives:
+//!
+//! - *Accept* forwards the message. The peer that delivered it first gains a little score.
+//! - *Ignore* drops it without a penalty. That is also the verdict when validation is overloaded.
+//! - *Reject* drops it and lowers the score of the peer that forwarded it.
+//!
+//! The mesh prefers peers with high scores. A peer with several recent rejections is *graylisted*:
+//! its messages are ignored, and the swarm task disconnects it unless it is a member.
+//!
+//! Members' heartbeats do not use gossipsub; see [`protocol_base::membership`].
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -23,7 +38,7 @@ use libp2p::gossipsub::{
 use libp2p::swarm::behaviour::ConnectionEstablished;
 use libp2p::swarm::{ConnectionId, FromSwarm, NetworkBehaviour as _};
 use libp2p::{Multiaddr, PeerId};
-use node_runtime::env::{GOSSIP_PARAMS, Gossip, GossipParams, GossipVerdict};
+use node_runtime::env::{GOSSIP_CONFIG, Gossip, GossipConfig, GossipVerdict};
 use protocol_base::limits::CATALOG_HEAD_BYTES_MAX;
 use protocol_base::{Cid, Codec};
 use tokio::sync::{mpsc, oneshot};
@@ -69,8 +84,8 @@ type OneTopic = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
 ///
 /// # Errors
 /// [`StartError::Setup`] if libp2p rejects them.
-pub fn gossip_params() -> Result<GossipParams, StartError> {
-    config().map(|_| GOSSIP_PARAMS)
+pub fn gossip_config() -> Result<GossipConfig, StartError> {
+    config().map(|_| GOSSIP_CONFIG)
 }
 
 fn setup(why: String) -> StartError {
@@ -93,21 +108,21 @@ fn config() -> Result<gossipsub::Config, StartError> {
         )
         .connection_handler_queue_len(QUEUE_MAX)
         .duplicate_cache_time(DUPLICATE_CACHE_TIME)
-        .mesh_n(GOSSIP_PARAMS.mesh)
-        .mesh_n_low(GOSSIP_PARAMS.mesh_min)
-        .mesh_n_high(GOSSIP_PARAMS.mesh_max)
-        .mesh_outbound_min(GOSSIP_PARAMS.mesh_dialled_min)
-        .retain_scores(GOSSIP_PARAMS.mesh_best)
-        .prune_backoff(GOSSIP_PARAMS.parted)
-        .heartbeat_interval(GOSSIP_PARAMS.beat)
-        .history_length(GOSSIP_PARAMS.kept_beats)
-        .history_gossip(GOSSIP_PARAMS.told_beats)
-        .gossip_lazy(GOSSIP_PARAMS.told)
-        .gossip_factor(GOSSIP_PARAMS.told_share)
-        .iwant_followup_time(GOSSIP_PARAMS.patience)
-        .flood_publish(GOSSIP_PARAMS.tells_all)
-        .opportunistic_graft_ticks(GOSSIP_PARAMS.better_beats)
-        .opportunistic_graft_peers(GOSSIP_PARAMS.better)
+        .mesh_n(GOSSIP_CONFIG.mesh_n)
+        .mesh_n_low(GOSSIP_CONFIG.mesh_n_low)
+        .mesh_n_high(GOSSIP_CONFIG.mesh_n_high)
+        .mesh_outbound_min(GOSSIP_CONFIG.mesh_outbound_min)
+        .retain_scores(GOSSIP_CONFIG.retain_scores)
+        .prune_backoff(GOSSIP_CONFIG.prune_backoff)
+        .heartbeat_interval(GOSSIP_CONFIG.heartbeat_interval)
+        .history_length(GOSSIP_CONFIG.history_length)
+        .history_gossip(GOSSIP_CONFIG.history_gossip)
+        .gossip_lazy(GOSSIP_CONFIG.gossip_lazy)
+        .gossip_factor(GOSSIP_CONFIG.gossip_factor)
+        .iwant_followup_time(GOSSIP_CONFIG.iwant_followup_time)
+        .flood_publish(GOSSIP_CONFIG.flood_publish)
+        .opportunistic_graft_ticks(GOSSIP_CONFIG.opportunistic_graft_ticks)
+        .opportunistic_graft_peers(GOSSIP_CONFIG.opportunistic_graft_peers)
         .build()
         .map_err(|error| setup(error.to_string()))
 }
@@ -141,9 +156,9 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
     let topic_params = TopicScoreParams {
         topic_weight: 1.0,
         time_in_mesh_weight: 0.0,
-        first_message_deliveries_weight: GOSSIP_PARAMS.first,
+        first_message_deliveries_weight: GOSSIP_CONFIG.first_message_deliveries_weight,
         first_message_deliveries_cap: 100.0,
-        first_message_deliveries_decay: GOSSIP_PARAMS.first_decay,
+        first_message_deliveries_decay: GOSSIP_CONFIG.first_message_deliveries_decay,
         // Heads are rare, so a quiet peer is not penalised.
         mesh_message_deliveries_weight: 0.0,
         mesh_failure_penalty_weight: 0.0,
@@ -165,7 +180,7 @@ fn scores(topic: &IdentTopic) -> (PeerScoreParams, PeerScoreThresholds) {
         publish_threshold: -160.0,
         graylist_threshold: GRAYLIST_THRESHOLD,
         accept_px_threshold: 100.0,
-        opportunistic_graft_threshold: GOSSIP_PARAMS.better_below,
+        opportunistic_graft_threshold: GOSSIP_CONFIG.opportunistic_graft_threshold,
     };
     (params, thresholds)
 }
@@ -198,9 +213,9 @@ impl GossipValidator {
         }
         self.waiting.push(Box::pin(async move {
             let acceptance = match validated.await {
-                Ok(GossipVerdict::Pass) => MessageAcceptance::Accept,
-                Ok(GossipVerdict::Blame) => MessageAcceptance::Reject,
-                Ok(GossipVerdict::Keep) | Err(_) => MessageAcceptance::Ignore,
+                Ok(GossipVerdict::ACCEPT) => MessageAcceptance::Accept,
+                Ok(GossipVerdict::REJECT) => MessageAcceptance::Reject,
+                Ok(GossipVerdict::IGNORE) | Err(_) => MessageAcceptance::Ignore,
             };
             (propagation_source, message_id, acceptance)
         }));

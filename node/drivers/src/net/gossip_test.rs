@@ -55,7 +55,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     let gossip = publish_until_received(&hostile, "true", &mut at_host).await;
     assert_eq!(gossip.from, hostile.id);
     let payload = gossip.bytes.clone();
-    gossip.verdict.send(GossipVerdict::Pass).unwrap();
+    gossip.verdict.send(GossipVerdict::ACCEPT).unwrap();
     let passed = async {
         loop {
             let gossip = at_honest.recv().await.unwrap();
@@ -69,7 +69,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     for _ in 0..INVALID_TO_GRAYLIST {
         let gossip = publish_until_received(&hostile, "lie", &mut at_host).await;
         if gossip.from == hostile.id {
-            gossip.verdict.send(GossipVerdict::Blame).unwrap();
+            gossip.verdict.send(GossipVerdict::REJECT).unwrap();
         }
     }
     for number in 0..50 {
@@ -150,7 +150,7 @@ async fn delivers_a_burst_of_heads() {
         while !missing.is_empty() {
             let gossip = at_host.recv().await.unwrap();
             missing.remove(&gossip.bytes);
-            gossip.verdict.send(GossipVerdict::Keep).unwrap();
+            gossip.verdict.send(GossipVerdict::IGNORE).unwrap();
         }
     };
     within_deadline("all of them", all).await;

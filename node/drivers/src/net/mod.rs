@@ -54,9 +54,8 @@ mod real_test;
 #[cfg(test)]
 mod test_peer;
 
-pub use gossip::gossip_params;
+pub use gossip::gossip_config;
 pub use metrics::NetMetrics;
-pub use node_runtime::env::GossipParams;
 pub use real::RealNet;
 pub use settings::check_announced;
 pub use settings::{NetOptions, NetSettings, StartError, check_address, check_relay};

@@ -8,7 +8,7 @@
 
 mod disk;
 mod extractor;
-mod gossip_params;
+mod gossip_config;
 mod log_limiter;
 mod memory;
 mod net;
@@ -31,7 +31,7 @@ pub use disk::{
     Space, Volume,
 };
 pub use extractor::{Extractor, StoredFile, ThumbnailFuture};
-pub use gossip_params::{GOSSIP_PARAMS, GossipParams};
+pub use gossip_config::{GOSSIP_CONFIG, GossipConfig};
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{

@@ -162,10 +162,19 @@ pub struct Gossip {
 pub enum GossipVerdict {
     /// Accept the message and forward it.
     Pass,
-    /// Do not forward it, and do not penalise the sender.
+    /// Ignore it: do not forward it, and do not penalise the sender.
     Keep,
     /// Reject it and penalise the peer that forwarded it.
     Blame,
+}
+
+/// Gossipsub's names for the verdicts, which internal code uses. The variants cannot be renamed,
+/// because the released [`Net`] trait exposes them.
+#[doc(hidden)]
+impl GossipVerdict {
+    pub const ACCEPT: Self = Self::Pass;
+    pub const IGNORE: Self = Self::Keep;
+    pub const REJECT: Self = Self::Blame;
 }
 
 /// A request from a guest, which waits at most [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`] for

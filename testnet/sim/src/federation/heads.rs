@@ -11,7 +11,7 @@ mod sizes;
 
 use std::io::Write;
 
-use node_runtime::env::GOSSIP_PARAMS;
+use node_runtime::env::GOSSIP_CONFIG;
 use protocol_base::limits::{HEAD_BUDGET_BYTES, HEAD_COST_BYTES};
 
 use model::{DEADLINE_MS, DELIVERED_MIN, Plan, Row, measure};
@@ -50,7 +50,7 @@ pub(crate) fn run(out: &mut dyn Write) -> anyhow::Result<bool> {
 }
 
 fn print(clusters: &[u32], connections: &[u32], out: &mut dyn Write) -> anyhow::Result<bool> {
-    let config = GOSSIP_PARAMS;
+    let config = GOSSIP_CONFIG;
     writeln!(out, "heads: clusters of {MEMBERS} peers, 30 % of which die at once")?;
     writeln!(
         out,

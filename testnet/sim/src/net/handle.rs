@@ -196,7 +196,7 @@ impl Net for SimNet {
                 }
                 let (verdict, validation) = oneshot::channel();
                 if queue.try_send(Gossip { from: local, bytes, verdict }).is_ok()
-                    && validation.await == Ok(GossipVerdict::Blame)
+                    && validation.await == Ok(GossipVerdict::REJECT)
                 {
                     net.process.world().fail(format!("{to} blames {local} for gossip"));
                 }

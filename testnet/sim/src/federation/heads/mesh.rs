@@ -5,7 +5,7 @@
 //!
 //! Source: gossipsub v1.1, as implemented by libp2p-gossipsub.
 
-use node_runtime::env::GossipParams;
+use node_runtime::env::GossipConfig;
 use protocol_base::Prng;
 
 use super::network::{Network, Peer, millis};
@@ -33,12 +33,12 @@ struct PeerState {
 /// The mesh state of all peers.
 #[derive(Debug)]
 pub(super) struct Mesh {
-    config: GossipParams,
+    config: GossipConfig,
     states: Vec<PeerState>,
 }
 
 impl Mesh {
-    pub(super) fn new(peers: u32, config: GossipParams) -> Self {
+    pub(super) fn new(peers: u32, config: GossipConfig) -> Self {
         Self { config, states: vec![PeerState::default(); peers as usize] }
     }
 
@@ -59,12 +59,12 @@ impl Mesh {
 
     /// Returns the factor by which a score decays in `millis`.
     fn decay(&self, millis: u64) -> f64 {
-        self.config.first_decay.powf(millis as f64 / 1e3)
+        self.config.first_message_deliveries_decay.powf(millis as f64 / 1e3)
     }
 
     /// Credits `from` with the first delivery of a message to `at`.
     pub(super) fn record_first_delivery(&mut self, at: Peer, from: Peer, now: u64) {
-        let score = self.score(at, from, now) + self.config.first;
+        let score = self.score(at, from, now) + self.config.first_message_deliveries_weight;
         let scores = &mut self.states[at as usize].scores;
         match scores.iter_mut().find(|(peer, ..)| *peer == from) {
             Some(known) => *known = (from, score, now),
@@ -91,22 +91,24 @@ impl Mesh {
             state.backoffs.retain(|(_, until)| *until > now);
         }
         let partners = state.partners.len();
-        if partners < config.mesh_min {
-            self.graft_random(at, config.mesh - partners, network, now, prng, |_| true);
+        if partners < config.mesh_n_low {
+            self.graft_random(at, config.mesh_n - partners, network, now, prng, |_| true);
         }
-        if self.partners(at).len() >= config.mesh_max {
+        if self.partners(at).len() >= config.mesh_n_high {
             self.prune_excess(at, network, now, prng);
         }
-        if self.partners(at).len() >= config.mesh_min && !self.states[at as usize].is_balanced {
+        if self.partners(at).len() >= config.mesh_n_low && !self.states[at as usize].is_balanced {
             let dialled = |other: &&Peer| network.has_dialled(at, **other);
             let dialled = self.partners(at).iter().filter(dialled).count();
-            let missing = config.mesh_dialled_min.saturating_sub(dialled);
+            let missing = config.mesh_outbound_min.saturating_sub(dialled);
             self.graft_random(at, missing, network, now, prng, |other| {
                 network.has_dialled(at, other)
             });
             self.states[at as usize].is_balanced = missing == 0;
         }
-        if heartbeats.is_multiple_of(config.better_beats) && self.partners(at).len() > 1 {
+        if heartbeats.is_multiple_of(config.opportunistic_graft_ticks)
+            && self.partners(at).len() > 1
+        {
             self.graft_opportunistically(at, network, now, prng);
         }
         heartbeats
@@ -147,7 +149,7 @@ impl Mesh {
         if network.is_dead(other) || self.partners(other).contains(&at) {
             return;
         }
-        let is_full = self.partners(other).len() >= self.config.mesh_max;
+        let is_full = self.partners(other).len() >= self.config.mesh_n_high;
         if is_full && !network.has_dialled(other, at) || !self.may_graft(other, at) {
             self.prune(at, other, now);
         } else {
@@ -156,7 +158,7 @@ impl Mesh {
     }
 
     fn prune(&mut self, one: Peer, other: Peer, now: u64) {
-        let until = now + millis(self.config.parted);
+        let until = now + millis(self.config.prune_backoff);
         for (at, from) in [(one, other), (other, one)] {
             let state = &mut self.states[at as usize];
             state.partners.retain(|partner| *partner != from);
@@ -169,10 +171,10 @@ impl Mesh {
     /// outbound connections.
     fn prune_excess(&mut self, at: Peer, network: &Network, now: u64, prng: &mut Prng) {
         let mut all = self.partners(at).to_vec();
-        let mut excess = all.len() - self.config.mesh;
+        let mut excess = all.len() - self.config.mesh_n;
         prng.shuffle(&mut all);
         all.sort_by(|one, other| self.score(at, *one, now).total_cmp(&self.score(at, *other, now)));
-        let best = all.len() - self.config.mesh_best.min(all.len());
+        let best = all.len() - self.config.retain_scores.min(all.len());
         prng.shuffle(&mut all[..best]);
         let mut dialled = all.iter().filter(|other| network.has_dialled(at, **other)).count();
         for other in all {
@@ -180,7 +182,7 @@ impl Mesh {
                 return;
             }
             if network.has_dialled(at, other) {
-                if dialled <= self.config.mesh_dialled_min {
+                if dialled <= self.config.mesh_outbound_min {
                     continue;
                 }
                 dialled -= 1;
@@ -212,9 +214,9 @@ impl Mesh {
         let mut better: Vec<Peer> =
             known.iter().filter(is_better).map(|(peer, ..)| *peer).collect();
         self.states[at as usize].scores = known;
-        if median < self.config.better_below {
+        if median < self.config.opportunistic_graft_threshold {
             prng.shuffle(&mut better);
-            for other in better.into_iter().take(self.config.better) {
+            for other in better.into_iter().take(self.config.opportunistic_graft_peers) {
                 self.graft(at, other, network, now);
             }
         }
@@ -223,7 +225,7 @@ impl Mesh {
 
 #[cfg(test)]
 mod tests {
-    use node_runtime::env::GOSSIP_PARAMS;
+    use node_runtime::env::GOSSIP_CONFIG;
     use protocol_base::Prng;
 
     use super::Mesh;
@@ -231,7 +233,7 @@ mod tests {
 
     #[test]
     fn mesh_degree_stays_in_bounds_after_a_crash() {
-        let (mut prng, config) = (Prng::new(1), GOSSIP_PARAMS);
+        let (mut prng, config) = (Prng::new(1), GOSSIP_CONFIG);
         let mut network = Network::new(200, 60, &mut prng);
         let mut mesh = Mesh::new(network.peers(), config);
         let mut run_minute = |network: &Network, mesh: &mut Mesh, from: u64| {
@@ -242,7 +244,7 @@ mod tests {
             }
             for at in (0..network.peers()).filter(|at| !network.is_dead(*at)) {
                 let partners = mesh.partners(at);
-                assert!((config.mesh_min..=config.mesh_max + 2).contains(&partners.len()));
+                assert!((config.mesh_n_low..=config.mesh_n_high + 2).contains(&partners.len()));
                 for other in partners {
                     assert!(mesh.partners(*other).contains(&at) && !network.is_dead(*other));
                 }

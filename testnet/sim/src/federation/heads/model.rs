@@ -9,7 +9,7 @@
     reason = "peer, head and slot counts are small"
 )]
 
-use node_runtime::env::GossipParams;
+use node_runtime::env::GossipConfig;
 use protocol_base::Prng;
 use protocol_base::limits::{CATALOG_ASK_PAUSE, HEAD_BUDGET_BYTES};
 use protocol_federation::catalog::refresh_period;
@@ -132,7 +132,7 @@ impl Row {
 
 struct Model {
     plan: Plan,
-    config: GossipParams,
+    config: GossipConfig,
     sizes: MessageSizes,
     prng: Prng,
     network: Network,
@@ -149,7 +149,7 @@ struct Model {
 }
 
 /// Runs the model.
-pub(super) fn measure(plan: Plan, config: GossipParams, sizes: &MessageSizes) -> Row {
+pub(super) fn measure(plan: Plan, config: GossipConfig, sizes: &MessageSizes) -> Row {
     let mut prng = Prng::new(plan.seed ^ u64::from(plan.clusters) << 32);
     let network = Network::new(plan.clusters, plan.connections, &mut prng);
     let peers = network.peers();
@@ -226,7 +226,7 @@ impl Model {
 
     /// Advances time to `end`. Returns the mean mesh size.
     fn advance_to(&mut self, end: u64) -> f64 {
-        let beat = millis(self.config.beat);
+        let beat = millis(self.config.heartbeat_interval);
         let (clusters, peers) = (u64::from(self.plan.clusters), self.network.peers());
         let period = millis(refresh_period(self.plan.clusters as usize));
         while self.now < end {
@@ -285,7 +285,7 @@ impl Model {
         self.counted += 1;
         self.mark_seen(head, announcer);
         self.message_cache[announcer as usize].push((head, self.heartbeats[announcer as usize]));
-        let targets: Vec<Peer> = if self.config.tells_all {
+        let targets: Vec<Peer> = if self.config.flood_publish {
             self.network.neighbours(announcer, self.now).collect()
         } else {
             self.mesh.partners(announcer).to_vec()
@@ -324,7 +324,7 @@ impl Model {
             Kind::IHave if state & (SEEN | REQUESTED) == 0 => {
                 self.heads[head as usize].states[to as usize] |= REQUESTED;
                 self.send(Kind::IWant, head, to, from);
-                let timeout = millis(self.config.patience);
+                let timeout = millis(self.config.iwant_followup_time);
                 self.schedule(timeout, Event { kind: Kind::WantTimeout, head, from: to, to });
             }
             Kind::IWant => self.send(Kind::Head, head, to, from),
@@ -391,8 +391,8 @@ impl Model {
         if message_cache.is_empty() {
             return;
         }
-        message_cache.retain(|(_, since)| since + config.kept_beats as u64 >= heartbeats);
-        let is_in_gossip_window = |since: u64| since + config.told_beats as u64 >= heartbeats;
+        message_cache.retain(|(_, since)| since + config.history_length as u64 >= heartbeats);
+        let is_in_gossip_window = |since: u64| since + config.history_gossip as u64 >= heartbeats;
         let recent: Vec<u32> = message_cache
             .iter()
             .filter(|(_, since)| is_in_gossip_window(*since))
@@ -402,7 +402,8 @@ impl Model {
             return;
         }
         let others = self.network.count_neighbours(at).saturating_sub(self.mesh.partners(at).len());
-        let fan_out = config.told.max((config.told_share * others as f64) as usize).min(others);
+        let fan_out =
+            config.gossip_lazy.max((config.gossip_factor * others as f64) as usize).min(others);
         let hint = self.sizes.hint(recent.len());
         self.sent.hints += fan_out as f64 * hint;
         self.sent.hints_to_quarter += (others / 4).max(fan_out) as f64 * hint;

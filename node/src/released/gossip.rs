@@ -1,6 +1,8 @@
-//! The gossipsub parameters, which the network driver uses and the simulator models.
+//! The gossipsub parameters under their released names.
 
 use std::time::Duration;
+
+use node_drivers::net::{StartError, gossip_config};
 
 /// The parameters of a gossipsub mesh.
 #[derive(Clone, Copy, Debug)]
@@ -43,25 +45,29 @@ pub struct GossipParams {
     pub first_decay: f64,
 }
 
-/// The parameters that the daemon uses.
-pub const GOSSIP_PARAMS: GossipParams = GossipParams {
-    mesh: 6,
-    mesh_min: 5,
-    mesh_max: 12,
-    mesh_dialled_min: 2,
-    mesh_best: 4,
-    parted: Duration::from_secs(60),
-    beat: Duration::from_secs(1),
-    kept_beats: 5,
-    told_beats: 3,
-    told: 6,
-    // With libp2p's default of a quarter, `IHAVE` would cost a well-connected peer more than the heads.
-    told_share: 0.0,
-    patience: Duration::from_secs(3),
-    tells_all: true,
-    better_beats: 60,
-    better: 2,
-    better_below: 1.0,
-    first: 0.1,
-    first_decay: 0.99,
-};
+/// Returns the gossipsub parameters of this build.
+///
+/// # Errors
+/// [`StartError::Setup`] if libp2p rejects them.
+pub fn gossip_params() -> Result<GossipParams, StartError> {
+    gossip_config().map(|config| GossipParams {
+        mesh: config.mesh_n,
+        mesh_min: config.mesh_n_low,
+        mesh_max: config.mesh_n_high,
+        mesh_dialled_min: config.mesh_outbound_min,
+        mesh_best: config.retain_scores,
+        parted: config.prune_backoff,
+        beat: config.heartbeat_interval,
+        kept_beats: config.history_length,
+        told_beats: config.history_gossip,
+        told: config.gossip_lazy,
+        told_share: config.gossip_factor,
+        patience: config.iwant_followup_time,
+        tells_all: config.flood_publish,
+        better_beats: config.opportunistic_graft_ticks,
+        better: config.opportunistic_graft_peers,
+        better_below: config.opportunistic_graft_threshold,
+        first: config.first_message_deliveries_weight,
+        first_decay: config.first_message_deliveries_decay,
+    })
+}
