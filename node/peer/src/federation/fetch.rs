@@ -82,7 +82,7 @@ pub(crate) async fn fetch_block<E: Env>(
             "the block path is empty; it must start with the root CID",
         ));
     };
-    let sources = match catalogs.cached_sources(root) {
+    let sources = match catalogs.caches.sources(root) {
         Some(sources) => sources,
         None => {
             let listed = entries_of(context, catalogs, *root).await?;
@@ -94,7 +94,7 @@ pub(crate) async fn fetch_block<E: Env>(
         RemoteDag { context: context.clone(), catalogs: catalogs.clone(), sources, root: *root };
     let bytes = dag.get(path.to_vec()).await;
     // After a failure, forget the sources so that the next request looks them up again.
-    catalogs.cache_sources(*root, bytes.is_ok().then(|| dag.sources.clone()));
+    catalogs.caches.set_sources(*root, bytes.is_ok().then(|| dag.sources.clone()));
     let bytes = bytes?;
     context.metrics.fetched_bytes.inc_by(bytes.len() as u64);
     if path.last().unwrap_or(root).codec() == Codec::DagPb {

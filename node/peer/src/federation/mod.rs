@@ -6,8 +6,9 @@
 //! cannot store them all, `provide` announces public roots, and `server` handles remote requests. Visibility
 //! itself is decided by the replicated metadata.
 //!
-//! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. `fetch` downloads
-//! remote content from the peers that `sources` finds, and `import` stores it locally.
+//! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. Its header explains
+//! how catalogs spread. `fetch` downloads remote content from the peers that `sources` finds, `caches` avoids
+//! repeated lookups, and `import` stores the content locally.
 //!
 //! `content_client` and `content_server` are the two sides of a search inside published documents.
 //!
@@ -17,6 +18,7 @@ mod block_cache;
 mod block_client;
 mod block_server;
 mod browse;
+mod caches;
 mod client;
 mod content_client;
 mod content_server;
@@ -37,16 +39,13 @@ mod server;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
-use lru::LruCache;
+use protocol_base::ClusterId;
 use protocol_base::limits::PROVIDER_SEARCHES_MAX;
-use protocol_base::{Cid, ClusterId, Instant};
 use protocol_federation::catalog::{ClusterStatus, Heads, StoredVersion};
-use protocol_federation::search::{ContentRoutes, Summaries, Summary};
+use protocol_federation::search::{ContentRoutes, Summaries};
 use tokio::sync::Semaphore;
 
 pub use browse::RemoteListing;
@@ -70,18 +69,10 @@ use node_services::index::{Document, Index};
 
 use block_client::BlockClient;
 use block_server::BlockServer;
+use caches::FetchCaches;
 use content_server::ContentServer;
 use friends::Links;
 use local_catalog::LocalCatalog;
-use sources::SharedSources;
-
-/// Roots with cached sources: more than clients read concurrently.
-const CACHED_ROOTS_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("256 is not zero");
-
-/// How long a failed provider lookup is cached.
-const MISS_TTL: Duration = Duration::from_secs(3);
-/// Cached hits from recent remote searches, typically 400 bytes each and at most 3 KiB.
-const REMOTE_HITS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("10,000 is not zero");
 
 /// A shared handle to the local catalog and the known remote catalogs.
 #[derive(Clone, Debug)]
@@ -90,14 +81,11 @@ pub struct Catalogs {
     snapshot: Arc<Mutex<RegistrySnapshot>>,
     pub(crate) links: Links,
     own: LocalCatalog,
-    /// Sources for content that clients read block by block.
-    cached_sources: Arc<Mutex<LruCache<Cid, SharedSources>>>,
+    caches: FetchCaches,
     /// Limits concurrent provider lookups.
     lookups: Arc<Semaphore>,
     block_client: BlockClient,
     block_server: BlockServer,
-    /// Roots for which a recent lookup found no provider.
-    missed: Arc<Mutex<LruCache<Cid, Instant>>>,
     /// Clusters whose catalogs were used since the registry last checked.
     used: Arc<Mutex<BTreeSet<ClusterId>>>,
     summaries: Arc<Mutex<Summaries>>,
@@ -105,8 +93,6 @@ pub struct Catalogs {
     decoding: Arc<tokio::sync::Mutex<()>>,
     content_routes: Arc<Mutex<ContentRoutes>>,
     content_server: ContentServer,
-    /// Remote search hits by root CID, so that any displayed result can be fetched.
-    remote_hit: Arc<Mutex<LruCache<String, Document>>>,
 }
 
 /// A snapshot of the registry for readers.
@@ -124,9 +110,6 @@ struct RegistrySnapshot {
 impl Catalogs {
     /// Creates an empty handle. `index` holds remote entries, and `None` disables federation.
     pub(crate) fn over(index: Option<Index>) -> Self {
-        let cached_sources = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
-        let missed = Arc::new(Mutex::new(LruCache::new(CACHED_ROOTS_MAX)));
-        let remote_hit = Arc::new(Mutex::new(LruCache::new(REMOTE_HITS_MAX)));
         let snapshot = Arc::default();
         let own = LocalCatalog::default();
         let used = Arc::default();
@@ -137,17 +120,15 @@ impl Catalogs {
             snapshot,
             links: Links::default(),
             own,
-            cached_sources,
+            caches: FetchCaches::new(),
             lookups,
             block_client: BlockClient::default(),
             block_server: BlockServer::default(),
-            missed,
             used,
             summaries,
             decoding: Arc::default(),
             content_routes: Arc::default(),
             content_server: ContentServer::default(),
-            remote_hit,
         }
     }
 
@@ -178,18 +159,6 @@ impl Catalogs {
         self.index.is_some()
     }
 
-    /// Records that a lookup found no provider for `root`.
-    fn note_missed(&self, root: Cid, now: Instant) {
-        self.missed.lock().unwrap_or_else(PoisonError::into_inner).put(root, now);
-    }
-
-    /// Returns whether a recent lookup failed. This avoids one lookup for each block a client
-    /// requests.
-    fn was_missed(&self, root: &Cid, now: Instant) -> bool {
-        let missed = self.missed.lock().unwrap_or_else(PoisonError::into_inner);
-        missed.peek(root).is_some_and(|at| now.since(*at) < MISS_TTL)
-    }
-
     /// Records that a local user made use of these clusters' catalogs.
     pub(crate) fn note_used(&self, clusters: impl IntoIterator<Item = ClusterId>) {
         self.used.lock().unwrap_or_else(PoisonError::into_inner).extend(clusters);
@@ -199,72 +168,14 @@ impl Catalogs {
         std::mem::take(&mut self.used.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn summaries(&self) -> MutexGuard<'_, Summaries> {
-        // A poisoned lock still holds consistent data.
-        self.summaries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Locks the routing state of searches inside remote documents.
     pub(crate) fn content_routes(&self) -> MutexGuard<'_, ContentRoutes> {
         self.content_routes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the summary of an oversized catalog, and how often the cluster returned fewer hits
-    /// than the summary predicted.
-    pub(crate) fn summary(&self, cluster: ClusterId, now: Instant) -> Option<(Arc<Summary>, u32)> {
-        self.summaries().get(cluster, now)
-    }
-
-    /// Returns whether a summary is stored in place of this cluster's oversized catalog.
-    #[must_use]
-    pub fn is_summed(&self, cluster: ClusterId) -> bool {
-        self.summaries().has(cluster)
-    }
-
-    /// Returns whether searches should skip a cluster because it has recently been too slow.
-    pub(crate) fn is_late(&self, cluster: ClusterId, now: Instant) -> bool {
-        self.summaries().is_late(cluster, now)
-    }
-
-    /// Records how long a search waited for a cluster, whether or not it responded.
-    pub(crate) fn waited(&self, cluster: ClusterId, time: Duration, now: Instant) {
-        self.summaries().waited(cluster, time, now);
-    }
-
-    /// Records a cluster's hit count and whether it met its summary's prediction.
-    pub(crate) fn record_hits(
-        &self,
-        cluster: ClusterId,
-        had: usize,
-        met_prediction: bool,
-        now: Instant,
-    ) {
-        self.summaries().judge(cluster, had, met_prediction, now);
-    }
-
     /// Caches the hits of a remote search.
     pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
-        let mut remote_hit = self.remote_hit.lock().unwrap_or_else(PoisonError::into_inner);
-        for document in documents {
-            remote_hit.put(document.cid.clone(), document.clone());
-        }
-    }
-
-    fn remote_hit(&self, root: &Cid) -> Option<Document> {
-        let mut remote_hit = self.remote_hit.lock().unwrap_or_else(PoisonError::into_inner);
-        remote_hit.get(&root.to_string()).cloned()
-    }
-
-    fn cached_sources(&self, root: &Cid) -> Option<SharedSources> {
-        self.cached_sources.lock().unwrap_or_else(PoisonError::into_inner).get(root).cloned()
-    }
-
-    fn cache_sources(&self, root: Cid, sources: Option<SharedSources>) {
-        let mut cached_sources = self.cached_sources.lock().unwrap_or_else(PoisonError::into_inner);
-        match sources {
-            Some(sources) => drop(cached_sources.put(root, sources)),
-            None => drop(cached_sources.pop(&root)),
-        }
+        self.caches.add_remote_hits(documents);
     }
 
     fn heads(&self) -> Vec<Bytes> {

@@ -1,18 +1,19 @@
-//! Fetches the summaries of catalogs that are too large to store.
+//! Fetches and caches the summaries of catalogs that are too large to store.
 //!
 //! Summaries are held in memory and refetched after a restart.
 
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use node_runtime::env::Env;
-use protocol_base::ClusterId;
 use protocol_base::format::FormatError;
 use protocol_base::limits::SUMMARY_BYTES_MAX;
+use protocol_base::{ClusterId, Instant};
 use protocol_federation::catalog::{
     CatalogVersion, OverlayRequest, OverlayResponse, Pull, PullOutcome,
 };
-use protocol_federation::search::Summary;
+use protocol_federation::search::{Summaries, Summary};
 use tracing::{debug, info, warn};
 
 use super::client::{PullMeter, send_pull_request};
@@ -114,5 +115,45 @@ async fn fetch<E: Env>(
                 }
             };
         }
+    }
+}
+
+impl Catalogs {
+    pub(super) fn summaries(&self) -> MutexGuard<'_, Summaries> {
+        // A poisoned lock still holds consistent data.
+        self.summaries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the summary of an oversized catalog, and how often the cluster returned fewer hits
+    /// than the summary predicted.
+    pub(crate) fn summary(&self, cluster: ClusterId, now: Instant) -> Option<(Arc<Summary>, u32)> {
+        self.summaries().get(cluster, now)
+    }
+
+    /// Returns whether a summary is stored in place of this cluster's oversized catalog.
+    #[must_use]
+    pub fn is_summed(&self, cluster: ClusterId) -> bool {
+        self.summaries().has(cluster)
+    }
+
+    /// Returns whether searches should skip a cluster because it has recently been too slow.
+    pub(crate) fn is_late(&self, cluster: ClusterId, now: Instant) -> bool {
+        self.summaries().is_late(cluster, now)
+    }
+
+    /// Records how long a search waited for a cluster, whether or not it responded.
+    pub(crate) fn waited(&self, cluster: ClusterId, time: Duration, now: Instant) {
+        self.summaries().waited(cluster, time, now);
+    }
+
+    /// Records a cluster's hit count and whether it met its summary's prediction.
+    pub(crate) fn record_hits(
+        &self,
+        cluster: ClusterId,
+        had: usize,
+        met_prediction: bool,
+        now: Instant,
+    ) {
+        self.summaries().judge(cluster, had, met_prediction, now);
     }
 }

@@ -106,7 +106,7 @@ pub(super) async fn entries_of<E: Env>(
 ) -> Result<Vec<Document>, Fault> {
     let Some(index) = catalogs.index().cloned() else { return Ok(Vec::new()) };
     let found = context.env.compute(move || guarded(|| index.listed(&root, LISTED_MAX))).await;
-    Ok(found?.into_iter().chain(catalogs.remote_hit(&root)).collect())
+    Ok(found?.into_iter().chain(catalogs.caches.remote_hit(&root)).collect())
 }
 
 /// Returns candidate sources: peers of `origin` and of the clusters in `listed` (from
@@ -170,7 +170,7 @@ async fn find_providers<E: Env>(
     };
     // A lookup needs at least one known remote peer.
     let is_alone = context.env.net().strangers().is_empty();
-    if is_needed && (is_alone || catalogs.was_missed(&root, now)) {
+    if is_needed && (is_alone || catalogs.caches.was_missed(&root, now)) {
         return Err(not_found());
     }
     let Ok(permit) = Arc::clone(&catalogs.lookups).try_acquire_owned() else {
@@ -186,7 +186,7 @@ async fn find_providers<E: Env>(
     if is_needed {
         let first = context.env.within(PROVIDER_LOOKUP_TIMEOUT, found.recv()).await.flatten();
         let Some(first) = first else {
-            catalogs.note_missed(root, context.env.now());
+            catalogs.caches.note_missed(root, context.env.now());
             return Err(not_found());
         };
         sources.lock().prefer(first);
