@@ -1,7 +1,7 @@
 //! Today's JSON types and the released ones read each other's output.
 //!
-//! `vectors/api-format-4.json` holds responses of the release 8438703e, and `api-format-5.json`
-//! those of 6d156bdb.
+//! `vectors/api-format-4.json` holds responses of the release 8438703e, `api-format-5.json` those
+//! of 6d156bdb, and `api-format-6.json` those of 0d563018.
 
 use protocol::api as released;
 use serde::Serialize;
@@ -59,16 +59,27 @@ fn exchange_responses(vectors: &str) -> Value {
     sent
 }
 
-#[test]
-fn responses_are_compatible_in_both_directions() {
-    exchange_responses(include_str!("vectors/api-format-4.json"));
-    let sent = exchange_responses(include_str!("vectors/api-format-5.json"));
+/// Also checks the responses that every release since format 5 has.
+fn exchange_level_5_responses(vectors: &str) -> Value {
+    let sent = exchange_responses(vectors);
     preserve::<protocol_api::ClusterOptions>(&sent["options"]);
     preserve::<protocol_api::SharedList>(&sent["shared"]);
     preserve::<protocol_api::alerts::AlertReceivers>(&sent["alerts"]);
     preserve::<protocol_api::FriendList>(&sent["friends"]);
     preserve::<protocol_api::FollowList>(&sent["follows"]);
     preserve::<protocol_api::PhotoList>(&sent["photos"]);
+    sent
+}
+
+#[test]
+fn responses_are_compatible_in_both_directions() {
+    exchange_responses(include_str!("vectors/api-format-4.json"));
+    exchange_level_5_responses(include_str!("vectors/api-format-5.json"));
+    let sent = exchange_level_5_responses(include_str!("vectors/api-format-6.json"));
+    exchange!(sent["shares"], ShareList: ShareList);
+    preserve::<protocol_api::oidc::OidcSettings>(&sent["oidc"]);
+    preserve::<protocol_api::Space>(&sent["space"]);
+    preserve::<protocol_api::Whereabouts>(&sent["whereabouts"]);
     let group = json!({ "name": "club", "created": "", "member_count": 1, "members": ["ann"] });
     exchange!(group, Group: Group, GroupDetails);
     let grant = json!({ "bucket": "docs", "user": "ann", "access": "read", "unrestricted": true });

@@ -4,13 +4,16 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 
 use protocol_metadata::backup::{BackupDecoder, BackupEncoder, COMPRESSED_MEDIA_TYPE};
 use protocol_metadata::metadata::FeatureLevel;
+use serde_json::Value;
+use tempfile::TempDir;
 
 use super::automatic_tls::download;
 use super::blocks_dir::{ON_HDD, assert_command_refused, offline};
-use super::login::{Laptop, address};
+use super::login::{Laptop, address, assert_fails};
 use super::process::{Daemon, shoald};
 
 /// Returns whether a snapshot has a row for the object with this key.
@@ -26,6 +29,11 @@ pub(super) fn released_directory(format: u32) -> String {
         "cp -r '{}' data && printf %032d 1 >data/key && echo fixture >data/admin-token",
         fixture.display()
     )
+}
+
+/// Returns the text of the file `format` after an upgrade.
+fn latest_format() -> String {
+    format!("{}\n", FeatureLevel::LATEST)
 }
 
 fn assert_has_the_fixture(daemon: &Daemon) {
@@ -53,7 +61,7 @@ fn a_directory_of_format_1_opens_and_upgrades() {
 
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.retry("PUT /api/v1/cluster/gc", pause);
-    daemon.wait_until("the new format", || format() == "6\n");
+    daemon.wait_until("the new format", || format() == latest_format());
     drop(daemon);
     assert_has_the_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
@@ -91,7 +99,7 @@ fn a_directory_of_format_2_opens_and_upgrades() {
     assert_has_the_s3_fixture(&daemon);
     assert_eq!(format(), "2\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "6\n");
+    daemon.wait_until("the new format", || format() == latest_format());
     drop(daemon);
     assert_has_the_s3_fixture(&Daemon::start(dir.path(), "true", &flags));
 }
@@ -128,7 +136,7 @@ fn a_directory_of_format_3_opens_and_upgrades() {
     assert_has_the_level_3_fixture(&daemon);
     assert_eq!(format(), "3\n");
     daemon.retry("POST /api/v1/cluster/upgrade", "");
-    daemon.wait_until("the new format", || format() == "6\n");
+    daemon.wait_until("the new format", || format() == latest_format());
     drop(daemon);
     assert_has_the_level_3_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
@@ -167,14 +175,15 @@ fn a_directory_of_format_4_opens_and_upgrades() {
     daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.wait_until("the new format", || {
         search();
-        format() == "6\n"
+        format() == latest_format()
     });
     search();
     drop(daemon);
     assert_has_the_level_4_fixture(&Daemon::start(dir.path(), "true", &[]));
 }
 
-const FORMAT_5_DISK: &str = "--blocks-dir=data/hdd";
+/// From format 5, each fixture has a blocks directory.
+const FIXTURE_DISK: &str = "--blocks-dir=data/hdd";
 
 /// Checks what format 5 adds, apart from the secrets that its rescue copy omits, and then `earlier`.
 fn assert_has_the_level_5_fixture(daemon: &Daemon, earlier: fn(&Daemon)) {
@@ -203,29 +212,86 @@ fn assert_has_the_level_5_fixture(daemon: &Daemon, earlier: fn(&Daemon)) {
     daemon.retry("PATCH /api/v1/cluster/options", r#"{"audience": "friends"}"#);
 }
 
-#[test]
-fn a_directory_of_format_5_opens_and_upgrades() {
+/// Checks a fixture of format 5 or later, upgrades it, and checks it again after a restart.
+fn assert_opens_and_upgrades(released: u32, check: impl Fn(&Daemon)) {
     let dir = tempfile::tempdir().unwrap();
     let format = || fs::read_to_string(dir.path().join("data/format")).unwrap();
-    let latest = format!("{}\n", FeatureLevel::LATEST);
-    for (setup, found) in [(released_directory(5).as_str(), "5\n"), ("true", latest.as_str())] {
-        let daemon = Daemon::start(dir.path(), setup, &[FORMAT_5_DISK]);
+    let first = (released_directory(released), format!("{released}\n"));
+    for (setup, found) in [first, ("true".to_owned(), latest_format())] {
+        let daemon = Daemon::start(dir.path(), &setup, &[FIXTURE_DISK]);
         assert_has_the_level_5_fixture(&daemon, assert_has_the_level_4_fixture);
         assert!(daemon.retry("GET /api/v1/alerts", "").contains("https://127.0.0.1:47180"));
+        check(&daemon);
         assert_eq!(format(), found);
         daemon.retry("POST /api/v1/cluster/upgrade", "");
-        daemon.wait_until("the new format", || format() == latest);
+        daemon.wait_until("the new format", || format() == latest_format());
     }
+}
+
+/// Starts a peer from nothing but a fixture's blocks directory.
+fn recover_from_rescue_copy(dir: &Path, format: u32) -> Daemon {
+    let setup = format!("{} && mv data/hdd hdd && rm -r data", released_directory(format));
+    assert!(shoald(dir, &setup).arg("--version").output().unwrap().status.success());
+    offline(dir, &["recover", "--from=hdd", "--blocks-dir=hdd", "--yes"]).unwrap();
+    Daemon::start(dir, "echo fixture >data/admin-token", ON_HDD)
+}
+
+#[test]
+fn a_directory_of_format_5_opens_and_upgrades() {
+    assert_opens_and_upgrades(5, |_| {});
 }
 
 #[test]
 fn a_peer_is_recovered_from_a_rescue_copy_of_format_5() {
     let dir = tempfile::tempdir().unwrap();
-    let setup = format!("{} && mv data/hdd hdd && rm -r data", released_directory(5));
-    assert!(shoald(dir.path(), &setup).arg("--version").output().unwrap().status.success());
-    offline(dir.path(), &["recover", "--from=hdd", "--blocks-dir=hdd", "--yes"]).unwrap();
-    let daemon = Daemon::start(dir.path(), "echo fixture >data/admin-token", ON_HDD);
+    let daemon = recover_from_rescue_copy(dir.path(), 5);
     assert_has_the_level_5_fixture(&daemon, assert_has_the_fixture);
+}
+
+/// Checks what format 6 adds, apart from what its rescue copy omits.
+fn assert_has_the_level_6_fixture(daemon: &Daemon) {
+    for (path, expected) in [
+        ("objects/crumbs/3", "\r\n\r\ncrumb 159"),
+        ("friends", r#""address":"127.0.0.1""#),
+        ("follows", r#""to":"copies/charts/","user":"admin","publish":true"#),
+        ("objects/copies?prefix=charts/", r#""public":true"#),
+        ("versions/copies/ben/tides.txt", r#""mtime":"1600000000""#),
+        ("whereabouts/kitchen/menu.txt?version=69", r#""key":null,"gains_readers":true"#),
+    ] {
+        let response = daemon.retry(&format!("GET /api/v1/{path}"), "");
+        assert!(response.contains(expected), "{path}: {response}");
+    }
+}
+
+/// Requests the file of the share link that has this label. Returns the status and the response.
+fn download_link(daemon: &Daemon, label: &str) -> (u16, String) {
+    let response = daemon.retry("GET /api/v1/shares", "");
+    let list: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let link = list["shares"].as_array().unwrap().iter().find(|link| link["label"] == label);
+    let path = link.unwrap()["path"].as_str().unwrap();
+    daemon.request(daemon.connect(), &format!("GET {path}?download"), "")
+}
+
+#[test]
+fn a_directory_of_format_6_opens_and_upgrades() {
+    assert_opens_and_upgrades(6, |daemon| {
+        assert_has_the_level_6_fixture(daemon);
+        assert!(download_link(daemon, "fixed").1.ends_with("\r\n\r\nsigned"));
+        assert_eq!(download_link(daemon, "trashed").0, 404);
+        assert!(daemon.retry("GET /api/v1/oidc/provider", "").contains(r#""ask_consent":true"#));
+        daemon.wait_until("the disk's error count", || {
+            daemon.retry("GET /api/v1/status", "").contains(r#""corrupt_blocks":1"#)
+        });
+    });
+}
+
+/// The names of level 6 are in an addition, and the block of `crumbs/3` is in an amended listing.
+#[test]
+fn a_peer_is_recovered_from_a_rescue_copy_of_format_6() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = recover_from_rescue_copy(dir.path(), 6);
+    assert_has_the_level_5_fixture(&daemon, assert_has_the_fixture);
+    assert_has_the_level_6_fixture(&daemon);
 }
 
 #[test]
@@ -235,10 +301,25 @@ fn the_login_and_the_folder_of_a_format_4_client_keep_working() {
 
 #[test]
 fn the_login_and_the_folder_of_a_format_5_client_keep_working() {
-    assert_client_keeps_working(5, "/home/format-5", "https://files.example", &[FORMAT_5_DISK]);
+    assert_client_keeps_working(5, "/home/format-5", "https://files.example", &[FIXTURE_DISK]);
 }
 
-fn assert_client_keeps_working(format: u32, old_home: &str, learned_url: &str, flags: &[&str]) {
+#[test]
+fn the_login_and_the_folders_of_a_format_6_client_keep_working() {
+    let (laptop, daemon, _dir) =
+        assert_client_keeps_working(6, "/home/format-6", "https://files.example", &[FIXTURE_DISK]);
+    let late_edit = laptop.run("sync --two-way late shoal://kitchen");
+    assert_fails(&late_edit, 4, "could show the changes to new people");
+    let listing = laptop.retry(&daemon, "ls kitchen");
+    assert!(listing.contains("stock.txt") && !listing.contains("menu.txt"), "{listing}");
+}
+
+fn assert_client_keeps_working(
+    format: u32,
+    old_home: &str,
+    learned_url: &str,
+    flags: &[&str],
+) -> (Laptop, Daemon, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let laptop = Laptop::new();
     let home = laptop.home.path();
@@ -267,6 +348,7 @@ fn assert_client_keeps_working(format: u32, old_home: &str, learned_url: &str, f
     laptop.retry(&daemon, "login --token fixture");
     assert!(!read("profiles.toml").contains("cluster-ca"));
     assert_eq!(laptop.retry(&daemon, "cat docs/note.txt"), "second");
+    (laptop, daemon, dir)
 }
 
 #[test]

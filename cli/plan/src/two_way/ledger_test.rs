@@ -132,9 +132,10 @@ fn a_folder_keeps_its_identity_until_its_base_is_removed() {
 /// A sync discards the base of a copied folder, so only this test shows that the base is readable.
 #[test]
 fn the_state_that_each_release_wrote_replays_whole() {
-    for (format, files, rules) in [
-        (4, &["letters/visit.txt", "list.txt"][..], None),
-        (5, &[".shoalignore", "letters/visit.txt", "list.txt"][..], Some("*.bak\n")),
+    for (format, files, folders, rules) in [
+        (4, &["letters/visit.txt", "list.txt"][..], 2, None),
+        (5, &[".shoalignore", "letters/visit.txt", "list.txt"][..], 2, Some("*.bak\n")),
+        (6, &[".shoalignore", "letters/visit.txt", "list.txt"][..], 1, Some("*.bak\n")),
     ] {
         let path = format!("../../node/tests/fixtures/format-{format}-client/folder/.shoal/state");
         let state = std::fs::read(path).unwrap();
@@ -144,7 +145,16 @@ fn the_state_that_each_release_wrote_replays_whole() {
         assert_eq!(ledger.location, "home-admin/folder/");
         assert_eq!(Vec::from_iter(ledger.files.keys().map(String::as_str)), files);
         assert_eq!(ledger.files["list.txt"].remote_cid, Cid::of(Codec::Raw, b"bread\n"));
-        assert_eq!(ledger.folders.len(), 2);
+        assert_eq!(ledger.folders.len(), folders);
         assert_eq!(ledger.rules.as_ref().map(|sources| sources[".shoalignore"].as_str()), rules);
     }
+}
+
+#[test]
+fn a_late_edit_of_a_format_6_client_keeps_its_origin() {
+    let path = "../../node/tests/fixtures/format-6-client/late/.shoal/state";
+    let ledger = replay(std::fs::read(path).unwrap().as_slice()).unwrap().ledger;
+    let origin = &ledger.origins["menu.txt"];
+    assert_eq!((origin.path.as_str(), origin.cid), ("menu.txt", Cid::of(Codec::Raw, b"soup\n")));
+    assert!(!origin.is_approved);
 }
