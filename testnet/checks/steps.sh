@@ -29,9 +29,9 @@ lone_steps=(more_scenarios:backlog)
 basic_scenarios=(heal thieves catalogs)
 extended_scenarios=(crash leader search https users folders watch-crashes monitoring erasure rolling-restart survivor restore witness remote-contents)
 
-# The last release runs beside this build. Its client and these older ones run against it.
-last_release=6d156bdb
-older_clients=(8438703e 5587a41f)
+# The last release runs beside this build. Its client and these older ones, newest first, run against it.
+last_release=0d563018
+older_clients=(6d156bdb 8438703e 5587a41f)
 
 # ---- Linters
 

@@ -6,7 +6,8 @@ from unittest import SkipTest
 
 from harness.files import MIB, random_bytes
 from harness.processes import eventually, run
-from two_way.computer import Computer, converge
+from harness.suite import Suite
+from two_way.computer import Computer, Files, converge
 
 from machines.homes import Home, befriend, make_folder
 from machines.internet import Internet, Router
@@ -91,11 +92,10 @@ def test_two_way_state(suite):
             assert f"file{number}" in listing and f"file{number - 1}" not in listing, listing
 
 
-def share_a_folder(suite, cluster):
-    """The last release and this build each move and delete files that the other edits, in both orders."""
-    last, *_ = released(suite, "SHOAL_RELEASED_CLIENTS")
+def share_a_folder(suite: Suite, cluster: Machines, client: Path) -> Files:
+    """A released client and this build each move and delete files that the other edits, in both orders."""
     old, new = (Computer(suite, name, "mixed/folder") for name in ("old", "new"))
-    old.client = [last]
+    old.client = [client]
     for computer in (old, new):
         computer.shoal("login", *cluster.urls(), stdin=cluster.token)
     contents = []
@@ -120,7 +120,18 @@ def share_a_folder(suite, cluster):
 
 
 def test_two_way_folder(suite):
-    files = share_a_folder(suite, Machines(suite, size=1))
+    last, *_ = released(suite, "SHOAL_RELEASED_CLIENTS")
+    files = share_a_folder(suite, Machines(suite, size=1), last)
+    for number in range(4):
+        assert files[f"{number}/renamed/edited"] == b"edit of %d/folder/edited" % number
+
+
+def test_two_way_folder_with_earlier_client(suite: Suite) -> None:
+    """The release before the last has no late edits, so an edit that it makes need not follow a move."""
+    _, *older = released(suite, "SHOAL_RELEASED_CLIENTS")
+    if not older:
+        raise SkipTest("SHOAL_RELEASED_CLIENTS names only one client")
+    files = share_a_folder(suite, Machines(suite, size=1), older[0])
     # In these two turns, this build is the one that meets the other's changes.
     for number in (0, 3):
         assert files[f"{number}/renamed/edited"] == b"edit of %d/folder/edited" % number
@@ -128,7 +139,8 @@ def test_two_way_folder(suite):
 
 def test_two_way_folder_on_released_peer(suite):
     [daemon] = released(suite, "SHOAL_RELEASED")
-    share_a_folder(suite, Machines(suite, program=daemon, size=1))
+    last, *_ = released(suite, "SHOAL_RELEASED_CLIENTS")
+    share_a_folder(suite, Machines(suite, program=daemon, size=1), last)
 
 
 def test_released_cluster(suite):

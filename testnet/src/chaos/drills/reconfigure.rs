@@ -85,8 +85,9 @@ async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result
                     let quota = ["user", "quota", "admin", "--buckets", "1"];
                     site.client.run(&[0], &quota).await?.expect(4)?;
                 } else {
-                    let version = format!("p2 runs version 0.{}.0", settings["feature_level"]);
-                    upgrade.expect(4)?.expect_one_line(&[&version])?;
+                    // From level 5, a release's version does not follow from its level.
+                    let level = format!("feature level {}", settings["latest_feature_level"]);
+                    upgrade.expect(4)?.expect_one_line(&[&level, "p2 runs version 0."])?;
                 }
             }
             site.stop(peer, Signal::TERM).await?;
