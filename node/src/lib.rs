@@ -5,6 +5,9 @@
 //!
 //! This crate is a facade over internal crates. Every item that it exports stays compatible, so it
 //! exports a new one only when an outside program needs it.
+//!
+//! The example `examples/store_and_read.rs` starts a [`Node`], stores a file and reads it back. Run
+//! it with `cargo run -p node --example store_and_read`.
 
 mod exports;
 mod released;

@@ -6,6 +6,9 @@
 //!
 //! This crate is a facade over internal crates. Every item that it exports stays compatible, so it
 //! exports a new one only when an outside program needs it.
+//!
+//! The example `node/examples/store_and_read.rs` uses both facades to start a peer, store a file and
+//! read it back.
 
 mod exports;
 mod released;
