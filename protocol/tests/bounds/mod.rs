@@ -1,4 +1,5 @@
-//! Tests that every Raft command has a worst case, and that its work stays within fixed counts.
+//! Tests that every Raft command has a worst case, that its work stays within fixed counts, and that
+//! it keeps its feature level and its audit entry.
 
 mod steps;
 
@@ -58,6 +59,15 @@ fn is_bounded(work: &Work) -> bool {
         && work.pattern_steps <= 24_000_000
 }
 
+/// Replicas of different builds diverge if a released row changes. A new command adds a row.
+fn check_levels_and_audits(measured: &[Work]) {
+    let row = |work: &Work| format!("{} level={} audit={}", work.command, work.level, work.audit);
+    let rows: BTreeSet<String> = measured.iter().map(row).collect();
+    let golden = include_str!("../vectors/commands.txt").lines().map(str::to_owned).collect();
+    let (new, gone) = (&rows - &golden, &golden - &rows);
+    assert!(rows == golden, "commands.txt lacks {new:#?}, and no command matches {gone:#?}");
+}
+
 #[test]
 #[ignore = "long"]
 fn every_command_has_a_worst_case_within_the_bounds() {
@@ -71,6 +81,7 @@ fn every_command_has_a_worst_case_within_the_bounds() {
     let covered: BTreeSet<String> = measured.iter().map(|work| work.command.clone()).collect();
     let missing = &all_commands() ^ &covered;
     assert!(missing.is_empty(), "add a worst case to protocol/checks for {missing:?}");
+    check_levels_and_audits(&measured);
     measured.retain(|work| !is_bounded(work));
     assert!(measured.is_empty(), "these commands do too much work: {measured:#?}");
 }

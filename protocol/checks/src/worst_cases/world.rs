@@ -10,7 +10,7 @@ use protocol_metadata::metadata::feed::apply_recording;
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
     Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome, Refusal, RequestId,
-    Role, Source, SourceError, StampedCommand, apply_stamped, meter, upload_in,
+    Role, Source, SourceError, StampedCommand, apply_stamped, meter, query, upload_in,
 };
 use serde::Serialize;
 
@@ -32,6 +32,12 @@ pub struct Work {
     pub written_bytes: usize,
     pub pattern_steps: usize,
     pub cpu_ms: f64,
+    /// The lowest level at which a peer proposes the command.
+    #[serde(skip)]
+    pub level: FeatureLevel,
+    /// What the audit log gained: `verbatim`, `rewritten` or `none`.
+    #[serde(skip)]
+    pub audit: &'static str,
 }
 
 #[derive(Debug, Default)]
@@ -137,8 +143,22 @@ impl World {
             written_bytes: sizes.sum(),
             pattern_steps: meter::take_pattern_steps(),
             cpu_ms,
+            level: entry.command.op.required_level(),
+            audit: self.audit_of(&entry),
         });
         result.expect("the state is intact")
+    }
+
+    /// Applies the next entry again, so that reading the audit log does not count as its work.
+    fn audit_of(&self, entry: &StampedCommand) -> &'static str {
+        let mut draft = Draft::new(&self.rows);
+        drop(apply_stamped(&mut draft, self.index + 1, entry).expect("the state is intact"));
+        let newest = query::audit_log(&draft, None, 1).expect("the state is intact").pop();
+        match newest.filter(|recorded| recorded.index > self.index) {
+            Some(recorded) if recorded.op == entry.command.op => "verbatim",
+            Some(_) => "rewritten",
+            None => "none",
+        }
     }
 
     /// Like [`Self::attempt`], for commands that must succeed. A refusal would skip the work.
