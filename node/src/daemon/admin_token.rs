@@ -8,10 +8,11 @@ use node_api::token;
 use node_drivers::env::real::RealEnv;
 use node_peer::Node;
 use node_services::meta::Freshness;
+use protocol_base::level::feature;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::token_file::{self, LABEL};
-use protocol_metadata::metadata::{Actor, Effect, FeatureLevel, Label, Op, Source, query};
+use protocol_metadata::metadata::{Actor, Effect, Label, Op, Source, query};
 use tracing::{debug, error, info, warn};
 
 use super::data_dir::{ADMIN_TOKEN, write_atomically};
@@ -93,7 +94,7 @@ async fn bind(node: &Node<RealEnv>, dir: &Path) -> anyhow::Result<()> {
     };
     let peer = node.peers().view().own();
     let unbound = move |state: &dyn Source| {
-        if query::level(state)? < FeatureLevel::RESILIENCE {
+        if query::level(state)? < feature::ACCOUNT_STATES {
             return Ok(None);
         }
         let bound = token_file::binding(state)?.filter(|binding| binding.peers.contains(&peer));

@@ -15,6 +15,7 @@ use node_drivers::env::real::RealEnv;
 use node_drivers::net::RealNet;
 use node_peer::{Node, StartMode};
 use node_runtime::env::{Disk as _, Env as _};
+use protocol_base::level::feature;
 use protocol_base::{Fault, Kind, byte_count};
 use protocol_metadata::metadata::FeatureLevel;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -153,7 +154,7 @@ async fn update_format(
     is_member: bool,
 ) -> anyhow::Result<()> {
     let level = format::update(node, &config.settings.data_dir, config.compress).await?;
-    if level < FeatureLevel::RESILIENCE && !config.blocks_dirs.is_empty() && is_member {
+    if level < feature::RESCUE_COPY && !config.blocks_dirs.is_empty() && is_member {
         warn!(
             "the blocks disks lack small files and names until `shoal cluster upgrade` raises the feature level to 5"
         );

@@ -4,11 +4,11 @@
 use node_peer::objects::{lock_name, new_request, propose};
 use node_services::meta::Freshness;
 use protocol_api::dav::{self, Holder};
+use protocol_base::level::feature;
 use protocol_base::limits::LOCK_WAITERS_MAX;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::{
-    Actor, FeatureLevel, Lock, LockName, ObjectName, Op, Principal, Source, SourceError, UserName,
-    files, query,
+    Actor, Lock, LockName, ObjectName, Op, Principal, Source, SourceError, UserName, files, query,
 };
 
 use super::Api;
@@ -43,7 +43,7 @@ pub(crate) async fn advisory_owner(
     let name = name.clone();
     let read = move |state: &dyn Source| Ok((query::level(state)?, query::lock(state, &name)?));
     let (level, lock) = api.node.meta().read(GUARDED, read).await?;
-    if level < FeatureLevel::EVIDENCE || lock.is_some_and(|it| it.holder.owner.as_str() == hash) {
+    if level < feature::NAMED_LOCKS || lock.is_some_and(|it| it.holder.owner.as_str() == hash) {
         return lock_name(&hash);
     }
     lock_name(&format!("{hash} {user}"))

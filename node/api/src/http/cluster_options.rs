@@ -7,9 +7,10 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use node_services::meta::Freshness;
 use protocol_api as api;
+use protocol_base::level::feature;
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::friends::{self, Audience};
-use protocol_metadata::metadata::{FeatureLevel, Op, SettingOp, Source, query};
+use protocol_metadata::metadata::{Op, SettingOp, Source, query};
 
 use super::friends::audience_document;
 use super::{named, proposed};
@@ -47,12 +48,10 @@ pub(super) async fn set(
     // Below level 5 only the defaults of these two are accepted. They go first, so that a
     // refused request changes nothing.
     let level = api.node.meta().read(Freshness::Latest, query::level).await?;
-    let zones = change.wait_for_zones.filter(|waits| !waits || level >= FeatureLevel::RESILIENCE);
+    let zones = change.wait_for_zones.filter(|waits| !waits || level >= feature::ZONE_WAITS);
     let audience = change.audience.and_then(|audience| match audience {
         api::Audience::Friends => Some(Audience::Friends),
-        api::Audience::Everyone => {
-            (level >= FeatureLevel::RESILIENCE).then_some(Audience::Everyone)
-        }
+        api::Audience::Everyone => (level >= feature::FRIENDS).then_some(Audience::Everyone),
     });
     for op in audience
         .map(SettingOp::Audience)

@@ -11,12 +11,13 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::address::{AddressKind, parse_host};
 use protocol_base::invite::{Ticket, secret_hash};
+use protocol_base::level::feature;
 use protocol_base::{ClusterId, Fault, PeerId};
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::friends::{
     Audience, Friend, FriendName, FriendOp, FriendRefusal, query,
 };
-use protocol_metadata::metadata::{FeatureLevel, Outcome, Source};
+use protocol_metadata::metadata::{Outcome, Source};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::cluster::ticket_expiry;
@@ -60,7 +61,7 @@ async fn add(
     let reply = Ticket::from_reply_text(&body.ticket)?;
     let is_reply = reply.is_some();
     let ticket = reply.map_or_else(|| Ticket::from_friend_text(&body.ticket), Ok)?;
-    api.node.meta().require_level(FeatureLevel::RESILIENCE).await?;
+    api.node.meta().require_level(feature::FRIENDS).await?;
     let cluster = ticket.cluster;
     let wanted = name.clone().unwrap_or_else(|| FriendName::of_cluster(cluster, 32));
     let check = move |state: &dyn Source| query::check_addition(state, cluster, &wanted);
@@ -96,7 +97,7 @@ async fn set_address(api: &Api, caller: &Caller, given: Option<String>) -> Resul
         return Err(Failure::invalid(format!("cannot use that address: {why}")));
     }
     if api.node.meta().read(Freshness::Latest, query::address).await? != host {
-        api.node.meta().require_level(FeatureLevel::EVIDENCE).await?;
+        api.node.meta().require_level(feature::FRIEND_ADDRESS).await?;
         proposed(api, caller, &HeaderMap::new(), FriendOp::SetAddress { host }.into()).await?;
     }
     Ok(())

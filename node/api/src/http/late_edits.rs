@@ -9,12 +9,11 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
+use protocol_base::level::feature;
 use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
 use protocol_metadata::metadata::trash::late_edit::{self, EditBase, Verdict};
 use protocol_metadata::metadata::trash::{TrashRefusal, version_with};
-use protocol_metadata::metadata::{
-    BucketName, FeatureLevel, ObjectKey, ObjectName, Refusal, Source, query,
-};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Refusal, Source, query};
 
 use super::objects::{name_of, version_of};
 use super::{access, missing, named};
@@ -80,7 +79,7 @@ pub(super) async fn guard(
         return Err(Fault::from(Refusal::from(TrashRefusal::NewReaders)).into());
     }
     let mut context = RequestContext::clone(caller.principal.context());
-    if level >= FeatureLevel::EVIDENCE {
+    if level >= feature::LATE_EDITS {
         context.set_edit_base(&base);
     }
     Ok(caller.with_context(Arc::new(context)))

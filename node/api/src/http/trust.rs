@@ -10,12 +10,11 @@ use axum::{Extension, Json, Router, middleware};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
+use protocol_base::level::feature;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
-use protocol_metadata::metadata::{
-    Command, FeatureLevel, Op, RequestParams, SettingOp, Source, query,
-};
+use protocol_metadata::metadata::{Command, Op, RequestParams, SettingOp, Source, query};
 
 use super::visitor::html::{HtmlPage, escape};
 use super::{headers, named, request_id};
@@ -106,7 +105,7 @@ pub(super) async fn replace(
     let root = Box::new(authority::create(&local, &names, old.revision + 1, now)?);
     let read = |state: &dyn Source| Ok((query::level(state)?, https::cross_certificates(state)?));
     let (level, earlier) = api.node.meta().read(Freshness::Local, read).await?;
-    let op = Op::Setting(SettingOp::Https(if level >= FeatureLevel::RESILIENCE {
+    let op = Op::Setting(SettingOp::Https(if level >= feature::CA_REPLACEMENT {
         let cross_certificates = authority::cross_sign(&old, &root, earlier, now)?;
         HttpsOp::ReplaceAuthority { authority: root, cross_certificates }
     } else {

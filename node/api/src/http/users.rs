@@ -8,12 +8,13 @@ use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
+use protocol_base::level::feature;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::{
-    AccessOp, FeatureLevel, Label, Op, Outcome, Principal, Refusal, Role, Source, SourceError,
-    Token, User, UserName, accounts, query,
+    AccessOp, Label, Op, Outcome, Principal, Refusal, Role, Source, SourceError, Token, User,
+    UserName, accounts, query,
 };
 
 use super::{documents, id_of, limit_of, named, proposed};
@@ -227,7 +228,7 @@ pub(super) async fn create_token(
     };
     let label = named(Label::new(&create.label))?;
     let is_device = Params::new(query).parse("device", "true or false")?.unwrap_or(false)
-        && api.node.meta().read(Freshness::Latest, query::level).await? >= FeatureLevel::RESILIENCE;
+        && api.node.meta().read(Freshness::Latest, query::level).await? >= feature::ACCOUNT_STATES;
     let ttl_ms = create.expires_in_ms;
     let secret = if is_device {
         let op = |user, hash| AccountOp::CreateDevicePassword { user, hash, label, ttl_ms }.into();

@@ -9,10 +9,11 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use node_runtime::env::Env;
 use node_services::meta::{Freshness, Meta};
+use protocol_base::level::feature;
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, OwnerId, WallTime};
 use protocol_metadata::metadata::{
-    Actor, BucketName, Command, FeatureLevel, Op, QuotaOp, RequestId, Source, query,
+    Actor, BucketName, Command, Op, QuotaOp, RequestId, Source, query,
 };
 
 use super::ObjectContext;
@@ -40,7 +41,7 @@ impl<E: Env> UploadMeter<E> {
     ) -> Result<Option<Self>, Fault> {
         let Some(user) = actor.user().cloned() else { return Ok(None) };
         let read = move |state: &dyn Source| {
-            let owner_pays = query::level(state)? >= FeatureLevel::RESILIENCE;
+            let owner_pays = query::level(state)? >= feature::THINNING;
             let bucket = bucket.clone().filter(|_| owner_pays);
             let record = bucket.as_ref().map(|it| query::bucket(state, it)).transpose()?.flatten();
             let owner = record.as_ref().map_or(&user, |it| &it.owner);

@@ -7,10 +7,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use protocol_base::level::feature;
 use protocol_base::placement::Partition;
 use protocol_base::{Instant, Kind, PeerId};
 use protocol_federation::text::{TextCall, TextRequest, Tools};
-use protocol_metadata::metadata::{FeatureLevel, query};
+use protocol_metadata::metadata::query;
 use tracing::debug;
 
 use super::{Texts, lock};
@@ -130,7 +131,7 @@ impl<E: Env> Texts<E> {
         if !is_upgraded.load(Ordering::Relaxed)
             && let Ok(level) = self.context().meta.read(Freshness::Local, query::level).await
         {
-            is_upgraded.fetch_or(level >= FeatureLevel::RESILIENCE, Ordering::Relaxed);
+            is_upgraded.fetch_or(level >= feature::TEXT_RETRIES, Ordering::Relaxed);
         }
     }
 

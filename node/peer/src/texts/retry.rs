@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::meta::Sweep;
+use protocol_base::level::feature;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, TextCall, TextRequest, TextState, Tools};
-use protocol_metadata::metadata::FeatureLevel;
 use tracing::debug;
 
 use super::Texts;
@@ -19,7 +19,7 @@ use super::cache::TextCache;
 impl<E: Env> Texts<E> {
     /// Has the cluster extract those of the files again whose failure can be retried.
     pub async fn retry(&self, roots: &[Cid]) -> Result<(), Fault> {
-        self.context().meta.require_level(FeatureLevel::RESILIENCE).await?;
+        self.context().meta.require_level(feature::TEXT_RETRIES).await?;
         for roots in roots.chunks(REQUEST_ROOTS_MAX) {
             if !self.is_ready() {
                 let detail = "this peer has not heard from the other members yet; try again";

@@ -9,10 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::access::{AccessOp, Grant};
 use super::class::ClassOp;
 use super::command::{Actor, Change, Op};
-use super::friends::FriendOp;
 use super::https::HttpsOp;
 use super::quota::QuotaOp;
-use super::s3::{BucketChange, S3Op};
+use super::s3::S3Op;
 use super::setting::SettingOp;
 use super::value::Role;
 
@@ -34,47 +33,6 @@ pub struct AuditEntry {
 pub(super) enum AuditClass {
     Admin = 0,
     User = 1,
-}
-
-/// Returns whether a command is recorded. Changing this needs a new feature level.
-pub(super) const fn is_audited(op: &Op) -> bool {
-    // Bucket creation is recorded where it happens, because a write can create a bucket too.
-    // So are S3 keys, passwords, invitations, groups and the CA, without their secrets, and
-    // follows and new friends.
-    matches!(
-        op,
-        Op::SetCluster { .. }
-            | Op::CreateUser { .. }
-            | Op::RemoveUser { .. }
-            | Op::CreateToken { .. }
-            | Op::RevokeToken { .. }
-            | Op::RemoveBucket { .. }
-            | Op::SetBucket { .. }
-            | Op::Invite { .. }
-            | Op::RevokeTicket { .. }
-            | Op::Join { .. }
-            | Op::SetMember { .. }
-            | Op::Drain { .. }
-            | Op::Undrain { .. }
-            | Op::RemoveMember { .. }
-            | Op::S3(S3Op::ConfigureBucket {
-                change: BucketChange::Versioning { .. }
-                    | BucketChange::ObjectLock(_)
-                    | BucketChange::PublicRead(_),
-                ..
-            })
-            | Op::Control(_)
-            | Op::Access(_)
-            | Op::Quota(QuotaOp::Set { .. })
-            | Op::Class(ClassOp::Set { .. })
-            | Op::Setting(SettingOp::Bucket { .. } | SettingOp::RequireEncryption(_))
-            | Op::Setting(SettingOp::ClusterUrl(_) | SettingOp::DegradedWrites(_))
-            | Op::Setting(SettingOp::WaitForZones(_) | SettingOp::Audience(_))
-            | Op::Setting(SettingOp::PublishFolder { .. })
-            | Op::Setting(SettingOp::Friend(FriendOp::Invite { .. } | FriendOp::Revoke { .. }))
-            | Op::Setting(SettingOp::Friend(FriendOp::Rename { .. } | FriendOp::Remove { .. }))
-            | Op::Setting(SettingOp::Friend(FriendOp::SetAddress { .. }))
-    )
 }
 
 impl AuditEntry {

@@ -14,12 +14,11 @@ use protocol_base::format::{FORMAT_VERSION, FormatError, append, decode};
 use protocol_base::limits::{COMMAND_BYTES_MAX, POLICY_HEADER_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::apply::ApplyError;
 use super::command::{Command, ObjectName};
 use super::keys::{Key, table as letter};
 use super::name::{BucketName, ObjectKey};
 use super::policy::RequestContext;
-use super::source::{Source, SourceError};
+use super::source::{ApplyError, Source, SourceError};
 use super::table;
 use super::value::ObjectVersion;
 

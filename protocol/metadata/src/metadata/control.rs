@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use protocol_base::WallTime;
+use protocol_base::level::FeatureLevel;
 use protocol_base::timeouts::TimeoutPreset;
 use serde::{Deserialize, Serialize};
 
-use super::level::FeatureLevel;
 use super::value::Member;
 
 /// The minimum gap between the lost history and the recovered one, in log entries.

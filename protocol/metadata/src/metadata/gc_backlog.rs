@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use protocol_base::OwnerId;
 use protocol_base::limits::GC_PENDING_MAX;
 
-use crate::metadata::Effect;
+use super::effect::Effect;
 
 /// Owners that may be dead. These are only hints: the metadata decides what is freed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

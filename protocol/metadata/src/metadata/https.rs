@@ -9,7 +9,7 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::source::{Source, SourceError};
-use super::{FeatureLevel, keys, table};
+use super::{keys, table};
 
 /// The maximum encoded size of a record. A certificate chain has a few KiB.
 pub const RECORD_BYTES_MAX: usize = 32 << 10;
@@ -118,17 +118,6 @@ pub enum HttpsOp {
     ForgetRetired { revision: u64, domain: String },
     /// For peers.
     PauseAcme { domain: String, pause: AcmePause },
-}
-
-impl HttpsOp {
-    pub(super) const fn required_level(&self) -> FeatureLevel {
-        match self {
-            Self::SetAuthority(_) | Self::SetAcme(_) => FeatureLevel::FILES,
-            Self::ReplaceAuthority { .. } | Self::ForgetRetired { .. } | Self::PauseAcme { .. } => {
-                FeatureLevel::RESILIENCE
-            }
-        }
-    }
 }
 
 /// Returns the cluster's CA.

@@ -18,6 +18,7 @@ mod audit;
 mod class;
 mod clock;
 mod command;
+mod command_rules;
 mod control;
 mod desired;
 mod effect;
@@ -30,7 +31,6 @@ pub mod home;
 pub mod https;
 mod keys;
 mod lease;
-mod level;
 pub mod lineage;
 #[doc(hidden)]
 pub mod meter;
@@ -91,7 +91,7 @@ mod voters_test;
 
 pub use access::{Access, AccessOp, Grant};
 pub use accounts::PasswordHash;
-pub use apply::{ApplyError, apply, apply_stamped, check, check_room, may_write, recall};
+pub use apply::{apply, apply_stamped, check, check_room, may_write, recall};
 pub use audit::AuditEntry;
 pub use class::{BucketClass, ClassOp, PendingVersion, UploadForm};
 pub use clock::{ClockReading, ClusterClock, StampedCommand};
@@ -101,12 +101,12 @@ pub use desired::desired_topology;
 pub use effect::Effect;
 pub use gc_backlog::GcBacklog;
 pub use lease::LeaseId;
-pub use level::{FeatureLevel, UnsupportedLevel};
 pub use name::{
     BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, Tags, UserName,
 };
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
 pub use principal::Principal;
+pub use protocol_base::level::{FeatureLevel, UnsupportedLevel};
 pub use public_bucket::{PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX};
 pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use quota::{QuotaOp, Usage, UserQuota};
@@ -115,7 +115,7 @@ pub use refusal::{Bounded, Need, Quota, Refusal};
 pub use request::{RequestId, RequestParams};
 pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};
 pub use setting::{BucketSetting, SettingOp, SettingRefusal};
-pub use source::{Draft, Source, SourceError};
+pub use source::{ApplyError, Draft, Source, SourceError};
 pub use table::{session_of, upload_in};
 pub use value::{
     Bucket, Catalog, Content, Due, DueEntry, Lease, Lock, LockHolder, LockWaiter, Member,

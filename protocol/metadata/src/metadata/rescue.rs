@@ -5,13 +5,15 @@
 
 use bytes::Bytes;
 
+use super::accounts::PasswordHash;
 use super::accounts::keys::{Section, oidc_provider};
 use super::keys::table::{
     ATTRIBUTES, BUCKET, DUE, DUE_AT, LEASE, MEMBER_SESSIONS, NOTIFICATION, OBJECT, PIN, REQUEST,
     REQUEST_SLOT, S3_KEY, SESSION, TOMBSTONE, UPLOAD,
 };
 use super::share::{self, Share, ShareSecret};
-use super::{ApplyError, PasswordHash, keys, table};
+use super::source::ApplyError;
+use super::{keys, table};
 use crate::backup::Rows;
 use crate::backup::appended::Changes;
 

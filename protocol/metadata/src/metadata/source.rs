@@ -9,6 +9,7 @@ use core::ops::Bound;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use protocol_base::level::UnsupportedLevel;
 
 use super::effect::Effect;
 use super::keys::table::AUDIT;
@@ -19,6 +20,37 @@ use super::keys::table::AUDIT;
 pub struct SourceError {
     /// A description of the failure.
     pub detail: String,
+}
+
+/// A fatal error. The peer must stop, and must never skip the command.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ApplyError {
+    /// The disk failed.
+    #[error("cannot read the metadata: {0}")]
+    Source(#[from] SourceError),
+    /// A stored row is missing or cannot be decoded.
+    #[error("the metadata at {key} is corrupt: {detail}")]
+    Corrupt {
+        /// The start of the row's key.
+        key: String,
+        /// What is wrong.
+        detail: String,
+    },
+    /// The cluster moved to a feature level that this build does not know.
+    #[error(transparent)]
+    Unsupported(UnsupportedLevel),
+}
+
+/// Queries report a corrupt row like a disk failure, because a reader can fix neither.
+impl From<ApplyError> for SourceError {
+    fn from(error: ApplyError) -> Self {
+        match error {
+            ApplyError::Source(error) => error,
+            ApplyError::Corrupt { .. } | ApplyError::Unsupported(_) => {
+                Self { detail: error.to_string() }
+            }
+        }
+    }
 }
 
 /// The ordered byte map that holds the state. Reads block.

@@ -6,8 +6,7 @@ use protocol_base::format::{FormatError, decode, encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::apply::ApplyError;
-use super::source::Source;
+use super::source::{ApplyError, Source};
 use super::{keys, meter};
 
 pub(super) fn get<T: DeserializeOwned>(

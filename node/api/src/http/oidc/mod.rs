@@ -8,8 +8,9 @@ mod sign_in;
 mod status;
 mod warnings;
 
+use protocol_base::level::feature;
 use protocol_metadata::metadata::accounts::oidc::{self, OidcProvider};
-use protocol_metadata::metadata::{FeatureLevel, Source, SourceError, accounts, query};
+use protocol_metadata::metadata::{Source, SourceError, accounts, query};
 
 pub(super) use findings::SignOnFacts;
 pub use renewal::renew_accounts;
@@ -36,8 +37,8 @@ impl StoredSettings {
         Ok(Self {
             provider: accounts::query::oidc_provider(state)?,
             cluster_url: query::cluster_url(state)?,
-            can_renew: level >= FeatureLevel::RESILIENCE,
-            has_evidence: level >= FeatureLevel::EVIDENCE,
+            can_renew: level >= feature::OIDC_RENEWALS,
+            has_evidence: level >= feature::OIDC_OUTAGES,
             asks_consent: oidc::query::asks_consent(state)?,
         })
     }

@@ -13,6 +13,7 @@ use protocol_api::oidc::{
     Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings,
     OidcWarning, RelinkOidc, SetOidcProvider, may_need_consent,
 };
+use protocol_base::level::feature;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcOp, OidcProvider};
 use protocol_metadata::metadata::accounts::{self, GroupName, LoginOp};
@@ -59,8 +60,8 @@ async fn configure(
     caller.must_be_admin()?;
     let (default_quota, discover_scopes) = (set.default_quota_bytes, set.discover_scopes);
     let ask_consent = set.ask_consent;
-    let level = default_quota.map_or(FeatureLevel::FILES, |_| FeatureLevel::RESILIENCE);
-    let level = ask_consent.map_or(level, |_| FeatureLevel::EVIDENCE);
+    let level = default_quota.map_or(FeatureLevel::FILES, |_| feature::OIDC_RENEWALS);
+    let level = ask_consent.map_or(level, |_| feature::OIDC_CONSENT);
     api.node.meta().require_level(level).await?;
     let StoredSettings { provider: old, cluster_url, has_evidence, asks_consent, .. } =
         api.node.meta().read(Freshness::Latest, StoredSettings::read).await?;

@@ -18,6 +18,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::store::Store;
 use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::level::feature;
 use protocol_base::limits::{
     REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_QUEUE_BYTES_MAX, UPLOAD_WINDOW_BYTES,
 };
@@ -25,7 +26,7 @@ use protocol_base::wire::{BlockOutcome, OwnedBlock};
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 use protocol_blocks::repair::{ExtentBlock, Meter, ReplicaAssignment, Restore};
 use protocol_blocks::work::{JobKind, JobSpec};
-use protocol_metadata::metadata::{FeatureLevel, query};
+use protocol_metadata::metadata::query;
 use tracing::debug;
 
 use super::neighbours::{self, Neighbour};
@@ -170,7 +171,7 @@ impl Puller {
     ) -> Result<VecDeque<Neighbour>, Fault> {
         if context.is_full(job.target)
             || context.store.has(vec![key]).await? == [true]
-            || context.meta.read(Freshness::Local, query::level).await? < FeatureLevel::RESILIENCE
+            || context.meta.read(Freshness::Local, query::level).await? < feature::BULK_PULLS
         {
             return Ok(VecDeque::new());
         }

@@ -1,6 +1,7 @@
 //! Creates and removes users and their tokens.
 
 use protocol_base::WallTime;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::cost::ADMIN_SEARCH_ROWS_MAX;
 use protocol_base::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 
@@ -8,7 +9,6 @@ use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::access::Account;
 use crate::metadata::accounts::{self, maker};
 use crate::metadata::effect::Effect;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::Recipient;
@@ -214,7 +214,7 @@ impl Step<'_> {
     /// have no permanent token, and then a password is enough.
     pub(super) fn check_admin_removal(&self, name: &UserName) -> Result<(), Stop> {
         let loses_no_token =
-            self.level()? >= FeatureLevel::RESILIENCE && self.permanent_tokens(name)?.is_empty();
+            self.level()? >= feature::ACCOUNT_STATES && self.permanent_tokens(name)?.is_empty();
         let access = if loses_no_token { AdminAccess::TokenOrPassword } else { AdminAccess::Token };
         if self.is_last_admin(name, access)? {
             return Err(Refusal::LastAdmin { user: name.clone() }.into());

@@ -1,5 +1,7 @@
 //! Applies [`AccountOp`], and records that a user has departed.
 
+use protocol_base::level::feature;
+
 use super::access::AdminAccess;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::accounts::keys::{self, Section};
@@ -7,7 +9,6 @@ use crate::metadata::accounts::maker::{self, Dependents, Issued};
 use crate::metadata::accounts::state::{Profile, disturbs_layout};
 use crate::metadata::accounts::{AccountOp, AccountRefusal, DisabledBy, query};
 use crate::metadata::effect::Effect;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::notification;
 use crate::metadata::outcome::Outcome;
@@ -15,7 +16,7 @@ use crate::metadata::value::Role;
 
 impl Step<'_> {
     pub(super) fn change_account(&mut self, op: &AccountOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(feature::ACCOUNT_STATES)?;
         match op {
             AccountOp::Disable { user } => self.disable_user(user)?,
             AccountOp::Enable { user } => self.enable_user(user)?,
@@ -107,7 +108,7 @@ impl Step<'_> {
     /// Reserves the name of a user who is being removed. Their running webhooks pass to the cluster,
     /// and their paused ones stay paused.
     pub(super) fn record_departure(&mut self, user: &UserName) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::RESILIENCE {
+        if self.level()? < feature::ACCOUNT_STATES {
             return Ok(());
         }
         for outbox in notification::query::outboxes(&self.draft)? {

@@ -1,5 +1,7 @@
 //! Applies [`AlertOp`].
 
+use protocol_base::level::feature;
+
 use super::step::{Step, Stop, invalid};
 use crate::metadata::alerts::{self, AlertOp, RECEIVER_BYTES_MAX, RECEIVERS_MAX, Receiver};
 use crate::metadata::notification::keys;
@@ -10,7 +12,7 @@ use crate::metadata::table;
 impl Step<'_> {
     pub(super) fn change_alerts(&mut self, op: &AlertOp) -> Result<Outcome, Stop> {
         self.require_admin()?;
-        self.require_resilience()?;
+        self.require_level(feature::ALERTS)?;
         match op {
             AlertOp::Add(receiver) => self.add_alert_receiver(receiver),
             AlertOp::Remove { id } => {

@@ -1,16 +1,18 @@
 //! Appends to the audit log and drops its oldest entries.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::AUDIT_LOG_ENTRIES;
 
 use super::step::{Privilege, Step, Stop};
 use crate::metadata::audit::{AuditClass, AuditEntry};
 use crate::metadata::command::Op;
+use crate::metadata::command_rules::Audit;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 
 impl Step<'_> {
     /// Records `op` as done by this command's actor. A command records at most one entry.
     pub(super) fn audit(&mut self, op: Op) -> Result<(), Stop> {
+        debug_assert!(op.audit() != Audit::Never, "the rules of a recorded command say so");
         if self.level()? < FeatureLevel::ACCESS_CONTROL {
             return Ok(());
         }

@@ -1,10 +1,10 @@
 //! Creates, changes and removes buckets.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
 
 use super::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};

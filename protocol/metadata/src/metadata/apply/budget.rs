@@ -3,6 +3,7 @@
 //! The bounds count stored data and not the reads of this build, so an optimisation cannot change
 //! a command's result.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::limits::cost::{
     COMMAND_COST_MAX, NAME_BYTE_COST, REMOVED_SHARES_STEP, REMOVED_UPLOADS_STEP, VERSION_COST,
@@ -10,7 +11,6 @@ use protocol_base::limits::cost::{
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::ObjectName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::notification::Rule;
 use crate::metadata::policy::{Action, Operation, Rights};

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::OwnerId;
 use protocol_base::erasure::{Coding, StorageClass};
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{CLASS_SCAN_STEP, CODED_BYTES_MIN, MIXED_UPLOADS_MAX};
 
 use super::step::{Step, Stop, invalid};
@@ -13,7 +14,6 @@ use super::upload::Release;
 use crate::metadata::class::{self, BucketClass, ClassOp, ClassScan, PendingVersion, UploadForm};
 use crate::metadata::command::ObjectName;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;

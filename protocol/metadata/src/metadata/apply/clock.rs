@@ -2,7 +2,6 @@
 
 use protocol_base::WallTime;
 
-use super::ApplyError;
 use super::step::{Step, Stop};
 use crate::metadata::clock::{
     CHECKPOINT_INTERVAL_MS, Checkpoint, ClockReading, ClusterClock, PLAUSIBLE_FROM, VersionTimes,
@@ -11,6 +10,7 @@ use crate::metadata::clock::{
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::Retention;
+use crate::metadata::source::ApplyError;
 use crate::metadata::value::ObjectVersion;
 
 impl Step<'_> {

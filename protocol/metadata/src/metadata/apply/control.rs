@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::TICKETS_MAX;
 use protocol_base::topology::{Epoch, Topology, TopologyPeer};
 
-use super::ApplyError;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::control::{ControlOp, Recovery};
 use crate::metadata::effect::Effect;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::outcome::Outcome;
+use crate::metadata::source::ApplyError;
 use crate::metadata::value::{Member, Ticket, TicketState};
 use crate::metadata::{keys, query, table};
 
@@ -23,10 +23,6 @@ const DAY_MS: u64 = 86_400_000;
 const CATALOG_EPOCH_DAY_MAX: u64 = 60_000;
 
 impl Step<'_> {
-    pub(super) fn level(&self) -> Result<FeatureLevel, Stop> {
-        Ok(query::level(&self.draft)?)
-    }
-
     pub(super) fn control(&mut self, op: &ControlOp) -> Result<Outcome, Stop> {
         self.require_admin()?;
         match op {

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::level::feature;
+
 use super::step::{Step, Stop};
 use crate::metadata::command::Op;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey, Tags};
 use crate::metadata::notification::{Event, EventKind, Rule, keys, query};
 use crate::metadata::s3::{self, Origin, S3Op, Versioning};
@@ -68,7 +69,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: &ObjectVersion,
     ) -> Result<(), Stop> {
-        let is_post = self.client.is_form_upload() && self.level()? >= FeatureLevel::RESILIENCE;
+        let is_post = self.client.is_form_upload() && self.level()? >= feature::FORM_EVENTS;
         let kind = if is_post { EventKind::Post } else { self.cause.creation() };
         self.notify(kind, bucket, key, Some(version))
     }

@@ -3,6 +3,7 @@
 //! It compares the object table before and after each command, so it covers every way in which a
 //! name appears or disappears.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{FOLDER_MOVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
 
 use super::share::validate_scope;
@@ -10,7 +11,6 @@ use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self, Absence, LinkBinding, LinkGroup, LinkTarget};
 use crate::metadata::files::{is_within, scratch, sharing};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation, Rights};
@@ -194,7 +194,7 @@ impl Step<'_> {
         from: &str,
         to: Option<&str>,
     ) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::FILES)?;
         let share = query::share(&self.draft, id)?;
         let share = share.filter(|it| from.ends_with('/') && it.scope.key() == from);
         let share = share.ok_or(ShareRefusal::NoShare(id))?;

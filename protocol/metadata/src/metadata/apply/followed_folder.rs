@@ -2,6 +2,7 @@
 
 use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::level::FeatureLevel;
+use protocol_base::level::feature;
 
 use super::object::check;
 use super::step::{Step, Stop, invalid};
@@ -28,7 +29,7 @@ impl From<FollowRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn change_follow(&mut self, op: &FollowOp) -> Result<Outcome, Stop> {
-        self.level()?.require(op.required_level()).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(op.rules().0)?;
         let mut outcome = Outcome::Done;
         match op.clone() {
             FollowOp::Copy(copy) => {
@@ -375,7 +376,7 @@ impl Step<'_> {
     /// files back to an origin that was lost.
     pub(super) fn may_offer_to_friends(&self, follow: &Follow) -> Result<bool, Stop> {
         Ok(follow.has_ended
-            && self.level()? >= FeatureLevel::EVIDENCE
+            && self.level()? >= feature::ADOPTED_COPIES
             && query::reaches_only_friends(&self.draft, &follow.to.bucket)?)
     }
 
@@ -387,7 +388,7 @@ impl Step<'_> {
         for follow in query::with_ended(&self.draft)?.into_iter().filter(selects) {
             if (follow.friends_only && !follow.has_ended && query::publishes(&self.draft, &follow)?)
                 || query::has_restricted(&self.draft, &follow, CopyRow::Public)?
-                || (self.level()? >= FeatureLevel::EVIDENCE
+                || (self.level()? >= feature::ADOPTED_COPIES
                     && query::has_restricted(&self.draft, &follow, CopyRow::Record)?
                     && query::overlaps_publication(&self.draft, &follow.to)?)
             {

@@ -3,6 +3,7 @@
 use protocol_base::address::parse_host;
 use protocol_base::cluster_key::PublicKey;
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::feature;
 use protocol_base::{ClusterId, WallTime};
 
 use super::step::{Step, Stop, invalid};
@@ -14,7 +15,6 @@ use crate::metadata::friends::{
     keys, query,
 };
 use crate::metadata::keys::AUDIENCE;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
 
@@ -79,7 +79,7 @@ impl Step<'_> {
     }
 
     fn set_address(&mut self, host: Option<String>) -> Result<(), Stop> {
-        self.level()?.require(FeatureLevel::EVIDENCE).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(feature::FRIEND_ADDRESS)?;
         let Some(host) = host else {
             self.delete(keys::ADDRESS.to_vec());
             return Ok(());

@@ -1,10 +1,10 @@
 //! Applies [`AccessOp`]: restricts users and changes grants.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::GRANTS_MAX;
 
 use super::step::{Step, Stop, check_limit, invalid};
 use crate::metadata::access::{Access, AccessOp, Account, Grant};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;

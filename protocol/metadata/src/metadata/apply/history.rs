@@ -1,12 +1,12 @@
 //! Records the changes that a return to an earlier time needs, and expires those records.
 
 use protocol_base::WallTime;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{HISTORY_MS_MIN, PURGE_STEP};
 use serde::Serialize;
 
 use super::step::{Step, Stop};
 use crate::metadata::command::ObjectName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{self, Versioning};
@@ -69,7 +69,7 @@ impl Step<'_> {
         if !self.keeps_history(&from.bucket)? {
             return Ok(());
         }
-        if self.level()? >= FeatureLevel::EVIDENCE
+        if self.level()? >= feature::LATE_EDITS
             && let Some(user) = self.user().cloned()
         {
             self.add_record(&from.bucket, rows::mover(self.index), &user)?;

@@ -1,10 +1,10 @@
 //! Creates homes, and keeps their rows consistent with users and buckets.
 
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{BUCKETS_MAX, HOME_TRASH_MS};
 
 use super::step::{Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::trash::rows::{self as trash_rows, BucketTrash};
@@ -17,7 +17,7 @@ const NUMBERED_NAMES_MAX: u64 = 9;
 impl Step<'_> {
     /// Creates the actor's home, unless they have one.
     pub(super) fn create_home(&mut self) -> Result<(), Stop> {
-        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::FILES)?;
         let user = self.existing_user(&self.require_user()?)?;
         if home::of(&self.draft, &user.name)?.is_some() {
             return Ok(());
@@ -69,7 +69,7 @@ impl Step<'_> {
             BucketTrash { keep_ms: Some(HOME_TRASH_MS), ..BucketTrash::of(&self.draft, name)? };
         self.set(trash_rows::bucket(name), &trash)?;
         self.set_index_contents(name, true)?;
-        self.set_thin_history(name, self.level()? >= FeatureLevel::RESILIENCE)?;
+        self.set_thin_history(name, self.level()? >= feature::THINNING)?;
         self.set_flag(home::private_key(name));
         self.increment(home::PRIVATE_COUNT_KEY.to_vec())?;
         Ok(self.set(home::home_key(user), name)?)

@@ -20,7 +20,7 @@ fn check_revision(stored: u64, new: u64) -> Result<(), Stop> {
 
 impl Step<'_> {
     pub(super) fn https(&mut self, op: &HttpsOp) -> Result<(), Stop> {
-        self.level()?.require(op.required_level()).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(op.rules().0)?;
         match op {
             HttpsOp::SetAuthority(authority) => self.set_authority(authority),
             HttpsOp::ReplaceAuthority { authority, cross_certificates } => {

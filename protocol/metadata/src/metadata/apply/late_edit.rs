@@ -1,10 +1,11 @@
 //! Refuses a late edit that would gain readers, and records the admissions that this check needs.
 
+use protocol_base::level::feature;
+
 use super::step::{Step, Stop};
 use crate::metadata::access::AccessOp;
 use crate::metadata::accounts::GroupOp;
 use crate::metadata::command::Op;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::setting::{BucketSetting, SettingOp};
 use crate::metadata::share::{Scope, ShareOp};
@@ -35,7 +36,7 @@ impl Step<'_> {
 
     /// Stores this command's log index in [`rows::bucket_opened`] or [`rows::group_joined`].
     pub(super) fn record_admission(&mut self, row: Vec<u8>) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::EVIDENCE {
+        if self.level()? >= feature::LATE_EDITS {
             let index = self.index;
             self.set(row, &index)?;
         }

@@ -13,10 +13,6 @@ use crate::metadata::source::Source;
 use crate::metadata::value::Lease;
 
 impl Step<'_> {
-    pub(super) fn draft_has(&self, key: &[u8]) -> Result<bool, Stop> {
-        Ok(self.draft.get(key)?.is_some())
-    }
-
     /// Creates a lease for the actor.
     pub(super) fn create_lease(&mut self, id: LeaseId, ttl_ms: u64) -> Result<(), Stop> {
         check_ttl(ttl_ms)?;

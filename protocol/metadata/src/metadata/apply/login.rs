@@ -1,6 +1,7 @@
 //! Applies [`LoginOp`]: passwords, invitations and browser sessions.
 
 use protocol_base::WallTime;
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{
     LIST_ROWS_MAX, LOGIN_TTL_MS_MAX, SESSION_PURGE_STEP, USER_SESSIONS_MAX,
 };
@@ -13,7 +14,6 @@ use crate::metadata::accounts::{
 };
 use crate::metadata::command::{Actor, Op};
 use crate::metadata::keys::{prefix_end, token_id};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::source::Source;

@@ -1,12 +1,13 @@
 //! Records who makes each credential, and which tokens end with a device password.
 
+use protocol_base::level::feature;
+
 use super::step::{Step, Stop};
 use crate::metadata::accounts::maker::{
     self, DEPENDENT_TOKENS_MAX, Dependents, DeviceUse, Issued, Maker,
 };
 use crate::metadata::accounts::{AccountRefusal, keys};
 use crate::metadata::command::Actor;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::value::Token;
 
 impl Step<'_> {
@@ -14,7 +15,7 @@ impl Step<'_> {
     pub(super) fn record_maker(&mut self, issued: Issued<'_>) -> Result<Option<Maker>, Stop> {
         self.forget_maker(issued)?;
         let Some(user) = self.user().cloned() else { return Ok(None) };
-        if self.level()? < FeatureLevel::RESILIENCE {
+        if self.level()? < feature::ACCOUNT_STATES {
             return Ok(None);
         }
         let maker = Maker { user, index: self.index, device: self.device_in_use()? };

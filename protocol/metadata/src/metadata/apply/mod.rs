@@ -64,16 +64,16 @@ use std::sync::Arc;
 
 use protocol_base::limits::REQUESTS_REMEMBERED;
 
-use super::audit::is_audited;
 use super::clock::{ClockReading, StampedCommand};
 use super::command::{Command, Op, Precondition};
+use super::command_rules::Audit;
 use super::keys;
 use super::outcome::{Outcome, decode_answer, encode_answer};
 use super::policy::RequestContext;
 use super::refusal::Refusal;
 use super::request::RequestId;
 use super::s3::{Attributes, S3Op};
-use super::source::{Draft, Source, SourceError};
+use super::source::{ApplyError, Draft, Source};
 use super::table::corrupt;
 use events::Cause;
 use step::{Step, Stop};
@@ -81,37 +81,6 @@ use step::{Step, Stop};
 pub use access::may_write;
 pub use object::check;
 pub use room::check_room;
-
-/// A fatal error. The peer must stop, and must never skip the command.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ApplyError {
-    /// The disk failed.
-    #[error("cannot read the metadata: {0}")]
-    Source(#[from] SourceError),
-    /// A stored row is missing or cannot be decoded.
-    #[error("the metadata at {key} is corrupt: {detail}")]
-    Corrupt {
-        /// The start of the row's key.
-        key: String,
-        /// What is wrong.
-        detail: String,
-    },
-    /// The cluster moved to a feature level that this build does not know.
-    #[error(transparent)]
-    Unsupported(super::UnsupportedLevel),
-}
-
-/// Queries report a corrupt row like a disk failure, because a reader can fix neither.
-impl From<ApplyError> for SourceError {
-    fn from(error: ApplyError) -> Self {
-        match error {
-            ApplyError::Source(error) => error,
-            ApplyError::Corrupt { .. } | ApplyError::Unsupported(_) => {
-                Self { detail: error.to_string() }
-            }
-        }
-    }
-}
 
 /// Applies a command, and returns its outcome or the reason for rejecting it.
 ///
@@ -235,7 +204,7 @@ impl Step<'_> {
         // Only the last step of a bucket's removal is audited.
         let is_partial =
             matches!((&command.op, &outcome), (Op::RemoveBucket { .. }, Outcome::Purged { .. }));
-        if is_audited(&command.op) && !is_partial {
+        if command.op.audit() == Audit::Verbatim && !is_partial {
             self.audit(command.op.clone())?;
         }
         Ok(outcome)

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{PURGE_STEP, S3_RULES_MAX};
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::accounts::maker::Issued;
 use crate::metadata::command::Op;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::notification::{
     Authorization, ERROR_BYTES_MAX, NotificationOp, NotificationRefusal, Outbox, Rule,
@@ -24,7 +24,7 @@ impl From<NotificationRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn notification(&mut self, op: &NotificationOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::DATA_SAFETY)?;
         if !matches!(op, NotificationOp::SetRules { .. }) {
             self.require_admin()?;
         }
@@ -114,7 +114,7 @@ impl Step<'_> {
         name: &WebhookName,
         authorization: Option<&Authorization>,
     ) -> Result<(), Stop> {
-        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::FILES)?;
         if !self.draft_has(&keys::outbox(name))? {
             return Err(NotificationRefusal::NoWebhook(name.clone()).into());
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{LOGIN_TTL_MS_MAX, USER_NAME_BYTES_MAX};
 
 use super::step::{Privilege, Step, Stop, invalid};
@@ -14,7 +15,6 @@ use crate::metadata::accounts::oidc::{
 use crate::metadata::accounts::{AccountRefusal, DisabledBy, GroupName, LoginOp, query};
 use crate::metadata::command::{Actor, Op};
 use crate::metadata::effect::Effect;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::query::{token_expiry, user_ignoring_case};
@@ -32,7 +32,7 @@ impl Step<'_> {
         if self.level()? < FeatureLevel::FILES {
             return Err(invalid("this needs feature level 4; run `shoal cluster upgrade`"));
         }
-        self.level()?.require(op.required_level()).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(op.rules().0)?;
         self.require_admin()?;
         match op {
             OidcOp::Configure(provider) => self.configure_provider(provider)?,
@@ -75,7 +75,7 @@ impl Step<'_> {
             self.existing_group(&mapping.group)?;
         }
         let provider = OidcProvider { revision: self.index, ..provider.clone() };
-        if self.level()? >= FeatureLevel::RESILIENCE
+        if self.level()? >= feature::OIDC_RENEWALS
             && stored.is_none_or(|stored| stored.client_id != provider.client_id)
         {
             self.change_oidc_state(|state| state.client_changed = provider.revision)?;
@@ -253,7 +253,7 @@ impl Step<'_> {
             return Err(AccountRefusal::AdminStaysLocal.into());
         }
         // A link to an earlier issuer can be replaced, so that a cluster can change its provider.
-        if self.level()? >= FeatureLevel::RESILIENCE {
+        if self.level()? >= feature::OIDC_RENEWALS {
             if let Some(refusal) =
                 oidc::query::link_refusal(&self.draft, &session, provider, self.at)?
             {
@@ -373,11 +373,11 @@ impl Step<'_> {
         let Some(account) = query::oidc_account(&self.draft, user)? else { return Ok(()) };
         self.delete(keys::oidc_subject(&account.issuer, &account.subject));
         self.delete(Section::OidcAccount.of(user.as_str()));
-        if self.level()? >= FeatureLevel::RESILIENCE {
+        if self.level()? >= feature::OIDC_RENEWALS {
             self.delete(Section::OidcDisplayName.of(user.as_str()));
             self.delete_renewal(user);
         }
-        if self.level()? >= FeatureLevel::EVIDENCE {
+        if self.level()? >= feature::OIDC_OUTAGES {
             self.delete(Section::OidcEvidence.of(user.as_str()));
         }
         Ok(())

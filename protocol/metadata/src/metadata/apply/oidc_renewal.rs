@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use protocol_base::WallTime;
+use protocol_base::level::feature;
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::accounts::keys::Section;
@@ -12,7 +13,6 @@ use crate::metadata::accounts::oidc::{
     summary_of,
 };
 use crate::metadata::accounts::{DisabledBy, GroupName, clean_display_name, query};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 
@@ -116,7 +116,7 @@ impl Step<'_> {
             .and_then(|token| token.expires)
             .is_some_and(|expires| renewal.confirmed < expires && expires <= self.at);
         // Most providers state no expiry, and refuse an expired token as they refuse a leaver's.
-        let may_have_expired = self.level()? >= FeatureLevel::EVIDENCE
+        let may_have_expired = self.level()? >= feature::OIDC_OUTAGES
             && is_outage(&provider, self.token_accepted(&renewal)?, self.at);
         let is_unusable = has_expired || may_have_expired || renewal.may_be_spent;
         renewal.error = None;
@@ -174,7 +174,7 @@ impl Step<'_> {
         user: &UserName,
         change: impl FnOnce(&mut RenewalEvidence),
     ) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::EVIDENCE {
+        if self.level()? >= feature::OIDC_OUTAGES {
             let mut evidence = oidc::query::evidence(&self.draft, user)?.unwrap_or_default();
             change(&mut evidence);
             self.set(Section::OidcEvidence.of(user.as_str()), &evidence)?;

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::OwnerId;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{HISTORY_QUOTA_FACTOR, RESTORE_OBJECTS_FACTOR, USAGE_COUNT_STEP};
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::access::Access;
 use crate::metadata::command::Op;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::quota::{
@@ -36,7 +36,7 @@ type Cost = Option<(UserName, Usage, u64)>;
 
 impl Step<'_> {
     pub(super) fn quota(&mut self, op: &QuotaOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::DATA_SAFETY)?;
         match op {
             QuotaOp::Set { user, bytes, buckets } => {
                 self.require_admin()?;
@@ -54,12 +54,12 @@ impl Step<'_> {
                 self.charge_upload(*upload, *bytes, target.map(|it| it.bucket).as_ref())?;
             }
             QuotaOp::ChargeUploadFor { upload, bytes, bucket, .. } => {
-                self.require_resilience()?;
+                self.require_level(feature::THINNING)?;
                 self.charge_upload(*upload, *bytes, Some(bucket))?;
             }
             QuotaOp::Sweep => {
                 self.require_admin()?;
-                self.require_resilience()?;
+                self.require_level(feature::THINNING)?;
                 self.sweep_history()?;
             }
             QuotaOp::Count => {

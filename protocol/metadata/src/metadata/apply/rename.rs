@@ -1,6 +1,7 @@
 //! Moves an object to another name. From feature level 3 its older versions move with it.
 
 use bytes::Bytes;
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::MOVE_VERSIONS_MAX;
 
 use super::authorize::on_object;
@@ -10,7 +11,6 @@ use super::upload::Release;
 use crate::metadata::clock::VersionTimes;
 use crate::metadata::command::{ObjectName, Precondition};
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows as grant_rows;

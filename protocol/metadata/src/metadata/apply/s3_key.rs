@@ -1,9 +1,10 @@
 //! Creates S3 access keys. Removing a key's token also removes its credentials.
 
+use protocol_base::level::FeatureLevel;
+
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3_key::{CreateS3Key, S3SecretKey};
 

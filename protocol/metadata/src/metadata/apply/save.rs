@@ -7,6 +7,7 @@
 //!
 //! A *drive* is a WebDAV drive or a mounted folder.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{HELD_PURGE_DELAY_MS, SAVE_GAP_MS, SAVE_MS_MAX, SAVE_VERSIONS_MAX};
 
 use super::authorize::on_object;
@@ -16,7 +17,6 @@ use crate::metadata::command::{Command, ObjectName, Op};
 use crate::metadata::files::rows::{self, Backup};
 use crate::metadata::files::{is_recent, scratch::is_scratch_for};
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;

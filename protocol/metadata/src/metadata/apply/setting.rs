@@ -1,10 +1,11 @@
 //! Applies [`SettingOp`].
 
+use protocol_base::level::{FeatureLevel, feature};
+
 use super::step::{Step, Stop, invalid};
 use crate::metadata::address::parse_base_url;
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{
@@ -25,7 +26,7 @@ impl From<SettingRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn setting(&mut self, op: &SettingOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::DATA_SAFETY)?;
         match op {
             SettingOp::Bucket { name, setting } => self.set_bucket_setting(name, setting)?,
             SettingOp::AuthenticatedRead { name, version } => {
@@ -63,7 +64,7 @@ impl Step<'_> {
             }
             SettingOp::WaitForZones(waits) => {
                 self.require_admin()?;
-                self.require_resilience()?;
+                self.require_level(feature::ZONE_WAITS)?;
                 match waits {
                     true => self.delete(keys::SKIP_SLOW_ZONES.to_vec()),
                     false => self.set_flag(keys::SKIP_SLOW_ZONES.to_vec()),
@@ -75,15 +76,15 @@ impl Step<'_> {
                 self.clear_single_copies(*holder, *index)?;
             }
             SettingOp::Friend(op) => {
-                self.require_resilience()?;
+                self.require_level(feature::FRIENDS)?;
                 return self.change_friend(op);
             }
             SettingOp::Audience(audience) => {
-                self.require_resilience()?;
+                self.require_level(feature::FRIENDS)?;
                 self.set_audience(*audience)?;
             }
             SettingOp::PublishFolder { bucket, prefix, public } => {
-                self.require_resilience()?;
+                self.require_level(feature::PUBLISHED_FOLDERS)?;
                 self.set_folder_public(bucket, prefix.as_str(), *public)?;
             }
             SettingOp::Follow(op) => return self.change_follow(op),
@@ -97,13 +98,9 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn require_resilience(&self) -> Result<(), Stop> {
-        self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))
-    }
-
     fn check_cluster_option(&self) -> Result<(), Stop> {
         self.require_admin()?;
-        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))
+        self.require_level(FeatureLevel::FILES)
     }
 
     fn set_bucket_setting(
@@ -118,12 +115,12 @@ impl Step<'_> {
             return self.set_trash_period(name, *period);
         }
         if let BucketSetting::IndexContents(is_on) = setting {
-            self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+            self.require_level(FeatureLevel::FILES)?;
             self.authorize_owner(name, setting.action())?;
             return self.set_index_contents(name, *is_on);
         }
         if let BucketSetting::ThinHistory(is_on) = setting {
-            self.require_resilience()?;
+            self.require_level(feature::THINNING)?;
             self.authorize_owner(name, setting.action())?;
             return self.set_thin_history(name, *is_on);
         }
@@ -190,9 +187,7 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let (policy, document) = new.map(|(policy, document)| (policy, document)).unzip();
         if let Some(policy) = policy {
-            self.level()?
-                .require(policy.required_level())
-                .map_err(|fault| invalid(fault.detail))?;
+            self.require_level(policy.required_level())?;
         }
         if policy.is_some_and(Policy::is_public)
             && settings.block.is_some_and(|it| it.block_public_policy)

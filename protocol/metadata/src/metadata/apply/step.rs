@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use protocol_base::WallTime;
+use protocol_base::level::FeatureLevel;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::ApplyError;
 use super::events::Cause;
 use super::save::SaveEffects;
 use super::thinning::HistoryEffects;
@@ -16,13 +16,12 @@ use crate::metadata::clock::ClusterClock;
 use crate::metadata::command::Actor;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, LockName, UserName};
 use crate::metadata::policy::RequestContext;
 use crate::metadata::principal::Principal;
 use crate::metadata::query;
 use crate::metadata::refusal::{Bounded, Need, Refusal};
-use crate::metadata::source::{Draft, Source, SourceError};
+use crate::metadata::source::{ApplyError, Draft, Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::{Bucket, Role, Settings, Totals};
 
@@ -165,6 +164,10 @@ impl<'a> Step<'a> {
         table::get(&self.draft, key)
     }
 
+    pub(super) fn draft_has(&self, key: &[u8]) -> Result<bool, Stop> {
+        Ok(self.draft.get(key)?.is_some())
+    }
+
     pub(super) fn set(&mut self, key: Vec<u8>, value: &impl Serialize) -> Result<(), ApplyError> {
         let bytes = table::bytes(&key, value)?;
         self.draft.put(key, bytes);
@@ -198,6 +201,15 @@ impl<'a> Step<'a> {
 
     pub(super) fn effect(&mut self, effect: Effect) {
         self.draft.effect(effect);
+    }
+
+    pub(super) fn level(&self) -> Result<FeatureLevel, Stop> {
+        Ok(query::level(&self.draft)?)
+    }
+
+    /// Refuses the command unless the cluster has reached the level of a feature.
+    pub(super) fn require_level(&self, required: FeatureLevel) -> Result<(), Stop> {
+        self.level()?.require(required).map_err(|fault| invalid(fault.detail))
     }
 
     pub(super) fn settings(&self) -> Result<Settings, Stop> {

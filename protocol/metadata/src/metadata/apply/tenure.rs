@@ -6,6 +6,7 @@
 
 use protocol_base::WallTime;
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::feature;
 
 use super::follow::object_name;
 use super::path_grant::scope_of;
@@ -13,7 +14,6 @@ use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::rows::{self, LinkTarget, Tenure};
 use crate::metadata::files::sharing::{self, Sharing};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows::SharedPath;
@@ -35,7 +35,7 @@ impl Step<'_> {
         for kind in Sharing::ALL {
             let section = kind.section();
             let names = Vec::from_iter(self.draft.changed_under(&section).filter_map(object_name));
-            if names.is_empty() || self.level()? < FeatureLevel::RESILIENCE {
+            if names.is_empty() || self.level()? < feature::TENURES {
                 continue;
             }
             for ObjectName { bucket, key } in names {
@@ -67,7 +67,7 @@ impl Step<'_> {
         from: &str,
         row: Option<&[u8]>,
     ) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::RESILIENCE {
+        if self.level()? < feature::TENURES {
             return Ok(());
         }
         if let Some(row) = row {
@@ -82,7 +82,7 @@ impl Step<'_> {
         let ObjectName { bucket, key } = name;
         let Some((current_at, removal)) = self.restored_from(name, op)? else { return Ok(()) };
         // An editor can read the history and copy it back, so their restore reveals nothing more.
-        if self.level()? < FeatureLevel::RESILIENCE
+        if self.level()? < feature::TENURES
             || self.rights(bucket)?.is_some_and(|rights| rights.edits_by_share(key.as_str()))
             || Bugs::injected().has(Bug::RestoreIntoShare)
         {
@@ -208,7 +208,7 @@ impl Step<'_> {
         name: &ObjectName,
         drop_box: Option<u64>,
     ) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(feature::TENURES)?;
         let ObjectName { bucket, key } = name;
         self.authorize_mover(bucket, key.as_str())?;
         if let Some(id) = drop_box {
@@ -226,7 +226,7 @@ impl Step<'_> {
 
     /// Applies [`ShareOp::Return`].
     pub(super) fn return_share(&mut self, id: u64, to: WallTime) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::RESILIENCE).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(feature::TENURES)?;
         let former = sharing::former_key(&self.draft, id, (to, u64::MAX))?;
         let former = former.and_then(|key| ObjectKey::new(&key).ok());
         let former = former.ok_or(ShareRefusal::NoShare(id))?;

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol_base::level::feature;
 use protocol_base::limits::{
     BURST_GAP_MS, THIN_ROWS_STEP, THIN_VERSIONS_STEP, THINNED_VERSIONS_MAX,
 };
@@ -12,7 +13,6 @@ use protocol_base::{Cid, WallTime};
 use super::step::{Step, Stop};
 use super::upload::Release;
 use crate::metadata::command::ObjectName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::policy::{Policy, access_settings};
 use crate::metadata::quota::CountProgress;
@@ -105,7 +105,7 @@ impl Step<'_> {
 
     /// Frees the copy that the command restored, or thins the file that it wrote.
     pub(super) fn settle_history(&mut self) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::RESILIENCE {
+        if self.level()? < feature::THINNING {
             self.history = HistoryEffects::default();
             return Ok(());
         }

@@ -2,6 +2,7 @@
 
 use protocol_base::WallTime;
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, PURGE_STEP};
 
 use super::authorize::on_object;
@@ -9,7 +10,6 @@ use super::object::{NewVersion, check};
 use super::step::{Step, Stop, invalid};
 use super::upload::Release;
 use crate::metadata::command::{ObjectName, Precondition};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::path_grant::history::SharedHistory;
@@ -27,7 +27,7 @@ impl From<TrashRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn trash(&mut self, op: &TrashOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::DATA_SAFETY)?;
         match op {
             TrashOp::Undelete { name, version } => self.undelete(name, *version),
             TrashOp::Discard { name, marker } => self.discard(name, *marker),

@@ -5,6 +5,7 @@
 //! log index, so a closed one never reopens. An upload that is purged while its session is open
 //! leaves a tombstone until the session closes.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::MEMBER_SESSIONS_MAX;
 use protocol_base::{Cid, OwnerId};
 
@@ -13,7 +14,6 @@ use crate::metadata::class::UploadForm;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::query;

@@ -5,6 +5,7 @@
 //! the object table and the owner index. Each version with content holds one reference to its
 //! upload.
 
+use protocol_base::level::feature;
 use protocol_base::limits::TRIM_VERSIONS_STEP;
 
 use super::step::{Step, Stop};
@@ -13,7 +14,6 @@ use crate::metadata::clock::VersionTimes;
 use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::path_grant;
 use crate::metadata::refusal::{Quota, Refusal};
@@ -258,7 +258,7 @@ impl Step<'_> {
             self.check_catalog_room(&after.name)?;
         }
         // From level 5, `settle_quotas` decides, once thinning has made room.
-        if self.level()? >= FeatureLevel::RESILIENCE {
+        if self.level()? >= feature::THINNING {
             return Ok(());
         }
         let over = |limit: Option<u64>, before: u64, after: u64| {

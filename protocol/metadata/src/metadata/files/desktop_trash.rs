@@ -3,13 +3,14 @@
 //! Links and path grants follow an item there like anywhere else, which lets them follow it back.
 //! From feature level 6, they give no access in between.
 
-use crate::metadata::level::FeatureLevel;
+use protocol_base::level::feature;
+
 use crate::metadata::query;
 use crate::metadata::source::{Source, SourceError};
 
 /// Returns whether the links and path grants on this key or prefix are suspended.
 pub(in crate::metadata) fn suspends(source: &dyn Source, key: &str) -> Result<bool, SourceError> {
-    Ok(contains(key) && query::level(source)? >= FeatureLevel::EVIDENCE)
+    Ok(contains(key) && query::level(source)? >= feature::DESKTOP_TRASH)
 }
 
 /// A trash is at the top of a drive, and any folder can be mounted as one.

@@ -181,23 +181,6 @@ pub enum FollowOp {
 }
 
 impl FollowOp {
-    pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
-        match self {
-            Self::Add { .. }
-            | Self::SetLimit { .. }
-            | Self::Confirm { .. }
-            | Self::Remove { .. }
-            | Self::Copy(_)
-            | Self::Mark { .. } => FeatureLevel::RESILIENCE,
-            Self::Adopt { .. }
-            | Self::Approve { .. }
-            | Self::Claim { .. }
-            | Self::ClaimEqual { .. }
-            | Self::ExpectPublication { .. }
-            | Self::Write { .. } => FeatureLevel::EVIDENCE,
-        }
-    }
-
     /// Returns the action and its description for the audit log.
     pub(super) fn describe(&self) -> (&'static str, String) {
         match self {

@@ -1,11 +1,11 @@
 //! A bucket's notification rule: which events of which keys go to which webhook.
 
 use percent_encoding::percent_decode_str;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::KEY_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::{EventKind, WebhookName};
-use crate::metadata::FeatureLevel;
 
 const TEXT_BYTES_MAX: usize = 255;
 
@@ -47,8 +47,7 @@ impl Rule {
 
     /// Returns why the rule is invalid, or `None` if it is valid.
     pub(in crate::metadata) fn defect(&self, level: FeatureLevel) -> Option<String> {
-        let exists =
-            |kind: &EventKind| *kind != EventKind::Post || level >= FeatureLevel::RESILIENCE;
+        let exists = |kind: &EventKind| *kind != EventKind::Post || level >= feature::FORM_EVENTS;
         let is_known =
             |name: &str| EventKind::ALL.into_iter().filter(exists).any(|kind| selects(name, kind));
         Some(if self.id.is_empty() || self.id.len() > TEXT_BYTES_MAX {

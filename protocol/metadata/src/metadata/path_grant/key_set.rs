@@ -9,8 +9,7 @@ use bytes::Bytes;
 use protocol_base::format::FormatError;
 
 use crate::metadata::access::Access;
-use crate::metadata::apply::ApplyError;
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::table;
 
 const VERSION: u8 = 1;

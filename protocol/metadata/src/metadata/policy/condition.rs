@@ -3,6 +3,7 @@
 use core::ops::Range;
 use std::borrow::Cow;
 
+use protocol_base::level::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
@@ -11,7 +12,6 @@ use super::corrections::{equals_ignoring_case, tag_ignoring_case};
 use super::network::Network;
 use super::operation::{Fact, Operation};
 use super::pattern::Pattern;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::Tags;
 
 /// The `aws:userid` of an anonymous client, which has no `aws:username`.

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::limits::cost::PAGE_COST_MAX;
 
@@ -22,7 +23,6 @@ use super::operation::{Fact, NewVersion, Operation};
 use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
 use crate::metadata::access::Access;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, Tags, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Need, Refusal};

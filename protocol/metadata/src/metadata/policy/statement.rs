@@ -1,12 +1,12 @@
 //! A policy in its stored form, and which of its statements apply to a request.
 
+use protocol_base::level::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
 use super::condition::{Condition, Key, Request};
 use super::operation::Fact;
 use super::pattern::Pattern;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::UserName;
 
 /// A parsed bucket policy.

@@ -6,12 +6,11 @@ use core::str::FromStr;
 use protocol_base::{Cid, OwnerId};
 
 use super::{object, page};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{self, Key};
 use crate::metadata::lease::LeaseId;
 use crate::metadata::name::{BucketName, ObjectKey, UserName};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, session_of};
 use crate::metadata::value::{Due, Lease, ObjectVersion, Pin, Upload};
 

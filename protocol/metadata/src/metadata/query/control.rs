@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use protocol_base::PeerId;
+use protocol_base::level::FeatureLevel;
 use protocol_base::timeouts::TimeoutPreset;
 
 use crate::metadata::control::Recovery;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 

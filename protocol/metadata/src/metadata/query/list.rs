@@ -7,11 +7,10 @@
 use protocol_base::limits::SCAN_ROWS;
 
 use super::{NamedObject, page};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, UserName};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, missing};
 use crate::metadata::value::ObjectVersion;
 

@@ -1,6 +1,7 @@
 //! Queries for user quotas and usage. Every function fails only if the state cannot be read.
 
-use crate::metadata::level::FeatureLevel;
+use protocol_base::level::FeatureLevel;
+
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::quota::{self, CountProgress, Usage, UserQuota};

@@ -2,11 +2,10 @@
 
 use protocol_base::OwnerId;
 
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::Actor;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, session_of};
 use crate::metadata::value::{Lease, Totals};
 

@@ -8,11 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::listing::key_in;
 use super::{DAY_MS, Expiry, Multipart, S3Op, keys, query};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::clock::{ClusterClock, cluster_clock};
 use crate::metadata::command::ObjectName;
 use crate::metadata::name::{BucketName, ObjectKey, Tags};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys as native_keys, table};
 

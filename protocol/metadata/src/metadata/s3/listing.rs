@@ -3,9 +3,8 @@
 use protocol_base::limits::{LIST_ROWS_MAX, SCAN_ROWS};
 use serde::de::DeserializeOwned;
 
-use crate::metadata::apply::ApplyError;
 use crate::metadata::name::ObjectKey;
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::{keys, table};
 
 /// What to list.

@@ -5,9 +5,8 @@
 use bytes::Bytes;
 
 use super::{Attributes, UserMetadata, keys};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::name::{BucketName, ObjectKey};
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::table::{self, RowReader};
 
 /// [`Attributes`] whose user metadata is still encoded.

@@ -18,9 +18,9 @@ use protocol_base::limits::{BUCKET_SHARES_MAX, DROP_NAME_BYTES_MAX, USER_SHARES_
 use protocol_base::{Kind, WallTime, byte_count, duration};
 use serde::{Deserialize, Serialize};
 
-use super::PasswordHash;
 use super::access::Access;
 use super::accounts::GroupName;
+use super::accounts::PasswordHash;
 use super::command::ObjectName;
 use super::name::{BucketName, Label, ObjectKey, UserName};
 use super::path_grant::PathGrantOp;

@@ -7,10 +7,9 @@ use protocol_base::limits::{CLOCK_TICK_MS, LIST_ROWS_MAX};
 
 use super::rows::{self, BucketTrash};
 use super::scan::{Page, Scope, scan};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::{self, Expiration, LifecycleRule, Versioning};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::value::{Due, ObjectVersion};
 use crate::metadata::{keys, query, table};
 

@@ -11,11 +11,10 @@ use protocol_base::limits::HISTORY_FORWARDS_MAX;
 use super::TrashRefusal;
 use super::rows::{self, BucketTrash, Forward, Labels, Replaced};
 use super::scan::{Page, Scope, scan};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::name::ObjectKey;
 use crate::metadata::s3::{self, Attributes, Version, Versioning};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::value::{Bucket, ObjectVersion};
 use crate::metadata::{keys, query, table};
 

@@ -6,11 +6,10 @@ use protocol_base::WallTime;
 
 use super::history::locate;
 use super::rows::{self, Replaced};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::name::ObjectKey;
 use crate::metadata::query::{self, ListQuery, NamedObject};
-use crate::metadata::source::{Source, SourceError};
+use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::Bucket;
 

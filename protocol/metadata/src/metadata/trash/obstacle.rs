@@ -6,9 +6,8 @@
 use protocol_base::WallTime;
 
 use super::rows::{self, Replaced};
-use crate::metadata::apply::ApplyError;
 use crate::metadata::name::ObjectKey;
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::value::{Bucket, ObjectVersion};
 use crate::metadata::{keys, query, table};
 

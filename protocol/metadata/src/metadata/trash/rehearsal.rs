@@ -7,13 +7,13 @@ use protocol_base::dag::ContentRoots;
 
 use super::TrashOp;
 use super::obstacle::{obstacle_to_time, obstacle_to_version};
-use crate::metadata::apply::{ApplyError, apply_stamped};
+use crate::metadata::apply::apply_stamped;
 use crate::metadata::clock::StampedCommand;
 use crate::metadata::command::Op;
 use crate::metadata::files::sharing;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
-use crate::metadata::source::{Draft, Source, SourceError};
+use crate::metadata::source::{ApplyError, Draft, Source, SourceError};
 use crate::metadata::thinning::BucketHistory;
 use crate::metadata::value::Bucket;
 use crate::metadata::{keys, query, quota, table};

@@ -4,12 +4,11 @@ use protocol_base::{Cid, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::accounts::GroupName;
-use crate::metadata::apply::ApplyError;
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{self, Key};
 use crate::metadata::name::{BucketName, ContentType, ObjectKey, Tags};
 use crate::metadata::s3::UserMetadata;
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::table;
 use crate::metadata::value::Bucket;
 

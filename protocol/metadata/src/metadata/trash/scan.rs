@@ -2,10 +2,9 @@
 
 use protocol_base::limits::{LIST_ROWS_MAX, TRASH_SCAN_KEYS};
 
-use crate::metadata::apply::ApplyError;
 use crate::metadata::keys;
 use crate::metadata::name::ObjectKey;
-use crate::metadata::source::Source;
+use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::table::corrupt_name;
 
 /// The part of a bucket that a page covers.

@@ -17,7 +17,6 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::group::GroupName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Label, UserName};
 pub use provider::{GroupMapping, OidcProvider, OidcSecrets, is_provider_text, is_secure_url};
 pub(in crate::metadata) use renewal::is_outage;
@@ -112,23 +111,6 @@ pub enum OidcOp {
 }
 
 impl OidcOp {
-    pub(in crate::metadata) const fn required_level(&self) -> FeatureLevel {
-        match self {
-            Self::Configure(_) | Self::Remove | Self::SignIn(_) | Self::Unlink { .. } => {
-                FeatureLevel::FILES
-            }
-            Self::FinishRenewal(result) if matches!(result.verdict, Verdict::Renewed { .. }) => {
-                FeatureLevel::EVIDENCE
-            }
-            Self::Admit(_)
-            | Self::StartRenewal { .. }
-            | Self::FinishRenewal(_)
-            | Self::Relink { .. }
-            | Self::SetDefaultQuota(_) => FeatureLevel::RESILIENCE,
-            Self::SetAskConsent(_) => FeatureLevel::EVIDENCE,
-        }
-    }
-
     /// Removes the secrets and hashes, for the audit log.
     pub(super) fn redact(&mut self) {
         match self {

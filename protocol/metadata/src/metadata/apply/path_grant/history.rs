@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use protocol_base::level::feature;
+
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::ObjectName;
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::path_grant::history::{SharedHistory, paths_to};
 use crate::metadata::path_grant::rows::{self, Audience, SharedPath};
@@ -21,7 +22,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: u64,
     ) -> Result<(), Stop> {
-        if !self.draft_has(&rows::bucket_count(bucket))? || self.level()? < FeatureLevel::RESILIENCE
+        if !self.draft_has(&rows::bucket_count(bucket))? || self.level()? < feature::PRIVATE_HISTORY
         {
             return Ok(());
         }

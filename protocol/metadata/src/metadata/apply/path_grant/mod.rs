@@ -6,12 +6,12 @@ mod indexes;
 
 use core::slice;
 
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{PATH_RECIPIENTS_MAX, RECEIVED_PATH_GRANTS_MAX};
 
 use super::step::{Step, Stop, invalid};
 use crate::metadata::access::Access;
 use crate::metadata::accounts::{self, AccountRefusal};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows::{self, SharedPath};
@@ -24,7 +24,7 @@ use indexes::check_count;
 
 impl Step<'_> {
     pub(super) fn path_grant(&mut self, op: &PathGrantOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::FILES).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::FILES)?;
         let outcome = match op {
             PathGrantOp::Set { bucket, key, recipient, access } => {
                 Outcome::created(self.set_path_grant(bucket, key, recipient, *access)?)
@@ -54,7 +54,7 @@ impl Step<'_> {
         let mut path = self.get::<SharedPath>(&row)?.unwrap_or_default();
         let existing = query::load(&self.draft, &path.ids)?;
         let inherited_origin = existing.first().map(PathGrant::origin);
-        let has_start = access == Access::Write && self.level()? >= FeatureLevel::RESILIENCE;
+        let has_start = access == Access::Write && self.level()? >= feature::PRIVATE_HISTORY;
         let history_start = has_start.then_some((self.at, self.index));
         let grant = if let Some(old) = existing.into_iter().find(|it| it.recipient == *recipient) {
             if !self.manages_path_grant(&old)? {
@@ -63,7 +63,7 @@ impl Step<'_> {
             self.remove_path_grants(slice::from_ref(&old))?;
             // Removing a folder's only grant deleted this row, but the folder is still moving.
             if let Some(successor) = &path.departure.successor
-                && self.level()? >= FeatureLevel::RESILIENCE
+                && self.level()? >= feature::PRIVATE_HISTORY
             {
                 self.set(rows::predecessor(bucket, successor), &key.as_str())?;
             }
@@ -152,7 +152,7 @@ impl Step<'_> {
     }
 
     fn hide_path_grant(&mut self, id: u64, is_hidden: bool) -> Result<Outcome, Stop> {
-        self.require_resilience()?;
+        self.require_level(feature::HIDDEN_SHARES)?;
         let user = self.require_user()?;
         let recipients = query::recipients_for(&self.draft, &user)?;
         let is_received = |grant: &PathGrant| recipients.contains(&grant.recipient);

@@ -1,7 +1,8 @@
 //! Keeps a withdrawn `public-read` ACL from taking effect again. It needs feature level 3.
 
+use protocol_base::level::FeatureLevel;
+
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::policy::Acl;
 use crate::metadata::s3::keys::Section;

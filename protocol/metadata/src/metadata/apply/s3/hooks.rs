@@ -2,12 +2,12 @@
 //!
 //! No hook writes anything for a bucket or version that has no S3 state.
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::S3_UPLOADS_MAX;
 
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::apply::upload::Release;
 use crate::metadata::command::ObjectName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::s3::keys::{self, Section};
 use crate::metadata::s3::{Attributes, PackedAttributes, S3Refusal, VersionId, Versioning, query};

@@ -7,8 +7,9 @@ mod metadata;
 mod multipart;
 mod object;
 
+use protocol_base::level::FeatureLevel;
+
 use super::step::{Step, Stop, invalid};
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{S3Op, S3Refusal};
 
@@ -20,8 +21,7 @@ impl From<S3Refusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn s3(&mut self, op: &S3Op) -> Result<Outcome, Stop> {
-        let level = self.level()?;
-        level.require(FeatureLevel::ACCESS_CONTROL).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::ACCESS_CONTROL)?;
         match op {
             S3Op::CreateBucket { name, object_lock, public_read, location } => {
                 self.create_s3_bucket(name, *object_lock, *public_read, location)

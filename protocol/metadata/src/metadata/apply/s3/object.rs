@@ -1,5 +1,7 @@
 //! Writes, changes, deletes and expires versions for the S3 API.
 
+use protocol_base::level::FeatureLevel;
+
 use crate::metadata::apply::authorize::on_object;
 use crate::metadata::apply::events::tagging;
 use crate::metadata::apply::object::NewVersion;
@@ -7,7 +9,6 @@ use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::apply::upload::Release;
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::keys;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::BucketName;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use protocol_base::Cid;
+use protocol_base::level::feature;
 use protocol_base::limits::SAVE_VERSIONS_MAX;
 
 use crate::metadata::apply::follow::object_name;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::ObjectName;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::share::fixed::{Anchor, FixedLink};
 use crate::metadata::share::{Scope, Share, keys};
@@ -21,7 +21,7 @@ use crate::metadata::{keys as native_keys, query};
 impl Step<'_> {
     /// Fixes a new link to the current version of its file.
     pub(super) fn fix_link(&mut self, link: &Share) -> Result<(), Stop> {
-        self.level()?.require(FeatureLevel::EVIDENCE).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(feature::FIXED_LINKS)?;
         if let Scope::File(key) = &link.scope
             && let Some(current) = self.current(&link.bucket, key)?
             && let Some(root) = root_of(&current)

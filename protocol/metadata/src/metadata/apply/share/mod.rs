@@ -2,6 +2,7 @@
 
 mod fixed;
 
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{
     BUCKET_SHARES_MAX, DROP_FILES_MAX, DROP_PREFIX_BYTES_MAX, KEY_BYTES_MAX, LIST_ROWS_MAX,
     SHARE_MEMORY_MS, SHARE_PURGE_STEP, SHARE_TTL_MS_MAX, USER_SHARES_MAX,
@@ -11,7 +12,6 @@ use super::object::NewVersion;
 use super::step::{Step, Stop, invalid};
 use crate::metadata::command::{ObjectName, Op};
 use crate::metadata::files::desktop_trash;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::reference::DIRECTORY_TYPE;
@@ -35,7 +35,7 @@ impl From<ShareRefusal> for Stop {
 
 impl Step<'_> {
     pub(super) fn share(&mut self, op: &ShareOp) -> Result<Outcome, Stop> {
-        self.level()?.require(FeatureLevel::DATA_SAFETY).map_err(|fault| invalid(fault.detail))?;
+        self.require_level(FeatureLevel::DATA_SAFETY)?;
         match op {
             ShareOp::Create(new) => self.create_share(new, false),
             ShareOp::CreateFixed(new) => self.create_share(new, true),
@@ -44,9 +44,7 @@ impl Step<'_> {
                 self.receive_file(*id, name, content, Attributes::default())
             }
             ShareOp::ReceiveWithMetadata { id, name, content, metadata } => {
-                self.level()?
-                    .require(FeatureLevel::FILES)
-                    .map_err(|fault| invalid(fault.detail))?;
+                self.require_level(FeatureLevel::FILES)?;
                 let attributes = Attributes { metadata: metadata.clone(), ..Attributes::default() };
                 self.receive_file(*id, name, content, attributes)
             }

@@ -1,8 +1,9 @@
 //! Checks of requests that write, remove or reveal something without naming the action for it.
 
+use protocol_base::level::FeatureLevel;
+
 use super::Rights;
 use crate::metadata::access::Access;
-use crate::metadata::level::FeatureLevel;
 use crate::metadata::name::{Tags, UserName};
 use crate::metadata::policy::condition::Request;
 use crate::metadata::policy::operation::Fact;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::WallTime;
+use protocol_base::level::feature;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_metadata::metadata::accounts::oidc::{
     self, OidcOp, OidcProvider, OidcSignIn, ProfileHistory, RefreshToken, Renewal, RenewalEvidence,
@@ -234,7 +235,7 @@ fn check_renewal<'a>(
         return Err(format!("a renewal of {name} had no lease, or lost the next token"));
     }
     let provider = before.provider.as_ref().filter(|it| it.revision < result.lease);
-    let has_evidence = before.level >= FeatureLevel::EVIDENCE;
+    let has_evidence = before.level >= feature::OIDC_OUTAGES;
     let is_accepted = result.refresh_token.is_some()
         || matches!(result.verdict, Verdict::Confirmed { .. } | Verdict::Renewed { .. });
     let accepted = |user: &LinkedUser| user.evidence.as_ref().and_then(|it| it.token_accepted);
