@@ -85,8 +85,8 @@ pub mod feature {
     pub const RESCUE_COPY: FeatureLevel = FeatureLevel(5);
     /// Shares that stay with their items when a name changes hands.
     pub const TENURES: FeatureLevel = FeatureLevel(5);
-    /// Further messages between text extractors, such as a retry of failed files.
-    pub const TEXT_RETRIES: FeatureLevel = FeatureLevel(5);
+    /// Further extraction tools, and a retry of the files that failed.
+    pub const EXTRACTION_TOOLS: FeatureLevel = FeatureLevel(5);
     /// Thinned history, and its share of a user's quota.
     pub const THINNING: FeatureLevel = FeatureLevel(5);
     /// The choice whether uploads wait for slow zones.

@@ -131,7 +131,7 @@ impl<E: Env> Texts<E> {
         if !is_upgraded.load(Ordering::Relaxed)
             && let Ok(level) = self.context().meta.read(Freshness::Local, query::level).await
         {
-            is_upgraded.fetch_or(level >= feature::TEXT_RETRIES, Ordering::Relaxed);
+            is_upgraded.fetch_or(level >= feature::EXTRACTION_TOOLS, Ordering::Relaxed);
         }
     }
 

@@ -19,7 +19,7 @@ use super::cache::TextCache;
 impl<E: Env> Texts<E> {
     /// Has the cluster extract those of the files again whose failure can be retried.
     pub async fn retry(&self, roots: &[Cid]) -> Result<(), Fault> {
-        self.context().meta.require_level(feature::TEXT_RETRIES).await?;
+        self.context().meta.require_level(feature::EXTRACTION_TOOLS).await?;
         for roots in roots.chunks(REQUEST_ROOTS_MAX) {
             if !self.is_ready() {
                 let detail = "this peer has not heard from the other members yet; try again";

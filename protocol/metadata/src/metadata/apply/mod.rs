@@ -4,61 +4,12 @@
 //! A command runs in its own draft, which is discarded if the command is rejected. The response is
 //! stored for [`REQUESTS_REMEMBERED`] log entries, so that a client can safely retry.
 
-mod access;
-mod account;
-mod alerts;
-mod audit;
-mod authorize;
-mod bucket;
-mod budget;
-mod catalog;
-mod class;
-mod class_guard;
-mod clock;
+mod accounts;
 mod cluster;
-mod control;
-mod due;
-mod events;
-mod follow;
-mod followed_folder;
-mod friend;
-mod grant;
-mod group;
-mod handover;
-mod history;
-mod home;
-mod https;
-mod late_edit;
-mod leases;
-mod lock;
-mod login;
-mod maker;
-mod member;
-mod notification;
-mod object;
-mod oidc;
-mod oidc_renewal;
-mod path_grant;
-mod pin;
-mod public_bucket;
-mod quota;
-mod rename;
-mod room;
-mod s3;
-mod s3_key;
-mod save;
-mod setting;
-mod share;
-mod single_copies;
+mod federation;
+mod objects;
+mod sharing;
 mod step;
-mod successor;
-mod tenure;
-mod thinning;
-mod ticket;
-mod token_file;
-mod trash;
-mod upload;
-mod write;
 
 use std::sync::Arc;
 
@@ -75,12 +26,12 @@ use super::request::RequestId;
 use super::s3::{Attributes, S3Op};
 use super::source::{ApplyError, Draft, Source};
 use super::table::corrupt;
-use events::Cause;
+use objects::events::Cause;
 use step::{Step, Stop};
 
-pub use access::may_write;
-pub use object::check;
-pub use room::check_room;
+pub use accounts::users::may_write;
+pub use objects::object::check;
+pub use objects::room::check_room;
 
 /// Applies a command, and returns its outcome or the reason for rejecting it.
 ///

@@ -1,7 +1,7 @@
 //! What makes a file more than its key, from feature level 4: its history survives an editor's save,
 //! and its links follow it or end.
 //!
-//! `apply/save.rs` and `apply/follow.rs` maintain the rows. The queries here fail only if the state
+//! `apply/objects/save.rs` and `apply/sharing/moves.rs` maintain the rows. The queries here fail only if the state
 //! cannot be read, and check no permissions.
 
 pub(super) mod desktop_trash;

@@ -1,0 +1,105 @@
+//! Creates homes, and keeps their rows consistent with users and buckets.
+
+use protocol_base::level::{FeatureLevel, feature};
+use protocol_base::limits::{BUCKETS_MAX, HOME_TRASH_MS};
+
+use crate::metadata::apply::step::{Step, Stop, check_limit, invalid};
+use crate::metadata::command::Op;
+use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::refusal::{Bounded, Refusal};
+use crate::metadata::trash::rows::{self as trash_rows, BucketTrash};
+use crate::metadata::value::{Bucket, Role, User};
+use crate::metadata::{home, keys, query};
+
+/// The highest number that is tried for a name that is taken, before the log index is used.
+const NUMBERED_NAMES_MAX: u64 = 9;
+
+impl Step<'_> {
+    /// Creates the actor's home, unless they have one.
+    pub(crate) fn create_home(&mut self) -> Result<(), Stop> {
+        self.require_level(FeatureLevel::FILES)?;
+        let user = self.existing_user(&self.require_user()?)?;
+        if home::of(&self.draft, &user.name)?.is_some() {
+            return Ok(());
+        }
+        let name = self.plan_home(&user)?;
+        self.insert_home(&user.name, &name)?;
+        self.audit(Op::CreateBucket { name })
+    }
+
+    /// Creates a home for a user who signs in for the first time, if the limits allow one. An
+    /// administrator gets none, so that setting up a cluster creates no bucket.
+    pub(super) fn offer_home(&mut self, user: &UserName) -> Result<(), Stop> {
+        if self.level()? < FeatureLevel::FILES || home::of(&self.draft, user)?.is_some() {
+            return Ok(());
+        }
+        let record = self.existing_user(user)?;
+        if record.role == Role::Admin {
+            return Ok(());
+        }
+        match self.plan_home(&record) {
+            Ok(name) => self.insert_home(user, &name),
+            Err(Stop::Refused(_)) => Ok(()),
+            Err(failure @ Stop::Failed(_)) => Err(failure),
+        }
+    }
+
+    /// Checks that a user may own another bucket, and returns a free name for their home.
+    pub(super) fn plan_home(&self, user: &User) -> Result<BucketName, Stop> {
+        check_limit(Bounded::Buckets, self.totals()?.buckets, BUCKETS_MAX)?;
+        let quota = query::user_quota(&self.draft, &user.name)?.buckets;
+        if let Some(limit) = quota.filter(|limit| user.buckets >= *limit) {
+            return Err(Refusal::UserBucketsExceeded { user: user.name.clone(), limit }.into());
+        }
+        let stem = home::preferred_name(user.name.as_str());
+        for number in (1..=NUMBERED_NAMES_MAX).chain([self.index]) {
+            let text = if number == 1 { stem.clone() } else { format!("{stem}-{number}") };
+            if let Ok(name) = BucketName::try_from(text)
+                && !self.draft_has(&keys::bucket(&name))?
+            {
+                return Ok(name);
+            }
+        }
+        Err(invalid("cannot find a free name for the home; try again"))
+    }
+
+    pub(super) fn insert_home(&mut self, user: &UserName, name: &BucketName) -> Result<(), Stop> {
+        self.insert_bucket(name, user.clone())?;
+        let trash =
+            BucketTrash { keep_ms: Some(HOME_TRASH_MS), ..BucketTrash::of(&self.draft, name)? };
+        self.set(trash_rows::bucket(name), &trash)?;
+        self.set_index_contents(name, true)?;
+        self.set_thin_history(name, self.level()? >= feature::THINNING)?;
+        self.set_flag(home::private_key(name));
+        self.increment(home::PRIVATE_COUNT_KEY.to_vec())?;
+        Ok(self.set(home::home_key(user), name)?)
+    }
+
+    /// Leaves a bucket's owner without a home, if the bucket is their home.
+    pub(crate) fn vacate_home(&mut self, bucket: &Bucket) -> Result<(), Stop> {
+        if home::of(&self.draft, &bucket.owner)?.as_ref() == Some(&bucket.name) {
+            self.delete(home::home_key(&bucket.owner));
+        }
+        Ok(())
+    }
+
+    /// Removes the home rows of a bucket that is being removed.
+    pub(crate) fn delete_home_rows(&mut self, bucket: &Bucket) -> Result<(), Stop> {
+        if home::is_private(&self.draft, &bucket.name)? {
+            self.delete(home::private_key(&bucket.name));
+            self.decrement(home::PRIVATE_COUNT_KEY.to_vec())?;
+        }
+        self.vacate_home(bucket)
+    }
+
+    /// Removes the home of a user who is being removed, if it is their only bucket and has no data.
+    pub(super) fn remove_unused_home(&mut self, user: &UserName) -> Result<(), Stop> {
+        if let Some(name) = home::of(&self.draft, user)?
+            && self.existing_user(user)?.buckets == 1
+            && self.bucket(&name)?.versions == 0
+        {
+            self.remove_bucket(&name)?;
+        }
+        Ok(())
+    }
+}

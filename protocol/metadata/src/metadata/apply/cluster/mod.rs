@@ -1,0 +1,13 @@
+//! Applies the commands on members, the topology, cluster settings, leases and locks.
+
+mod alerts;
+mod class_guard;
+mod control;
+mod https;
+mod leases;
+mod lock;
+mod member;
+mod options;
+mod settings;
+mod single_copies;
+mod ticket;

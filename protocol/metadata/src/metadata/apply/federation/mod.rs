@@ -1,0 +1,6 @@
+//! Applies the commands that concern other clusters: publication, friends and follows.
+
+mod catalog;
+mod follow;
+mod friend;
+mod public_bucket;
