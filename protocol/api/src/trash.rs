@@ -1,7 +1,7 @@
 //! HTTP API types that list the trash and return objects to an earlier state.
 
 use protocol_base::{Cid, Fault};
-use protocol_metadata::metadata::trash::{Rehearsal, Rehearsed};
+use protocol_metadata::metadata::rehearsal::{Rehearsal, Rehearsed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

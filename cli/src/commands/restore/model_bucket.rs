@@ -6,7 +6,8 @@ use bytes::Bytes;
 use protocol_api::{RestoreCheck, RestoreForecast, RestoreStep, TrashRequest};
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, Codec, Fault, Kind, PeerId, WallTime};
-use protocol_metadata::metadata::trash::{self, Rehearsal, Scope, TrashOp};
+use protocol_metadata::metadata::rehearsal::Rehearsal;
+use protocol_metadata::metadata::trash::{self, Scope, TrashOp};
 use protocol_metadata::metadata::{
     Actor, Bucket, BucketName, ClockReading, Command, Content, ControlOp, Draft, FeatureLevel,
     Member, MemberState, ObjectName, Op, Precondition, RequestId, Role, StampedCommand, Tag,

@@ -10,7 +10,7 @@ use node_services::meta::Freshness;
 use protocol_api::{self as api, RestoreCheck, TrashRequest};
 use protocol_base::Fault;
 use protocol_metadata::metadata::policy::Rights;
-use protocol_metadata::metadata::trash::Rehearsal;
+use protocol_metadata::metadata::rehearsal::Rehearsal;
 use protocol_metadata::metadata::{BucketName, Command, Source, StampedCommand};
 
 use super::trash::op_of;

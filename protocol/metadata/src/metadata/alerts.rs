@@ -2,10 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::command::Op;
 use super::https::SecretBytes;
 use super::notification::keys;
-use super::setting::SettingOp;
 use super::source::{Source, SourceError};
 use super::table;
 
@@ -45,12 +43,6 @@ impl AlertOp {
             Self::Add(new) => ("alert.add", format!("add alert receiver {index} ({})", new.label)),
             Self::Remove { id } => ("alert.remove", format!("remove alert receiver {id}")),
         }
-    }
-}
-
-impl From<AlertOp> for Op {
-    fn from(op: AlertOp) -> Self {
-        Self::Setting(SettingOp::Alert(op))
     }
 }
 

@@ -7,13 +7,14 @@ use protocol_base::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::access::{AccessOp, Grant};
+use super::actor::Actor;
 use super::class::ClassOp;
-use super::command::{Actor, Change, Op};
+use super::command::Op;
 use super::https::HttpsOp;
 use super::quota::QuotaOp;
 use super::s3::S3Op;
 use super::setting::SettingOp;
-use super::value::Role;
+use super::value::{Change, Role};
 
 /// One applied administrative command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,13 +27,6 @@ pub struct AuditEntry {
     pub actor: Actor,
     /// The command.
     pub op: Op,
-}
-
-/// The log keeps each class separately, so that users cannot push out what administrators did.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum AuditClass {
-    Admin = 0,
-    User = 1,
 }
 
 impl AuditEntry {

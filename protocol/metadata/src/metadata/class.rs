@@ -9,9 +9,8 @@ use protocol_base::OwnerId;
 use protocol_base::erasure::{Coding, StorageClass};
 use serde::{Deserialize, Serialize};
 
-use super::command::ObjectName;
 use super::keys::{Key, table};
-use super::name::{BucketName, ObjectKey};
+use super::name::{BucketName, ObjectKey, ObjectName};
 use super::query::ContentCursor;
 
 /// A command that changes how content is stored. Variants are only appended.

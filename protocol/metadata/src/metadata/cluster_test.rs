@@ -5,7 +5,8 @@ use protocol_base::limits::{TICKET_MEMORY_MS, USER_TOKENS_MAX};
 use protocol_base::topology::{Epoch, ReplicaCount, Topology};
 use protocol_base::{Fault, Kind};
 
-use super::command::{Actor, Op};
+use super::actor::Actor;
+use super::command::Op;
 use super::name::{DisplayName, Label};
 use super::refusal::{Bounded, Need};
 use super::testing::{World, bucket, found, member, user};

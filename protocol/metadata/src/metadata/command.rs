@@ -3,65 +3,36 @@
 //! A command carries every non-deterministic input of `apply`: the time, the actor and random ids.
 //! The encoding is frozen (see [`protocol_base::format`]), so operations are only appended.
 
-use core::str::FromStr;
-
-use bytes::Bytes;
 use protocol_base::cluster_key::ClusterSeed;
-use protocol_base::format::{FormatError, encode};
-use protocol_base::limits::COMMAND_BYTES_MAX;
 use protocol_base::topology::{Epoch, ReplicaCount, Topology, Zone};
 use protocol_base::{Cid, ClusterId, OwnerId, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::access::AccessOp;
-use super::clock::StampedCommand;
+use super::accounts::{AccountOp, LoginOp};
+use super::actor::Actor;
+use super::alerts::AlertOp;
 use super::control::ControlOp;
+use super::follows::FollowOp;
+use super::friends::FriendOp;
 use super::lease::LeaseId;
 use super::name::{
-    BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, Tags, UserName,
+    BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, ObjectName, Tags, UserName,
 };
-use super::request::RequestId;
+use super::path_grant::PathGrantOp;
+use super::precondition::Precondition;
 use super::s3::S3Op;
-use super::value::{Content, DueEntry, Member, Role};
+use super::setting::SettingOp;
+use super::share::ShareOp;
+use super::value::{Change, Content, DueEntry, Member, Role};
 
-/// The sender of a command, whose permissions apply to it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Actor {
-    /// A peer acting for the cluster. It has administrator rights.
-    System,
-    /// A user whose token the proposing peer checked.
-    User(UserName),
-    /// A user and their token. The token is checked again when the command is applied, because the
-    /// proposing peer may not have seen its revocation.
-    Bearer {
-        /// The user.
-        user: UserName,
-        /// The id of the token, or of a browser session or a password.
-        token: u64,
-    },
-}
+/// Identifies a request across its retries. The client chooses it at random.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RequestId(pub [u8; 16]);
 
-impl Actor {
-    /// Returns the actor of an unsigned S3 request. No token has its id, so it has only the rights
-    /// that a policy or an ACL gives to everyone.
-    #[must_use]
-    pub fn anonymous() -> Self {
-        Self::Bearer { user: UserName::anonymous(), token: 0 }
-    }
-
-    /// Returns whether this is [`Self::anonymous`].
-    #[must_use]
-    pub fn is_anonymous(&self) -> bool {
-        matches!(self, Self::Bearer { user, token: 0 } if *user == UserName::anonymous())
-    }
-
-    /// Returns the user, or `None` if a peer issued the command on its own behalf.
-    #[must_use]
-    pub const fn user(&self) -> Option<&UserName> {
-        match self {
-            Self::System => None,
-            Self::User(user) | Self::Bearer { user, .. } => Some(user),
-        }
+impl core::fmt::Debug for RequestId {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
@@ -77,100 +48,6 @@ pub struct Command {
     /// The operation.
     pub op: Op,
 }
-
-impl Command {
-    /// Encodes the command.
-    ///
-    /// # Errors
-    /// [`FormatError::TooLong`] beyond [`COMMAND_BYTES_MAX`].
-    pub fn encode(&self) -> Result<Bytes, FormatError> {
-        encode("a command", self, COMMAND_BYTES_MAX)
-    }
-
-    /// Parses a command or a log entry, whose clock reading it drops.
-    ///
-    /// # Errors
-    /// Any [`FormatError`]. A peer that cannot decode a committed entry must stop, because other
-    /// peers may have applied it.
-    pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        Ok(StampedCommand::decode(bytes)?.command)
-    }
-}
-
-/// The full name of an object.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct ObjectName {
-    /// Its bucket.
-    pub bucket: BucketName,
-    /// Its key.
-    pub key: ObjectKey,
-}
-
-/// An entity tag, which identifies a state of an object in a precondition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Tag {
-    /// The root CID of the content, which is the `ETag`.
-    Root(Cid),
-    /// A version number.
-    Version(u64),
-}
-
-/// The text is not a [`Tag`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a quoted CID or an object version")]
-pub struct NoTag;
-
-impl FromStr for Tag {
-    type Err = NoTag;
-
-    /// Parses a root CID or a version number. Quotes and the weak prefix `W/` are optional.
-    fn from_str(text: &str) -> Result<Self, NoTag> {
-        let text = text.strip_prefix("W/").unwrap_or(text);
-        let bare = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
-        match bare.parse::<u64>() {
-            Ok(version) => Ok(Self::Version(version)),
-            Err(_) => bare.parse().map(Self::Root).map_err(|_| NoTag),
-        }
-    }
-}
-
-/// The value of an `If-Match` or `If-None-Match` condition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Match {
-    /// `*`, which matches any existing object.
-    Any,
-    /// Matches any of at most [`protocol_base::limits::MATCH_TAGS_MAX`] tags.
-    OneOf(Vec<Tag>),
-}
-
-/// A condition that the current version must meet for a command to apply (RFC 9110, section 13).
-///
-/// A deleted object counts as absent. If the command names a version, the condition applies to that
-/// version instead. A delete marker then counts as present, without content.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Precondition {
-    /// The object must match.
-    pub if_match: Option<Match>,
-    /// The object must not match.
-    pub if_none_match: Option<Match>,
-}
-
-impl Precondition {
-    /// Requires that the object does not exist.
-    #[must_use]
-    pub const fn absent() -> Self {
-        Self { if_match: None, if_none_match: Some(Match::Any) }
-    }
-
-    /// Requires that the object matches `tag`.
-    #[must_use]
-    pub fn is(tag: Tag) -> Self {
-        Self { if_match: Some(Match::OneOf(vec![tag])), if_none_match: None }
-    }
-}
-
-/// An update of an optional limit. `None` keeps the limit and `Some(None)` removes it.
-pub type Change<T> = Option<Option<T>>;
 
 /// An operation on the metadata. In the `Set*` variants, a field that is `None` keeps its value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -566,15 +443,45 @@ pub enum Op {
     /// Storage classes and conversions.
     Class(super::class::ClassOp),
     /// Policies, websites, encryption and related settings.
-    Setting(super::setting::SettingOp),
+    Setting(SettingOp),
     /// Deleted objects, and restores to an earlier time.
     Trash(super::trash::TrashOp),
     /// Passwords, invitations and browser sessions.
-    Login(super::accounts::LoginOp),
+    Login(LoginOp),
     /// Groups and their grants.
     Group(super::accounts::GroupOp),
     /// Share links, and uploads through them.
-    Share(super::share::ShareOp),
+    Share(ShareOp),
     /// Webhooks, notification rules and deliveries.
     Notification(super::notification::NotificationOp),
+}
+
+impl From<AccountOp> for Op {
+    fn from(op: AccountOp) -> Self {
+        Self::Login(LoginOp::Account(op))
+    }
+}
+
+impl From<AlertOp> for Op {
+    fn from(op: AlertOp) -> Self {
+        Self::Setting(SettingOp::Alert(op))
+    }
+}
+
+impl From<FollowOp> for Op {
+    fn from(op: FollowOp) -> Self {
+        Self::Setting(SettingOp::Follow(op))
+    }
+}
+
+impl From<FriendOp> for Op {
+    fn from(op: FriendOp) -> Self {
+        Self::Setting(SettingOp::Friend(op))
+    }
+}
+
+impl From<PathGrantOp> for Op {
+    fn from(op: PathGrantOp) -> Self {
+        Self::Share(ShareOp::Grant(op))
+    }
 }

@@ -5,9 +5,8 @@
 
 use protocol_base::{Cid, OwnerId};
 
-use super::command::ObjectName;
 use super::lease::LeaseId;
-use super::name::LockName;
+use super::name::{LockName, ObjectName};
 
 /// A change that a command made.
 #[derive(Clone, Debug, PartialEq, Eq)]

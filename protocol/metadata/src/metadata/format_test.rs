@@ -13,10 +13,12 @@ use protocol_base::{ClusterId, WallTime};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::command::{Actor, Command, Match, Op, Precondition, Tag};
+use super::actor::Actor;
+use super::command::RequestId;
+use super::command::{Command, Op};
 use super::name::{ContentType, DisplayName, Label, Tags};
+use super::precondition::{Match, Precondition, Tag};
 use super::refusal::{Bounded, Need, Quota};
-use super::request::RequestId;
 use super::testing::{bucket, content, found, key, lock_name, member, object, root, upload, user};
 use super::value::{
     Bucket, Due, DueEntry, Lease, Lock, LockHolder, LockWaiter, ObjectVersion, Pin, Role, Session,

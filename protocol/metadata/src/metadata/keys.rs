@@ -7,10 +7,16 @@
 use protocol_base::topology::Epoch;
 use protocol_base::{Cid, OwnerId, PeerId, WallTime};
 
-use super::audit::AuditClass;
 use super::lease::LeaseId;
 use super::name::{BucketName, LockName, ObjectKey, UserName};
 use super::value::Due;
+
+/// The audit log keeps each class separately, so that users cannot push out what administrators did.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum AuditClass {
+    Admin = 0,
+    User = 1,
+}
 
 /// Settings of the cluster.
 pub(super) const SETTINGS: &[u8] = b"c";

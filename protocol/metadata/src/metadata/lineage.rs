@@ -166,7 +166,7 @@ pub enum Hold {
 /// Reads the [`Hold`]. Cost: at most the administrators' part of the audit log.
 pub fn hold(state: &dyn Source) -> Result<Hold, SourceError> {
     const PAGE_ROWS: usize = 256;
-    let (prefix, mut from) = (keys::audits(super::audit::AuditClass::Admin).end(), None);
+    let (prefix, mut from) = (keys::audits(keys::AuditClass::Admin).end(), None);
     loop {
         let page = table::rows(state, &prefix, from.as_deref(), PAGE_ROWS)?;
         for (key, value) in &page {

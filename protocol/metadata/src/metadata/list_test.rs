@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::command::{Op, Precondition};
+use super::command::Op;
+use super::precondition::Precondition;
 use super::query::{self, HistoryBytes, HistoryCount, ListQuery, list};
 use super::testing::{World, bucket, content, object, put, upload, user};
 use super::{Source, SourceError};

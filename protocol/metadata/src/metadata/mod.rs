@@ -11,6 +11,7 @@
 
 mod access;
 pub mod accounts;
+mod actor;
 pub mod address;
 pub mod alerts;
 mod apply;
@@ -32,6 +33,7 @@ pub mod https;
 mod keys;
 mod lease;
 pub mod lineage;
+mod log_entry;
 #[doc(hidden)]
 pub mod meter;
 mod name;
@@ -39,12 +41,14 @@ pub mod notification;
 mod outcome;
 pub mod path_grant;
 pub mod policy;
+mod precondition;
 mod principal;
 mod public_bucket;
 pub mod query;
 mod quota;
 mod reference;
 mod refusal;
+pub mod rehearsal;
 mod request;
 pub mod rescue;
 pub mod s3;
@@ -91,20 +95,24 @@ mod voters_test;
 
 pub use access::{Access, AccessOp, Grant};
 pub use accounts::PasswordHash;
+pub use actor::Actor;
 pub use apply::{apply, apply_stamped, check, check_room, may_write, recall};
 pub use audit::AuditEntry;
 pub use class::{BucketClass, ClassOp, PendingVersion, UploadForm};
-pub use clock::{ClockReading, ClusterClock, StampedCommand};
-pub use command::{Actor, Change, Command, Match, NoTag, ObjectName, Op, Precondition, Tag};
+pub use clock::{ClockReading, ClusterClock};
+pub use command::{Command, Op, RequestId};
 pub use control::{ControlOp, Recovery, recovery_index};
 pub use desired::desired_topology;
 pub use effect::Effect;
 pub use gc_backlog::GcBacklog;
 pub use lease::LeaseId;
+pub use log_entry::StampedCommand;
 pub use name::{
-    BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, Tags, UserName,
+    BucketName, ContentType, DisplayName, Label, LockName, NameError, ObjectKey, ObjectName, Tags,
+    UserName,
 };
 pub use outcome::{Outcome, Written, decode_answer, encode_answer};
+pub use precondition::{Match, NoTag, Precondition, Tag};
 pub use principal::Principal;
 pub use protocol_base::level::{FeatureLevel, UnsupportedLevel};
 pub use public_bucket::{PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX};
@@ -112,13 +120,13 @@ pub use query::{ListQuery, Listing, NamedObject, UploadState};
 pub use quota::{QuotaOp, Usage, UserQuota};
 pub use reference::{DIRECTORY_TYPE, Misfit, Reference};
 pub use refusal::{Bounded, Need, Quota, Refusal};
-pub use request::{RequestId, RequestParams};
+pub use request::RequestParams;
 pub use s3_key::{CreateS3Key, S3AccessKey, S3Credentials, S3SecretKey};
 pub use setting::{BucketSetting, SettingOp, SettingRefusal};
 pub use source::{ApplyError, Draft, Source, SourceError};
 pub use table::{session_of, upload_in};
 pub use value::{
-    Bucket, Catalog, Content, Due, DueEntry, Lease, Lock, LockHolder, LockWaiter, Member,
+    Bucket, Catalog, Change, Content, Due, DueEntry, Lease, Lock, LockHolder, LockWaiter, Member,
     MemberState, ObjectVersion, Pin, Published, Role, Session, Settings, Ticket, TicketState,
     Token, Totals, Upload, User,
 };

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use protocol_base::{Cid, OwnerId, WallTime};
 
-use super::command::{Actor, Match, ObjectName, Op, Precondition, Tag};
-use super::name::{BucketName, Tags, UserName};
+use super::actor::Actor;
+use super::command::Op;
+use super::name::{BucketName, ObjectName, Tags, UserName};
+use super::precondition::{Match, Precondition, Tag};
 use super::random_test::Generator;
 use super::testing::{GRACE_MS, World, bucket, object, upload, user};
 use super::value::{Content, Due, DueEntry};

@@ -277,6 +277,15 @@ impl From<Tags> for BTreeMap<String, String> {
     }
 }
 
+/// The full name of an object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ObjectName {
+    /// Its bucket.
+    pub bucket: BucketName,
+    /// Its key.
+    pub key: ObjectKey,
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protocol_base::limits::MEMBER_SESSIONS_MAX;
 
-use super::command::{Actor, Match, Op, Precondition, Tag};
+use super::actor::Actor;
+use super::command::Op;
+use super::precondition::{Match, Precondition, Tag};
 use super::refusal::{Need, Quota};
 use super::testing::{GRACE_MS, World, bucket, content, key, object, put, upload, user};
 use super::value::{Due, Role};

@@ -1,6 +1,8 @@
 //! Tests that content is public only after it is published explicitly.
 
-use super::command::{ObjectName, Op, Precondition};
+use super::command::Op;
+use super::name::ObjectName;
+use super::precondition::Precondition;
 use super::testing::{World, content, object, put, upload};
 use super::{Refusal, query};
 

@@ -7,9 +7,9 @@
 use protocol_base::OwnerId;
 use serde::{Deserialize, Serialize};
 
-use super::command::Change;
 use super::keys::{Key, table};
 use super::name::{BucketName, UserName};
+use super::value::Change;
 
 /// The limits of one user. `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

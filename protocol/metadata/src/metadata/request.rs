@@ -7,21 +7,13 @@
 use protocol_base::cid::{Cid, Codec};
 use protocol_base::format::{FormatError, encode};
 use protocol_base::limits::COMMAND_BYTES_MAX;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::command::{Actor, ObjectName, Op, Precondition};
-use super::name::{ContentType, Tags};
+use super::actor::Actor;
+use super::command::{Op, RequestId};
+use super::name::{ContentType, ObjectName, Tags};
+use super::precondition::Precondition;
 use super::s3::UserMetadata;
-
-/// Identifies a request across its retries. The client chooses it at random.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RequestId(pub [u8; 16]);
-
-impl core::fmt::Debug for RequestId {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-    }
-}
 
 /// The parameters of a request that are the same in every retry.
 #[derive(Clone, Copy, Debug, Serialize)]

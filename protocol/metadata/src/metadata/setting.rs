@@ -6,11 +6,10 @@ use protocol_base::{Kind, PeerId};
 use serde::{Deserialize, Serialize};
 
 use super::alerts::AlertOp;
-use super::command::ObjectName;
 use super::follows::{FollowOp, FollowRefusal};
 use super::friends::{Audience, FriendOp, FriendRefusal};
 use super::https::HttpsOp;
-use super::name::{BucketName, ObjectKey};
+use super::name::{BucketName, ObjectKey, ObjectName};
 use super::policy::{Acl, Action, Ownership, Policy, PublicAccessBlock};
 use super::public_bucket::PUBLIC_FOLDERS_MAX;
 use super::refusal::Refusal;
@@ -215,5 +214,35 @@ impl SettingRefusal {
 impl From<SettingRefusal> for Refusal {
     fn from(refusal: SettingRefusal) -> Self {
         Self::Setting(refusal)
+    }
+}
+
+impl From<FollowRefusal> for Refusal {
+    fn from(refusal: FollowRefusal) -> Self {
+        SettingRefusal::Follow(refusal).into()
+    }
+}
+
+impl From<FollowRefusal> for protocol_base::Fault {
+    fn from(refusal: FollowRefusal) -> Self {
+        Refusal::from(refusal).into()
+    }
+}
+
+impl From<FriendRefusal> for Refusal {
+    fn from(refusal: FriendRefusal) -> Self {
+        SettingRefusal::Friend(refusal).into()
+    }
+}
+
+impl From<FriendRefusal> for protocol_base::Fault {
+    fn from(refusal: FriendRefusal) -> Self {
+        Refusal::from(refusal).into()
+    }
+}
+
+impl From<TrashRefusal> for Refusal {
+    fn from(refusal: TrashRefusal) -> Self {
+        Self::Setting(SettingRefusal::Trash(refusal))
     }
 }

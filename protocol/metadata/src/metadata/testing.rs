@@ -6,9 +6,13 @@ use bytes::Bytes;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 
-use super::command::{Actor, Command, ObjectName, Op, Precondition};
-use super::name::{BucketName, ContentType, DisplayName, LockName, ObjectKey, Tags, UserName};
-use super::request::RequestId;
+use super::actor::Actor;
+use super::command::RequestId;
+use super::command::{Command, Op};
+use super::name::{
+    BucketName, ContentType, DisplayName, LockName, ObjectKey, ObjectName, Tags, UserName,
+};
+use super::precondition::Precondition;
 use super::value::{
     Bucket, Content, DueEntry, Lease, Lock, LockWaiter, Member, MemberState, ObjectVersion, Pin,
     Role, Ticket, Token, Totals, Upload, User,

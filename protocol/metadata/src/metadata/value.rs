@@ -6,11 +6,13 @@ use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, OwnerId, PeerId, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::command::ObjectName;
 use super::lease::LeaseId;
 use super::name::{
-    BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, Tags, UserName,
+    BucketName, ContentType, DisplayName, Label, LockName, ObjectKey, ObjectName, Tags, UserName,
 };
+
+/// An update of an optional limit. `None` keeps the limit and `Some(None)` removes it.
+pub type Change<T> = Option<Option<T>>;
 
 /// Cluster-wide settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,8 +9,6 @@ use protocol_base::limits::LABEL_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::handover::Holding;
-use super::login::LoginOp;
-use crate::metadata::command::Op;
 use crate::metadata::name::{Label, UserName};
 
 /// Whether a user may act.
@@ -88,12 +86,6 @@ impl AccountOp {
                 ("token.create", format!("create device password {:?} for {user}", label.as_str()))
             }
         }
-    }
-}
-
-impl From<AccountOp> for Op {
-    fn from(op: AccountOp) -> Self {
-        Self::Login(LoginOp::Account(op))
     }
 }
 

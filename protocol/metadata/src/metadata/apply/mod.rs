@@ -15,14 +15,15 @@ use std::sync::Arc;
 
 use protocol_base::limits::REQUESTS_REMEMBERED;
 
-use super::clock::{ClockReading, StampedCommand};
-use super::command::{Command, Op, Precondition};
+use super::clock::ClockReading;
+use super::command::{Command, Op, RequestId};
 use super::command_rules::Audit;
 use super::keys;
+use super::log_entry::StampedCommand;
 use super::outcome::{Outcome, decode_answer, encode_answer};
 use super::policy::RequestContext;
+use super::precondition::Precondition;
 use super::refusal::Refusal;
-use super::request::RequestId;
 use super::s3::{Attributes, S3Op};
 use super::source::{ApplyError, Draft, Source};
 use super::table::corrupt;

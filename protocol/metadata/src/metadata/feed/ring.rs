@@ -4,8 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::record::Record;
 use super::reset::Reset;
+use crate::metadata::command::RequestId;
 use crate::metadata::name::{BucketName, ObjectKey};
-use crate::metadata::request::RequestId;
 
 /// Memory per record besides its names: its slot, as much spare capacity, and two allocations.
 const RECORD_OVERHEAD_BYTES: u64 = 160;

@@ -12,8 +12,7 @@ pub mod sharing;
 use protocol_base::WallTime;
 use protocol_base::limits::SAVE_GAP_MS;
 
-use super::command::ObjectName;
-use super::name::{BucketName, UserName};
+use super::name::{BucketName, ObjectName, UserName};
 use super::source::{Source, SourceError};
 use super::value::ObjectVersion;
 use super::{keys, query, table};

@@ -7,9 +7,8 @@ use protocol_base::limits::SAVE_GAP_MS;
 use protocol_base::{Cid, WallTime};
 use serde::{Deserialize, Serialize};
 
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{Key, table};
-use crate::metadata::name::{BucketName, UserName};
+use crate::metadata::name::{BucketName, ObjectName, UserName};
 
 /// Identifies a group by the log index that started it, and its first link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use protocol_base::limits::LIST_ROWS_MAX;
 
 use super::rows;
 use crate::metadata::access::Access;
-use crate::metadata::command::{ObjectName, Op};
-use crate::metadata::name::BucketName;
+use crate::metadata::command::Op;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::share::query::{Index, shares};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::trash::TrashOp;

@@ -1,9 +1,8 @@
 //! The keys of follows and of the records of their copies.
 
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys::Key;
 use crate::metadata::keys::table::FOLLOW;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 
 pub(in crate::metadata) const FOLLOWS: &[u8] = &[FOLLOW, 0];
 

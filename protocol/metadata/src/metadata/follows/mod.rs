@@ -13,16 +13,12 @@ pub mod query;
 
 use core::fmt;
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::{Cid, ClusterId, Kind, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::command::{ObjectName, Op};
-use super::name::{BucketName, Tags, UserName};
-use super::refusal::Refusal;
+use super::name::{BucketName, ObjectName, Tags, UserName};
 use super::s3::UserMetadata;
-use super::setting::{SettingOp, SettingRefusal};
 use super::value::Content;
 
 /// Follows of one cluster. Each keeps a catalog from being evicted. A new follow can take the
@@ -211,12 +207,6 @@ impl FollowOp {
     }
 }
 
-impl From<FollowOp> for Op {
-    fn from(op: FollowOp) -> Self {
-        Self::Setting(SettingOp::Follow(op))
-    }
-}
-
 /// Why a [`FollowOp`] was rejected, or a follow prevented a command. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
@@ -273,17 +263,5 @@ impl FollowRefusal {
             | Self::Unapproved(_)
             | Self::AudienceInUse(_) => Kind::Conflict,
         }
-    }
-}
-
-impl From<FollowRefusal> for Refusal {
-    fn from(refusal: FollowRefusal) -> Self {
-        SettingRefusal::Follow(refusal).into()
-    }
-}
-
-impl From<FollowRefusal> for protocol_base::Fault {
-    fn from(refusal: FollowRefusal) -> Self {
-        Refusal::from(refusal).into()
     }
 }

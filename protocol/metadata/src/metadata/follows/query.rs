@@ -4,11 +4,10 @@ use protocol_base::Cid;
 
 use super::keys::CopyRow;
 use super::{Adoption, CopyRecord, FOLLOWS_MAX, Folder, Follow, keys};
-use crate::metadata::command::ObjectName;
 use crate::metadata::friends::{self, Audience};
 use crate::metadata::keys::table::VERSION;
 use crate::metadata::keys::{Key, next, prefix_end, versions};
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::query::{is_bucket_public, public_folders};
 use crate::metadata::s3::keys::Section;
 use crate::metadata::source::{Source, SourceError};

@@ -14,11 +14,8 @@ use protocol_base::cluster_key::PublicKey;
 use protocol_base::{ClusterId, Kind, PeerId, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::command::Op;
 pub use super::name::FriendName;
 use super::name::NameError;
-use super::refusal::Refusal;
-use super::setting::{SettingOp, SettingRefusal};
 
 /// Friends of one cluster. Each costs kept connections and a catalog that is never evicted.
 pub const FRIENDS_MAX: usize = 64;
@@ -189,12 +186,6 @@ impl FriendOp {
     }
 }
 
-impl From<FriendOp> for Op {
-    fn from(op: FriendOp) -> Self {
-        Self::Setting(SettingOp::Friend(op))
-    }
-}
-
 /// Why a [`FriendOp`] was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
@@ -234,17 +225,5 @@ impl FriendRefusal {
             Self::InvalidInvitation | Self::UnknownSender(_) => Kind::Denied,
             Self::TooManyFriends | Self::TooManyInvitations => Kind::Full,
         }
-    }
-}
-
-impl From<FriendRefusal> for Refusal {
-    fn from(refusal: FriendRefusal) -> Self {
-        SettingRefusal::Friend(refusal).into()
-    }
-}
-
-impl From<FriendRefusal> for protocol_base::Fault {
-    fn from(refusal: FriendRefusal) -> Self {
-        Refusal::from(refusal).into()
     }
 }

@@ -17,9 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::Access;
 use super::accounts::GroupName;
-use super::command::Op;
 use super::name::{BucketName, ObjectKey, UserName};
-use super::share::ShareOp;
 use super::trash::lineage::Position;
 
 /// The user or group that a path grant is for.
@@ -182,11 +180,5 @@ impl PathGrantOp {
                 ("share.move", format!("end the shares of {bucket}/{from}, because it was moved"))
             }
         }
-    }
-}
-
-impl From<PathGrantOp> for Op {
-    fn from(op: PathGrantOp) -> Self {
-        Self::Share(ShareOp::Grant(op))
     }
 }

@@ -1,8 +1,7 @@
 //! Describes one use of a bucket for the permission check.
 
 use super::action::Action;
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{ObjectKey, Tags};
+use crate::metadata::name::{ObjectKey, ObjectName, Tags};
 use crate::metadata::s3::Attributes;
 
 /// A value that a condition may test.

@@ -5,8 +5,9 @@ use protocol_base::{Cid, WallTime};
 
 use super::page;
 use crate::metadata::access::{Access, Account, Grant};
-use crate::metadata::audit::{AuditClass, AuditEntry};
+use crate::metadata::audit::AuditEntry;
 use crate::metadata::keys;
+use crate::metadata::keys::AuditClass;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;

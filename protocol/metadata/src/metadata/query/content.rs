@@ -6,10 +6,9 @@ use core::str::FromStr;
 use protocol_base::{Cid, OwnerId};
 
 use super::{object, page};
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{self, Key};
 use crate::metadata::lease::LeaseId;
-use crate::metadata::name::{BucketName, ObjectKey, UserName};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, UserName};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, session_of};
 use crate::metadata::value::{Due, Lease, ObjectVersion, Pin, Upload};

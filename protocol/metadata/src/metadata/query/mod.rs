@@ -22,7 +22,7 @@ mod user;
 
 use protocol_base::limits::LIST_ROWS_MAX;
 
-use super::command::ObjectName;
+use super::name::ObjectName;
 use super::value::ObjectVersion;
 
 pub use super::clock::cluster_clock;

@@ -5,9 +5,8 @@ use protocol_base::Cid;
 
 use super::public_bucket::is_version_listed;
 use super::{NamedObject, page};
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys;
-use crate::metadata::name::{BucketName, ObjectKey, UserName};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, UserName};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table::{self, corrupt_name, missing};
 use crate::metadata::value::{Bucket, ObjectVersion, Pin, Published};

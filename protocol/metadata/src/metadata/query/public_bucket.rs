@@ -6,8 +6,7 @@ use bytes::Bytes;
 use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
 
 use super::{catalog, object, page};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::public_bucket::{
     BucketScan, PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX, PublicBucket,
 };

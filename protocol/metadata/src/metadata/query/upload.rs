@@ -2,7 +2,7 @@
 
 use protocol_base::OwnerId;
 
-use crate::metadata::command::Actor;
+use crate::metadata::actor::Actor;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
 use crate::metadata::source::{ApplyError, Source, SourceError};

@@ -2,7 +2,7 @@
 
 use super::page;
 use crate::metadata::accounts;
-use crate::metadata::command::Actor;
+use crate::metadata::actor::Actor;
 use crate::metadata::keys;
 use crate::metadata::name::UserName;
 use crate::metadata::source::{Source, SourceError};

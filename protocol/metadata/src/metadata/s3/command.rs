@@ -7,9 +7,10 @@ use super::{
     Algorithm, Attributes, ChecksumType, Condition, CorsRule, DefaultRetention, LifecycleRule,
     Part, Retention, UserMetadata, VersionId, Versioning,
 };
-use crate::metadata::command::{ObjectName, Op, Precondition};
-use crate::metadata::name::{BucketName, ContentType, Label, ObjectKey, Tags};
+use crate::metadata::command::Op;
+use crate::metadata::name::{BucketName, ContentType, Label, ObjectKey, ObjectName, Tags};
 use crate::metadata::policy::{Action, NewVersion};
+use crate::metadata::precondition::Precondition;
 use crate::metadata::value::Content;
 
 /// A command. Unless noted, it needs write access to the bucket.

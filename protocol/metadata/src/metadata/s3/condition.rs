@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{S3Refusal, Version};
-use crate::metadata::command::ObjectName;
+use crate::metadata::name::ObjectName;
 use crate::metadata::refusal::Refusal;
 
 /// The value of `If-Match` or `If-None-Match`.

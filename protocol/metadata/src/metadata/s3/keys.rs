@@ -1,9 +1,8 @@
 //! Keys of the S3 side tables.
 
 use super::VersionId;
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{Key, table};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 
 /// A bucket's settings are separate rows, so that object requests read only the small one.
 #[derive(Clone, Copy, Debug)]

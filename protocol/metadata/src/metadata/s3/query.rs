@@ -8,8 +8,7 @@ use super::{
     Attributes, BucketConfig, CorsRule, LifecycleRule, Multipart, Page, PageQuery, Part, Version,
     VersionId, Website,
 };
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey, Tags};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, Tags};
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys as native_keys, query as native, table};

@@ -6,8 +6,7 @@ use protocol_base::WallTime;
 
 use super::history::locate;
 use super::rows::{self, Replaced};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::ObjectKey;
+use crate::metadata::name::{ObjectKey, ObjectName};
 use crate::metadata::query::{self, ListQuery, NamedObject};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::table;

@@ -7,7 +7,6 @@ mod history;
 pub mod late_edit;
 pub mod lineage;
 mod obstacle;
-mod rehearsal;
 pub(super) mod rows;
 mod scan;
 mod trail;
@@ -16,20 +15,17 @@ use protocol_base::limits::HISTORY_QUOTA_FACTOR;
 use protocol_base::{Kind, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::command::{ObjectName, Precondition};
-use super::name::BucketName;
-use super::refusal::Refusal;
-use super::setting::SettingRefusal;
+use super::name::{BucketName, ObjectName};
+use super::precondition::Precondition;
 
 pub use deleted::{Deleted, list, own_period, period};
 pub use history::{RevertAction, RevertStep, check_revertible, has_expired_history, plan};
-pub use rehearsal::{Rehearsal, Rehearsed};
 pub use scan::{Page, Scope};
 pub use trail::version_with;
 
 pub(super) use deleted::{deadline, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};
-pub(super) use obstacle::obstacle_to_version;
+pub(super) use obstacle::{obstacle_to_time, obstacle_to_version};
 
 /// A command of feature level 3. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,11 +94,5 @@ impl TrashRefusal {
             Self::HistoryFull => Kind::Full,
             Self::Changed | Self::NewReaders => Kind::Precondition,
         }
-    }
-}
-
-impl From<TrashRefusal> for Refusal {
-    fn from(refusal: TrashRefusal) -> Self {
-        Self::Setting(SettingRefusal::Trash(refusal))
     }
 }

@@ -39,7 +39,7 @@ pub(in crate::metadata) fn obstacle_to_version(
 }
 
 /// Like [`obstacle_to_version`], for an object that returns to its state at a time.
-pub(super) fn obstacle_to_time(
+pub(in crate::metadata) fn obstacle_to_time(
     source: &dyn Source,
     bucket: &Bucket,
     key: &ObjectKey,

@@ -4,9 +4,8 @@ use protocol_base::{Cid, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::metadata::accounts::GroupName;
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys::{self, Key};
-use crate::metadata::name::{BucketName, ContentType, ObjectKey, Tags};
+use crate::metadata::name::{BucketName, ContentType, ObjectKey, ObjectName, Tags};
 use crate::metadata::s3::UserMetadata;
 use crate::metadata::source::{ApplyError, Source};
 use crate::metadata::table;

@@ -6,8 +6,7 @@ use protocol_base::Cid;
 
 use super::lineage::{Position, split_change};
 use super::rows::{self, Replaced};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{ObjectKey, UserName};
+use crate::metadata::name::{ObjectKey, ObjectName, UserName};
 use crate::metadata::source::{ApplyError, Source, SourceError};
 use crate::metadata::value::Bucket;
 use crate::metadata::{query, table};

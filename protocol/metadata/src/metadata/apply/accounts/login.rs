@@ -11,8 +11,9 @@ use crate::metadata::accounts::maker::Issued;
 use crate::metadata::accounts::{
     AccountRefusal, Invitation, LoginOp, LoginSession, Password, PasswordHash, query,
 };
+use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Privilege, Step, Stop, invalid};
-use crate::metadata::command::{Actor, Op};
+use crate::metadata::command::Op;
 use crate::metadata::keys::{prefix_end, token_id};
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;

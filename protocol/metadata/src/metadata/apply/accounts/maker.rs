@@ -6,8 +6,8 @@ use crate::metadata::accounts::maker::{
     self, DEPENDENT_TOKENS_MAX, Dependents, DeviceUse, Issued, Maker,
 };
 use crate::metadata::accounts::{AccountRefusal, keys};
+use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::Actor;
 use crate::metadata::value::Token;
 
 impl Step<'_> {

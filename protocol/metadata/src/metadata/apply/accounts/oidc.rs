@@ -12,8 +12,9 @@ use crate::metadata::accounts::oidc::{
     Renewal, SUMMARY_BYTES_MAX, is_provider_text,
 };
 use crate::metadata::accounts::{AccountRefusal, DisabledBy, GroupName, LoginOp, query};
+use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Privilege, Step, Stop, invalid};
-use crate::metadata::command::{Actor, Op};
+use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;

@@ -9,7 +9,6 @@ use crate::metadata::lease::LeaseId;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::{Bounded, Refusal};
-use crate::metadata::source::Source;
 use crate::metadata::value::Lease;
 
 impl Step<'_> {

@@ -1,9 +1,8 @@
 //! Maintains the catalog rows of current objects, which decide what non-members can find and read.
 
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::public_bucket::PublicBucket;
 use crate::metadata::s3::PackedAttributes;
 use crate::metadata::value::{ObjectVersion, Published};

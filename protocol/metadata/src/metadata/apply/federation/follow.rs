@@ -1,12 +1,12 @@
 //! Applies [`FollowOp`], and keeps other commands from breaking the rules of follows.
 
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::level::FeatureLevel;
 use protocol_base::level::feature;
 
+use crate::metadata::actor::Actor;
 use crate::metadata::apply::objects::object::check;
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::{Actor, ObjectName, Op, Precondition, Tag};
+use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
 use crate::metadata::follows::keys::CopyRow;
 use crate::metadata::follows::{
@@ -14,9 +14,10 @@ use crate::metadata::follows::{
     FollowRefusal, keys, query,
 };
 use crate::metadata::friends::{self, Audience};
-use crate::metadata::name::{BucketName, ObjectKey, UserName};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Action, Operation, access_settings};
+use crate::metadata::precondition::{Precondition, Tag};
 use crate::metadata::query::{self as native, ListQuery};
 use crate::metadata::s3::{self, Attributes, UserMetadata, Versioning};
 use crate::metadata::value::ObjectVersion;

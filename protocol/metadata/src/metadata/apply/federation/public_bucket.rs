@@ -3,10 +3,9 @@
 use protocol_base::limits::CATALOG_ENTRIES_MAX;
 
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::ObjectName;
 use crate::metadata::effect::Effect;
 use crate::metadata::follows::{self, FollowRefusal};
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Action, Operation};
 use crate::metadata::public_bucket::{

@@ -12,9 +12,8 @@ use protocol_base::limits::{CLASS_SCAN_STEP, CODED_BYTES_MIN, MIXED_UPLOADS_MAX}
 use super::upload::Release;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::class::{self, BucketClass, ClassOp, ClassScan, PendingVersion, UploadForm};
-use crate::metadata::command::ObjectName;
 use crate::metadata::lease::LeaseId;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
 use crate::metadata::query::{self, ContentName, Liveness};

@@ -6,8 +6,7 @@ use protocol_base::limits::{HISTORY_MS_MIN, PURGE_STEP};
 use serde::Serialize;
 
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{self, Versioning};
 use crate::metadata::source::Source;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use protocol_base::{Cid, Codec, WallTime};
 
 use super::object::NewVersion;
+use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::{Actor, ObjectName};
-use crate::metadata::name::{ContentType, Tags};
+use crate::metadata::name::{ContentType, ObjectName, Tags};
 use crate::metadata::policy::RequestContext;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::Attributes;

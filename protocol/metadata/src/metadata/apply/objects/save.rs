@@ -13,11 +13,11 @@ use protocol_base::limits::{HELD_PURGE_DELAY_MS, SAVE_GAP_MS, SAVE_MS_MAX, SAVE_
 use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::{Command, ObjectName, Op};
+use crate::metadata::command::{Command, Op};
 use crate::metadata::files::rows::{self, Backup};
 use crate::metadata::files::{is_recent, scratch::is_scratch_for};
 use crate::metadata::keys;
-use crate::metadata::name::UserName;
+use crate::metadata::name::{ObjectName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
 use crate::metadata::s3::{self, S3Op};

@@ -12,8 +12,7 @@ use protocol_base::{Cid, WallTime};
 
 use super::upload::Release;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::policy::{Policy, access_settings};
 use crate::metadata::quota::CountProgress;
 use crate::metadata::s3::keys::{Section, versions_in};

@@ -7,11 +7,11 @@ use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{FOLDER_MOVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
 
 use super::link::validate_scope;
-use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::command::Op;
 use crate::metadata::files::rows::{self, Absence, LinkBinding, LinkGroup, LinkTarget};
 use crate::metadata::files::{is_within, scratch, sharing};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation, Rights};
 use crate::metadata::share::query::{self, Index};

@@ -5,9 +5,9 @@
 
 use super::moves::{counterpart, folders_of, is_file};
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::command::Op;
 use crate::metadata::files::rows::{self as link_rows, LinkTarget};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::path_grant::rows::{self as grant_rows, Departure, MarkerRemoval, SharedPath};
 use crate::metadata::value::ObjectVersion;
 use crate::metadata::{keys, table};

@@ -10,11 +10,11 @@ use protocol_base::level::feature;
 
 use super::moves::object_name;
 use super::path_grant::scope_of;
-use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::command::Op;
 use crate::metadata::files::rows::{self, LinkTarget, Tenure};
 use crate::metadata::files::sharing::{self, Sharing};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows::SharedPath;
 use crate::metadata::path_grant::{self, PathGrant};

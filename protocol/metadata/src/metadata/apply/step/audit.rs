@@ -4,10 +4,11 @@ use protocol_base::level::FeatureLevel;
 use protocol_base::limits::AUDIT_LOG_ENTRIES;
 
 use super::{Privilege, Step, Stop};
-use crate::metadata::audit::{AuditClass, AuditEntry};
+use crate::metadata::audit::AuditEntry;
 use crate::metadata::command::Op;
 use crate::metadata::command_rules::Audit;
 use crate::metadata::keys;
+use crate::metadata::keys::AuditClass;
 
 impl Step<'_> {
     /// Records `op` as done by this command's actor. A command records at most one entry.

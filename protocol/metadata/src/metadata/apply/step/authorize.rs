@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use super::{Step, Stop};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::policy::{Action, NewVersion, Operation, Rights};
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3;

@@ -10,8 +10,7 @@ use protocol_base::limits::cost::{
 };
 
 use super::{Step, Stop, invalid};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::notification::Rule;
 use crate::metadata::policy::{Action, Operation, Rights};
 use crate::metadata::share::query::{Index, shares};

@@ -7,8 +7,8 @@ use crate::metadata::clock::{
     CHECKPOINT_INTERVAL_MS, Checkpoint, ClockReading, ClusterClock, PLAUSIBLE_FROM, VersionTimes,
     checkpoint_key, clock_key, times_key,
 };
-use crate::metadata::command::{ObjectName, Op};
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::command::Op;
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::s3::Retention;
 use crate::metadata::source::ApplyError;
 use crate::metadata::value::ObjectVersion;

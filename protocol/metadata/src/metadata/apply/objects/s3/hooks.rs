@@ -7,8 +7,7 @@ use protocol_base::limits::S3_UPLOADS_MAX;
 
 use crate::metadata::apply::objects::upload::Release;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::s3::keys::{self, Section};
 use crate::metadata::s3::{Attributes, PackedAttributes, S3Refusal, VersionId, Versioning, query};
 use crate::metadata::source::Source;

@@ -2,9 +2,10 @@
 
 use crate::metadata::apply::check;
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::{ObjectName, Precondition};
+use crate::metadata::name::ObjectName;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::{Outcome, Written};
+use crate::metadata::precondition::Precondition;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::{S3Refusal, UserMetadata, VersionId, query};
 use crate::metadata::value::ObjectVersion;

@@ -9,7 +9,7 @@ mod object;
 
 use protocol_base::level::FeatureLevel;
 
-use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{S3Op, S3Refusal};
 

@@ -5,8 +5,7 @@ use protocol_base::limits::{S3_PARTS_MAX, S3_UPLOAD_IDLE_MS, S3_UPLOADS_MAX};
 
 use crate::metadata::apply::objects::upload::Release;
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::BucketName;
+use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};
 use crate::metadata::refusal::{Quota, Refusal};

@@ -11,8 +11,7 @@ use protocol_base::limits::SAVE_VERSIONS_MAX;
 
 use crate::metadata::apply::sharing::moves::object_name;
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::ObjectName;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::share::fixed::{Anchor, FixedLink};
 use crate::metadata::share::{Scope, Share, keys};
 use crate::metadata::value::ObjectVersion;

@@ -10,9 +10,9 @@ use protocol_base::limits::{
 
 use crate::metadata::apply::objects::object::NewVersion;
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::command::{ObjectName, Op};
+use crate::metadata::command::Op;
 use crate::metadata::files::desktop_trash;
-use crate::metadata::name::{BucketName, ObjectKey, Tags, UserName};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName, Tags, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::reference::DIRECTORY_TYPE;
 use crate::metadata::s3::{self, Attributes};

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use protocol_base::level::feature;
 
 use crate::metadata::apply::step::{Step, Stop};
-use crate::metadata::command::ObjectName;
 use crate::metadata::keys;
-use crate::metadata::name::{BucketName, ObjectKey};
+use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::path_grant::history::{SharedHistory, paths_to};
 use crate::metadata::path_grant::rows::{self, Audience, SharedPath};
 use crate::metadata::policy::Rights;

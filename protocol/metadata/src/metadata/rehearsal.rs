@@ -5,18 +5,17 @@
 
 use protocol_base::dag::ContentRoots;
 
-use super::TrashOp;
-use super::obstacle::{obstacle_to_time, obstacle_to_version};
-use crate::metadata::apply::apply_stamped;
-use crate::metadata::clock::StampedCommand;
-use crate::metadata::command::Op;
-use crate::metadata::files::sharing;
-use crate::metadata::outcome::Outcome;
-use crate::metadata::refusal::Refusal;
-use crate::metadata::source::{ApplyError, Draft, Source, SourceError};
-use crate::metadata::thinning::BucketHistory;
-use crate::metadata::value::Bucket;
-use crate::metadata::{keys, query, quota, table};
+use super::apply::apply_stamped;
+use super::command::Op;
+use super::files::sharing;
+use super::log_entry::StampedCommand;
+use super::outcome::Outcome;
+use super::refusal::Refusal;
+use super::source::{ApplyError, Draft, Source, SourceError};
+use super::thinning::BucketHistory;
+use super::trash::{TrashOp, obstacle_to_time, obstacle_to_version};
+use super::value::Bucket;
+use super::{keys, query, quota, table};
 
 /// The first log index of a rehearsal, which must exceed that of every applied command.
 const FIRST_INDEX: u64 = 1 << 62;
