@@ -11,6 +11,8 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use protocol_base::invariant;
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{VOTER_AWAY, VOTER_LAG_MAX};
 use protocol_base::topology::Zone;
 
@@ -105,7 +107,8 @@ pub const fn voter_count(members: usize) -> usize {
 pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
     let views: BTreeMap<u64, &VoterView> = members.iter().map(|m| (m.raft_id, m)).collect();
     let plan = VoterPlan { views, voters, leader };
-    plan.candidates().into_iter().find(|change| plan.is_safe(*change))
+    let change = plan.candidates().into_iter().find(|change| plan.is_safe(*change));
+    change.inspect(|change| plan.check_invariants(*change))
 }
 
 /// Returns whether a change that has been pending for `wanted_for` may proceed. During that time,
@@ -195,7 +198,7 @@ impl VoterPlan<'_> {
         }
         match promote {
             Some(promote) => {
-                let view = self.views.get(&promote)?;
+                let view = self.views.get(&promote).invariant("a learner is a member")?;
                 // Swapping one draining member for another gains nothing.
                 (rank.0 > DRAINING || !view.draining).then_some(Change::Replace { promote, demote })
             }
@@ -208,9 +211,10 @@ impl VoterPlan<'_> {
         let zones = self.votes_by_zone(self.voters);
         let count = |zone: &Zone| zones.get(zone).copied().unwrap_or(0);
         let promote = self.best_learner()?;
-        let to = self.views.get(&promote).filter(|view| !view.draining)?;
+        let to = self.views.get(&promote).invariant("a learner is a member");
+        let to = to.filter(|view| !view.draining)?;
         let (_, demote) = self.worst_voter()?;
-        let from = self.views.get(&demote)?;
+        let from = self.views.get(&demote).invariant("a healthy voter is a member")?;
         (count(&from.zone) >= count(&to.zone) + 2).then_some(Change::Replace { promote, demote })
     }
 
@@ -250,6 +254,21 @@ impl VoterPlan<'_> {
             }
         };
         self.voters.iter().map(|voter| (rank(voter), *voter)).max()
+    }
+
+    fn check_invariants(&self, change: Change) {
+        let after = change.applied(self.voters);
+        let is_ready = |id: &u64| self.views.get(id).is_some_and(|view| view.is_ready());
+        invariant!(after != *self.voters, "a change of the voters has an effect");
+        invariant!(after.difference(self.voters).all(is_ready), "a new voter has caught up");
+        invariant!(
+            change.demoted().is_none_or(|voter| self.voters.contains(&voter)),
+            "only a voter is demoted"
+        );
+        invariant!(
+            after.len() <= self.voters.len().max(self.wanted()),
+            "no promotion exceeds the target number of voters"
+        );
     }
 
     /// Returns whether the live voters are a majority both before and after a change. A replacement
