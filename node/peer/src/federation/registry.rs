@@ -1,7 +1,29 @@
-//! The registry of remote clusters: receives catalog heads, schedules pulls and persists its state.
+//! The registry of remote clusters: how their catalogs reach this peer.
 //!
-//! Gossip is lossy and is not resent, so the registry also requests heads from known peers. It
-//! never waits on the network itself. Pulls run as separate tasks, a few at a time.
+//! A *catalog* lists a cluster's public objects as signed entries. Its *head* is a small signed
+//! record of the catalog's version and size, and of some of the cluster's addresses. Heads spread
+//! from peer to peer, but entries come only from the cluster that published them, their *origin*.
+//! Each peer runs its own registry and keeps its own index.
+//!
+//! 1. One peer of the origin gossips the head shortly after a change, and repeats it periodically
+//!    ([`local_catalog`](super::local_catalog)). A cluster that publishes only to friends sends
+//!    its head in greetings instead ([`friends`](super::friends)).
+//! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* a new head, which
+//!    is then forwarded. It *ignores* one that is stale, blocked, over a rate limit or in an unknown
+//!    format version. It *rejects* an invalid one, which penalises the peer that forwarded it.
+//! 3. Gossip is lossy, so the registry also compares heads with a random known peer at intervals,
+//!    and requests the newer ones ([`head_sync`](super::head_sync)).
+//! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull
+//!    requests the changes from the origin, or reconciles the two sets of entries if that is not
+//!    enough. It verifies each entry against the origin's key and writes it to the index, so a
+//!    search of that catalog is a local query.
+//! 5. The index has quotas. Before a pull, less useful catalogs may be evicted to make room. For a
+//!    catalog that does not fit, the peer keeps only a [summary](super::remote_summary), which
+//!    tells a search whether to query the origin.
+//!
+//! [`CatalogRegistry`] is the pure state machine that decides what to forward, pull and evict. This
+//! task feeds it events, persists its records and publishes a snapshot for readers. The task never
+//! waits on the network: pulls and head syncs run as separate tasks, a few at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -274,14 +296,14 @@ impl<E: Env> RegistryTask<E> {
                 self.on_pull_finished(end);
             }
             RegistryEvent::HeadSeen { head, synced } => {
-                self.learn(&head);
+                self.on_fetched_head(&head);
                 self.flush_waiters.push(synced);
                 self.flush_at = Some(self.context.env.now());
             }
             RegistryEvent::Evicted => self.is_evicting = false,
             RegistryEvent::Heads(heads) => {
                 self.head_syncs = self.head_syncs.saturating_sub(1);
-                heads.iter().for_each(|head| self.learn(&head.0));
+                heads.iter().for_each(|head| self.on_fetched_head(&head.0));
             }
         }
     }
@@ -291,7 +313,7 @@ impl<E: Env> RegistryTask<E> {
         let heads = self.catalogs.links.take_heads();
         self.catalog_registry.prefer(self.context.env.now(), self.catalogs.links.preferred());
         self.catalog_registry.expire(self.context.env.wall());
-        heads.iter().for_each(|head| self.learn(head));
+        heads.iter().for_each(|head| self.on_fetched_head(head));
         for head in self.catalogs.links.take_confirmed_heads() {
             self.catalog_registry.confirm(self.context.env.now(), self.context.env.wall(), &head);
         }
@@ -303,23 +325,23 @@ impl<E: Env> RegistryTask<E> {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
             // version.
             if bytes.first() == Some(&FORMAT_VERSION) {
-                GossipVerdict::Keep
+                GossipVerdict::IGNORE
             } else {
-                GossipVerdict::Blame
+                GossipVerdict::REJECT
             }
         } else {
-            match self.hear(&bytes) {
-                HeadOutcome::New(_) => GossipVerdict::Pass,
+            match self.on_gossiped_head(&bytes) {
+                HeadOutcome::New(_) => GossipVerdict::ACCEPT,
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
                 HeadOutcome::Soon
                 | HeadOutcome::Old
                 | HeadOutcome::Refused(CatalogError::Format(FormatError::Version { .. })) => {
-                    GossipVerdict::Keep
+                    GossipVerdict::IGNORE
                 }
                 HeadOutcome::Refused(err) => {
                     debug!(peer = %from, %err, "invalid catalog head in gossip");
                     self.context.metrics.heads_refused.inc();
-                    GossipVerdict::Blame
+                    GossipVerdict::REJECT
                 }
             }
         };
@@ -361,9 +383,10 @@ impl<E: Env> RegistryTask<E> {
         });
     }
 
-    fn hear(&mut self, head: &Bytes) -> HeadOutcome {
-        let gossiped =
-            self.catalog_registry.hear(self.context.env.now(), self.context.env.wall(), head);
+    /// Records a head that arrived by gossip. The outcome decides whether it is forwarded.
+    fn on_gossiped_head(&mut self, head: &Bytes) -> HeadOutcome {
+        let (now, wall) = (self.context.env.now(), self.context.env.wall());
+        let gossiped = self.catalog_registry.hear(now, wall, head);
         if let HeadOutcome::New(cluster) = &gossiped {
             debug!(%cluster, "new catalog head received");
         }
@@ -371,9 +394,10 @@ impl<E: Env> RegistryTask<E> {
         gossiped
     }
 
-    /// Records a head that this peer requested.
-    fn learn(&mut self, head: &Bytes) {
-        self.catalog_registry.learn(self.context.env.now(), self.context.env.wall(), head);
+    /// Records a head from a head sync, a pull or a friend's greeting. It is not forwarded.
+    fn on_fetched_head(&mut self, head: &Bytes) {
+        let (now, wall) = (self.context.env.now(), self.context.env.wall());
+        self.catalog_registry.learn(now, wall, head);
         self.on_head();
     }
 
@@ -395,7 +419,7 @@ impl<E: Env> RegistryTask<E> {
     ) {
         self.cursors.extend(cursor.map(|cursor| (cluster, cursor)));
         if let Some(head) = head {
-            self.learn(&head);
+            self.on_fetched_head(&head);
         }
         debug!(%cluster, ?pulled, "catalog pull finished");
         let now = (self.context.env.now(), self.context.env.wall());
