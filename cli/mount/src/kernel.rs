@@ -43,7 +43,7 @@ const PERMISSIONS: u32 = 0o777;
 /// The size of read and write calls that `stat` recommends.
 const IO_BYTES: u32 = 128 << 10;
 const PAGE_BYTES: u32 = 4096;
-/// The space that `statfs` reports if the peer is too old to tell.
+/// The space that `statfs` reports while it has no figures. Programs refuse to write to a disk that looks full.
 const UNKNOWN_SPACE: Space = Space { total_bytes: 1 << 50, free_bytes: 1 << 50 };
 /// `F_RDLCK` and `F_UNLCK`.
 const SHARED_LOCK: i32 = 0;
@@ -144,18 +144,17 @@ impl Mount {
         self.last_author.get().1
     }
 
-    /// Returns the total and free bytes. Without a response, these are the last known figures.
-    async fn space(&self) -> (u64, u64) {
+    /// Without a response, returns the last known figures.
+    async fn space(&self) -> Space {
         let remote = &self.volume.cluster;
         let bucket = remote.name("").bucket;
         if !self.volume.is_offline()
             && let Some(Ok(found)) =
                 self.volume.if_prompt(space(&remote.link.endpoints, &bucket)).await
         {
-            let Space { total_bytes, free_bytes } = found.unwrap_or(UNKNOWN_SPACE);
-            self.last_space.set((total_bytes, free_bytes));
+            self.last_space.set(found);
         }
-        self.last_space.get()
+        self.last_space.get().unwrap_or(UNKNOWN_SPACE)
     }
 
     /// Prints the explanation of an error, which the program never sees.
@@ -703,8 +702,9 @@ impl Filesystem for Kernel {
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let name_bytes_max = u32::try_from(NAME_BYTES_MAX).unwrap_or(u32::MAX);
         self.submit(move |mount| async move {
-            let (total, free) = mount.space().await;
-            let [total, free] = [total, free].map(|bytes| bytes / u64::from(PAGE_BYTES));
+            let Space { total_bytes, free_bytes } = mount.space().await;
+            let [total, free] =
+                [total_bytes, free_bytes].map(|bytes| bytes / u64::from(PAGE_BYTES));
             reply.statfs(total, free, free, 0, 0, PAGE_BYTES, name_bytes_max, PAGE_BYTES);
         });
     }

@@ -16,6 +16,7 @@ use cli_base::failure::io_fault;
 use cli_base::target::{BucketPrefix, SCHEME};
 use cli_base::{output, platform};
 use cli_client::endpoint::Endpoints;
+use cli_client::space::Space;
 use cli_transfer::remote::Folder;
 use cli_transfer::share_binding::{BindOptions, OnReplacement};
 use cli_transfer::{blocking, cache};
@@ -78,8 +79,8 @@ pub(crate) struct Mount {
     pub(crate) open_folders: RefCell<BTreeMap<u64, Vec<Child>>>,
     /// The thread that wrote last, and its program.
     pub(crate) last_author: Cell<(u32, Program)>,
-    /// The total and free bytes that the cluster reported last.
-    pub(crate) last_space: Cell<(u64, u64)>,
+    /// The space that the cluster reported last.
+    pub(crate) last_space: Cell<Option<Space>>,
     /// Whether the cluster has responded, and is the one that the journal is for.
     is_cluster_checked: Cell<bool>,
     has_earlier_drafts: bool,

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import shutil
 import signal
 import sys
 from pathlib import Path
@@ -31,6 +32,7 @@ def test_offline(fixture):
     fixture.cluster.kill()
     laptop.restart()
     assert laptop.names() == ["kept", "other"] and (laptop.path / "kept/file").read_bytes() == kept
+    assert shutil.disk_usage(laptop.path).free > 0
     with failing_with(errno.EHOSTDOWN):
         (laptop.path / "other").read_bytes()
     with failing_with(errno.EROFS):
@@ -54,6 +56,7 @@ def test_silent_network(fixture):
     laptop = Mount(computer, "--keep", "kept")
     laptop.process.wait_until("keep the file", lambda: "kept for reading" in laptop.process.log.read_text())
     with fixture.relay.stalling_after(0):
+        assert shutil.disk_usage(laptop.path).free > 0
         assert (laptop.path / "kept/file").read_bytes() == b"text" and not (laptop.path / "kept/other").exists()
         laptop.restart()
         assert (laptop.path / "kept/file").read_bytes() == b"text"
