@@ -12,6 +12,7 @@ mod hash_queue;
 pub mod human;
 pub mod layout;
 pub mod moment;
+pub mod notification;
 pub mod output;
 pub mod pattern;
 pub mod platform;

@@ -27,6 +27,7 @@ use tempfile::NamedTempFile;
 
 use crate::cache::Cache;
 use crate::error::{Error, Result};
+use crate::notices::Notices;
 use crate::state::{Entry, Unsent};
 use crate::volume::LOW_SPACE_BYTES;
 use crate::volume::sides::{Computer, Record};
@@ -49,6 +50,7 @@ pub(crate) struct Journal {
     next_id: Cell<u64>,
     files: RefCell<LruCache<u64, File>>,
     warnings: RefCell<LruCache<String, ()>>,
+    pub(crate) notices: Notices,
 }
 
 fn load<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
@@ -100,6 +102,7 @@ impl Journal {
             next_id: Cell::new(last_ids.max().map_or(1, |last| last + 1)),
             files: RefCell::new(LruCache::new(OPEN_FILES_MAX)),
             warnings: RefCell::new(LruCache::sparse(WARNINGS_MAX)),
+            notices: Notices::default(),
         };
         Ok((journal, records.into_values().collect()))
     }
@@ -276,5 +279,10 @@ impl Computer for Journal {
         if self.warnings.borrow_mut().put(text.clone(), ()).is_none() {
             output::warning(&text);
         }
+    }
+
+    fn notify(&self, text: String) {
+        output::warning(&text);
+        self.notices.add(text);
     }
 }

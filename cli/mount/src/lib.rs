@@ -13,6 +13,7 @@ mod kernel;
 mod locks;
 #[cfg(test)]
 mod model_test;
+mod notices;
 mod process;
 mod remote;
 mod session;

@@ -183,6 +183,7 @@ async fn serve(endpoints: Endpoints, options: &Options) -> Result<(), Fault> {
         }
         std::future::pending::<()>().await;
     };
+    let notices = &mount.volume.computer.notices;
     let background = async {
         let (follow, rebind) =
             (Box::pin(mount.follow()), Box::pin(mount.follow_share(&named, bind)));
@@ -192,6 +193,7 @@ async fn serve(endpoints: Endpoints, options: &Options) -> Result<(), Fault> {
             Box::pin(mount.tidy()),
             mount.renew_locks(),
             Box::pin(mount.renew_uploads()),
+            Box::pin(notices.show_forever(directory)),
             keep::run(&mount, &mount.volume.kept)
         );
     };
@@ -208,7 +210,10 @@ async fn serve(endpoints: Endpoints, options: &Options) -> Result<(), Fault> {
     if unmounter.unmount().is_err() {
         drop(Command::new("umount").arg("--lazy").arg(directory).stderr(Stdio::null()).status());
     }
-    Box::pin(mount.stop(requests)).await.and(served)
+    let stopped = Box::pin(mount.stop(requests)).await;
+    // The last commits may have made conflict copies.
+    timeout(SHORT_TIMEOUT, Box::pin(notices.show_pending(directory))).await.ok();
+    stopped.and(served)
 }
 
 /// Returns the canonical path of an empty directory.
@@ -442,7 +447,7 @@ impl Mount {
     }
 
     async fn tidy(&self) {
-        let mut saved = None;
+        let (mut saved, mut has_notified) = (None, false);
         loop {
             let retry = async {
                 match self.check_cluster_once().await {
@@ -455,9 +460,15 @@ impl Mount {
             if self.may_send
                 && let Err(error) = Box::pin(retry).await
             {
-                self.volume
-                    .computer
-                    .warn(format!("{error}; the mount keeps the changes and tries again"));
+                let text = format!("{error}; the mount keeps the changes and tries again");
+                // A shell's `>` ignores the error of `close`, so the user may not know of a refusal.
+                if error.is_outage() || std::mem::replace(&mut has_notified, true) {
+                    self.volume.computer.warn(text);
+                } else {
+                    self.volume.computer.notify(text);
+                }
+            } else {
+                has_notified = false;
             }
             let generation = self.volume.listing().generation;
             if saved.replace(generation) != Some(generation) {

@@ -65,6 +65,36 @@ def test_silent_network(fixture):
     wait_until("the new version", lambda: (laptop.path / "kept/file").read_bytes() == b"changed")
 
 
+def test_notices(fixture):
+    """The desktop shows what no program reports. A recording `notify-send` stands in for it."""
+    fixture.use_restricted_user()
+    computer = fixture.computer("laptop")
+    notices, program = computer.home / "notices", computer.home / "notify-send"
+    notices.touch()
+    program.write_text('#!/bin/sh\necho "$*" >>"$HOME/notices"\n')
+    program.chmod(0o755)
+    computer.variables["PATH"] = f"{computer.home}:{os.environ['PATH']}"
+    laptop = Mount(computer)
+    fixture.put("log", b"first run")
+
+    def crash(code):
+        script = f"import os; {code}; os.kill(os.getpid(), 9)"
+        run("sh", "-c", 'exec "$0" -c "$1" > log', sys.executable, script, cwd=laptop.path, status=None)
+
+    crash("os.write(1, b'second run')")
+    wait_until("the notice", lambda: "version is log (conflict" in notices.read_text())
+    crash("pass")
+    laptop.process.wait_until("warn", lambda: "earlier content" in laptop.process.log.read_text())
+    laptop.restart()
+    assert "log was not written, so it keeps" in notices.read_text() and fixture.get("log") == b"first run"
+    write_refused(fixture, laptop.path / "large", bytes(1000))
+    laptop.kill()
+    laptop.start()
+    wait_until("the notice", lambda: "quota" in notices.read_text())
+    assert len(notices.read_text().splitlines()) == 3
+    laptop.kill()
+
+
 def test_quota(fixture):
     """A refused file is reported by `close`, survives a kill, and is sent once it fits."""
     laptop, content = mount(fixture, "laptop"), random_bytes("quota", 3 * MIB)

@@ -174,6 +174,7 @@ fn two_mounts_lose_nothing_that_was_closed() {
     let events = BTreeSet::from_iter((0..seeds).chain([1657]).flat_map(run));
     assert_eq!(
         events,
-        ["conflict", "dropped", "expired", "followed", "held", "killed", "refused"].into()
+        ["conflict", "dropped", "expired", "followed", "held", "killed", "notified", "refused"]
+            .into()
     );
 }

@@ -462,4 +462,8 @@ impl Computer for Rc<Disk> {
     }
 
     fn warn(&self, _: String) {}
+
+    fn notify(&self, _: String) {
+        self.world.note("notified");
+    }
 }

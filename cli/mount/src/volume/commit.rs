@@ -261,7 +261,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let name = &self.last_path_of(ino)?;
         let (entry, replaced) = match committed {
             Committed::InPlace { entry, replaced } if unsent.path != *name => {
-                self.computer.warn(format!(
+                self.computer.notify(format!(
                     "{name} was moved elsewhere, so its changes went to {}",
                     unsent.path
                 ));
@@ -279,7 +279,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                     "was changed elsewhere too"
                 };
                 self.computer
-                    .warn(format!("{name} {reason}, so this computer's version is {copy}"));
+                    .notify(format!("{name} {reason}, so this computer's version is {copy}"));
                 self.divert(ino, copy)?;
                 (entry, None)
             }
@@ -287,11 +287,18 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 let detail = format!(
                     "the cluster no longer has a part of {name}; {copy} has the bytes from this computer, and zeros for the rest"
                 );
+                self.computer.notify(format!("a part of {name} was lost; see {copy}"));
                 self.divert(ino, copy)?;
                 self.node(ino)?.entry = Some(entry);
                 return Err(Error::Local(Errno::STALE, detail));
             }
-            Committed::Needless => return Ok(()),
+            Committed::Needless => {
+                if unsent.draft.is_partial && unsent.base.is_some() {
+                    let text = format!("{name} was not written, so it keeps its earlier content");
+                    self.computer.notify(text);
+                }
+                return Ok(());
+            }
         };
         let now = self.computer.now();
         let interim = {

@@ -64,7 +64,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         match Box::pin(self.keep(path, unseen, program)).await {
             // Refusing the save would leave neither version under the name.
             Err(error) if !error.is_outage() => {
-                self.computer.warn(format!("{path} was changed elsewhere since it was read; look for that version in its history: {error}"));
+                self.computer.notify(format!("{path} was changed elsewhere since it was read; look for that version in its history: {error}"));
                 Ok(())
             }
             kept => kept,
@@ -74,7 +74,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     async fn keep(&self, path: &str, unseen: Entry, program: Program) -> Result<()> {
         let store = async |copy: &str| self.cluster.copy(path, &unseen, copy).await;
         let (copy, _) = self.make_copy(path, store).await?;
-        self.computer.warn(format!(
+        self.computer.notify(format!(
             "{path} was changed elsewhere since it was read, so that version is kept as {copy}"
         ));
         self.seen.borrow_mut().note_known(program, path, unseen.cid);

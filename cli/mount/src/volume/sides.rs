@@ -182,4 +182,7 @@ pub(crate) trait Computer {
     fn conflict_label(&self) -> String;
 
     fn warn(&self, text: String);
+
+    /// Warns on the desktop too, of an outcome that no program reports, such as a conflict copy.
+    fn notify(&self, text: String);
 }

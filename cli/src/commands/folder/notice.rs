@@ -6,13 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
+use cli_base::notification::show;
 use cli_base::output;
-use cli_base::platform::names::System;
 use cli_sync::two_way::status::{Activity, FolderStatus};
 use cli_transfer::is_transient;
 use protocol_base::Fault;
-use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// For how many checks a cause must last. Even a stop may pass by itself.
@@ -21,16 +20,6 @@ const CHECKS_URGENT: u32 = 2;
 const CHECKS_PATIENT: u32 = 300;
 /// The delay after a failure. The service may have started before the desktop.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-const PROGRAM_TIMEOUT: Duration = Duration::from_secs(30);
-const TITLE: &str = "Shoal needs your attention";
-const BUS_CALL: &str = "--user call org.freedesktop.Notifications /org/freedesktop/Notifications \
-    org.freedesktop.Notifications Notify susssasa{sv}i Shoal 0 dialog-warning";
-const APPLESCRIPT: &str =
-    "on run argv\ndisplay notification (item 2 of argv) with title (item 1 of argv)\nend run";
-const POWERSHELL: &str = "Add-Type -AssemblyName System.Windows.Forms, System.Drawing; \
-    $icon = New-Object Windows.Forms.NotifyIcon; $icon.Icon = [Drawing.SystemIcons]::Warning; \
-    $icon.Visible = $true; $icon.ShowBalloonTip(10000, $env:TITLE, $env:BODY, 'Warning'); \
-    Start-Sleep 10; $icon.Dispose()";
 
 /// The most conflict copies to tell apart.
 const COPIES_MAX: u64 = 10_000;
@@ -111,32 +100,4 @@ fn causes(status: &FolderStatus, error: Option<&Fault>) -> BTreeMap<Cause, (u32,
         }
     }
     causes
-}
-
-/// Returns whether the desktop took the notification. File names never become script or markup.
-async fn show(body: &str) -> bool {
-    match System::CURRENT {
-        System::Linux => {
-            let body = body.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-            // `notify-send` expands backslash escapes.
-            let escaped = body.replace('\\', r"\\");
-            let arguments = [TITLE, body.as_str(), "0", "0", "0"];
-            run(Command::new("notify-send").args(["-a", "Shoal", "-t", "0", TITLE]).arg(escaped))
-                .await
-                || run(Command::new("busctl").args(BUS_CALL.split(' ')).args(arguments)).await
-        }
-        System::MacOs => {
-            run(Command::new("osascript").args(["-e", APPLESCRIPT, TITLE, body])).await
-        }
-        System::Windows => {
-            let arguments = ["-NoProfile", "-Command", POWERSHELL];
-            run(Command::new("powershell").args(arguments).env("TITLE", TITLE).env("BODY", body))
-                .await
-        }
-    }
-}
-
-async fn run(command: &mut Command) -> bool {
-    let ended = timeout(PROGRAM_TIMEOUT, command.kill_on_drop(true).output()).await;
-    matches!(ended, Ok(Ok(output)) if output.status.success())
 }
