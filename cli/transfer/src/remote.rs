@@ -23,6 +23,9 @@ use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::share_binding::{BindOptions, ShareBinding};
 use super::{FILE_ATTEMPTS_MAX, is_transient};
 
+/// The user metadata that marks a symlink, which a mount stores as an object that contains its target.
+pub const SYMLINK_ENTRY: &str = "shoal-symlink";
+
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
 #[derive(Clone, Debug)]
 pub struct Folder {
@@ -43,6 +46,8 @@ pub struct RemoteFile {
     pub customer_key: bool,
     /// Whether it is a directory tree instead of a byte stream.
     pub is_tree: bool,
+    /// Whether a mount stored it as a symlink. False unless the listing included user metadata.
+    pub is_symlink: bool,
     /// Empty unless the listing included user metadata.
     pub attributes: Result<FileAttributes, Box<InvalidAttribute>>,
 }
@@ -59,6 +64,7 @@ impl RemoteFile {
             version,
             customer_key: false,
             is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
+            is_symlink: object.metadata.contains_key(SYMLINK_ENTRY),
             attributes: Ok(FileAttributes::default()),
         })
     }

@@ -169,7 +169,8 @@ def test_projects(fixture):
     for name in ("moved", "project"):
         run("diff", "-r", "--no-dereference", project, laptop.path / name)
         assert (laptop.path / name / "src").stat().st_mode == stat.S_IFDIR | 0o2775
-    laptop.computer.shoal("sync", "--preserve", f"{laptop.computer.remote}/moved", project.with_name("synced"))
+    pull = laptop.computer.shoal("sync", "--preserve", f"{laptop.computer.remote}/moved", project.with_name("synced"))
+    assert "become plain files: 3" in pull.stderr
     assert (project.with_name("synced") / "src/outside").read_text() == "/bin/sh"
     fixture.put("moved/src/inside", b"a file now")
     wait_until("the new type", lambda: (laptop.path / "moved/src/inside").read_text() == "a file now")

@@ -1,5 +1,7 @@
 """Paths that are ignored, skipped or only planned stay as they are on both sides."""
 
+from urllib.parse import quote
+
 from two_way.computer import converge, numbered
 from two_way.fixture import Fixture
 
@@ -108,6 +110,32 @@ def test_symlinks(fixture: Fixture) -> None:
     assert laptop.sync(status=None).returncode in (0, 4)
     assert {path.name: path.read_bytes() for path in outside.iterdir()} == {"private": b"private"}
     assert fixture.objects() == before
+
+
+def test_stored_symlinks(fixture: Fixture) -> None:
+    """A mount's symlink is skipped and is no deletion, also where an earlier client has written it as a file."""
+    laptop = fixture.computer("laptop")
+    for name in ("kept", "deleted here", "deleted there", "replaced"):
+        fixture.put(name, b"file" if name == "replaced" else b"target")
+    laptop.sync()
+    held = laptop.files()
+    for name in (*held, "folder/new"):
+        route = f"objects/{quote(f'{fixture.remote}/{name}')}?metadata=shoal-symlink=0:unsigned"
+        fixture.cluster.api("PUT", route, b"target")
+    links = fixture.objects()
+    assert "skipped folder/new: it is a symlink" in laptop.sync().stderr
+    laptop.assert_files(held)
+
+    laptop.delete("deleted here")
+    fixture.cluster.shoal("rm", f"{fixture.remote}/deleted there")
+    del links["deleted there"]
+    laptop.sync()
+    laptop.assert_files({"kept": b"target", "replaced": b"file"})
+    assert fixture.objects() == links
+
+    fixture.put("folder/new", b"a file now")
+    laptop.sync()
+    assert laptop.read("folder/new") == b"a file now"
 
 
 def test_conflicting_ignore_files(fixture: Fixture) -> None:

@@ -310,6 +310,7 @@ impl RemoteSide for Bucket<'_> {
             version: object.version.to_string(),
             customer_key: false,
             is_tree: false,
+            is_symlink: false,
             attributes: Ok(FileAttributes::default()),
         };
         let name = self.side.folder.listed_name(path);

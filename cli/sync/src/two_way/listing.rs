@@ -12,6 +12,7 @@ use cli_client::request::millis;
 use cli_plan::one_way::Uncopyable;
 use cli_plan::two_way::base::RemoteObject;
 use cli_transfer::filter::Filter;
+use cli_transfer::remote::SYMLINK_ENTRY;
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
 use protocol_api::{FileAttributes, Object, ObjectChange};
 use protocol_base::{Fault, Kind};
@@ -23,6 +24,8 @@ use crate::remote::{Follower, Side, unreadable};
 
 /// The user metadata that holds [`RemoteObject::seal`], in hexadecimal.
 pub(super) const SEAL_ENTRY: &str = "shoal-seal";
+/// The [`RemoteObject::obstacle`] of a symlink, which is skipped like a local one.
+pub(super) const SYMLINK: &str = "it is a symlink in the remote folder";
 /// A deletion is often noticed days later, so a first sync warns of a shorter period.
 const SHORT_TRASH_PERIOD: Duration = Duration::from_hours(7 * 24);
 /// How often one refresh lists the folder again, if the feed cannot keep up.
@@ -263,6 +266,8 @@ pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject
         mode: attribute("mode").and_then(FileAttributes::mode),
         is_lost: false,
         seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),
-        obstacle: obstacle.map(Uncopyable::describe),
+        obstacle: obstacle
+            .map(Uncopyable::describe)
+            .or(object.metadata.contains_key(SYMLINK_ENTRY).then_some(SYMLINK)),
     }))
 }

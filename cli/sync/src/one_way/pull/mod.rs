@@ -135,6 +135,10 @@ async fn pull(
         if count > 0 {
             report.warn(&format!("objects in {folder} without a recorded mode or time: {count}"));
         }
+        let count = remote.values().filter(|file| file.is_symlink).count();
+        if count > 0 {
+            report.warn(&format!("symlinks in {folder} that become plain files: {count}"));
+        }
     }
     if !sync.options.dry_run {
         fs::create_dir_all(directory)

@@ -16,6 +16,7 @@ use protocol_base::Fault;
 use protocol_base::fault_injection::Bug;
 
 use super::{Engine, IsUnsettled, Omission};
+use crate::two_way::listing::SYMLINK;
 use crate::two_way::sides::{LocalEntry, LocalListing, LocalSide, RemoteSide, changed};
 
 /// The most hash results to hold at once.
@@ -303,7 +304,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 check_path(System::CURRENT, marked.unwrap_or(key)).err().or(object.obstacle);
             folders.extend(parents(key));
             if let Some(reason) = obstacle {
-                agenda.omissions.insert(key.to_owned(), Omission::Unwritable(reason.to_owned()));
+                let omission = match object.obstacle {
+                    Some(SYMLINK) => Omission::Skipped(SYMLINK),
+                    _ => Omission::Unwritable(reason.to_owned()),
+                };
+                agenda.omissions.insert(key.to_owned(), omission);
                 pinned.extend(parents(key));
                 opaque.insert(key);
             } else if marked.is_none() {
@@ -350,7 +355,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     && rules.ignores_key(path))
         };
         for path in files.extract_if(.., is_ignored).filter(|it| !agenda.in_flight.contains(*it)) {
-            if let Some(base) = ledger.base(path).filter(|base| !base.was_ignored) {
+            // Earlier clients wrote a symlink as a plain file. That file keeps its base, or it would
+            // be uploaded as a new one once the symlink is deleted.
+            let link = remote.get(path).filter(|it| it.obstacle == Some(SYMLINK));
+            let is_link_copy = |base: &Base| link.is_some_and(|link| base.describes(link));
+            if let Some(base) = ledger.base(path).filter(|it| !it.was_ignored && !is_link_copy(it))
+            {
                 ignored
                     .push(Record::File(path.to_owned(), Some(Base { was_ignored: true, ..base })));
             }
