@@ -158,18 +158,100 @@ def test_foreign_symlinks(fixture):
     fixture.token = fixture.cluster.token
     other, outside = mount(fixture, "other").path / "old", fixture.scope.directory
     fixture.put("old/file", b"text")
+    fixture.put("file", b"text")
     (laptop.path / "old/own").symlink_to(outside)
-    targets = {"inside": "../new/file", "absolute": outside, "above": "../..", "top": ".."}
+    targets = {"inside": "../file", "absolute": outside, "above": "../..", "top": ".."}
     for name, target in (targets | {"through_top": "top/..", "through_own": "own/laptop"}).items():
         (other / name).symlink_to(target)
     assert not (other / "own").is_symlink()
+    assert (laptop.path / "old/inside").read_text() == "text"
     (laptop.path / "old").rename(laptop.path / "new")
     for folder in (laptop.path / "new", desktop.path / "new"):
-        assert (folder / "inside").read_text() == "text" and (folder / "own").readlink() == outside
+        assert (folder / "own").readlink() == outside
         assert (folder / "absolute").read_text() == str(outside) and (folder / "above").read_text() == "../.."
-        for name in ("through_top", "through_own"):
+        for name in ("inside", "through_top", "through_own"):
             with failing_with(errno.EACCES):
                 os.listdir(folder / name)
+
+
+def test_planted_symlinks(fixture):
+    """Another user's symlink leads only to what that user can read, through chains, moves and revocations."""
+    cluster, bucket = fixture.cluster, fixture.bucket
+    tokens = {name: cluster.add_restricted_user(f"{name}-links") for name in ("owner", "editor", "partner", "guest")}
+    cluster.shoal("bucket", "create", bucket)
+    cluster.shoal("bucket", "set", bucket, "--owner", "owner-links")
+    cluster.shoal("grant", bucket, "--user", "partner-links", "--write")
+    for name in ("taxes", "team/plan", "team/inner/notes", "team-private/plan", "report"):
+        fixture.put(name, name.encode())
+    fixture.token = tokens["owner"]
+    laptop = mount(fixture, "owner")
+    home = laptop.path
+
+    def share(path, user):
+        arguments = ("share", "create", f"{fixture.remote}/{path}", "--user", f"{user}-links", "--write")
+        laptop.computer.shoal(*arguments)
+
+    def plant(user, path, target):
+        """The author's claim of how far the target climbs is false."""
+        route = f"/api/v1/objects/{fixture.remote}/{path}?metadata=shoal-symlink=0:unsigned"
+        cluster.http("PUT", route, target.encode(), headers={"Authorization": f"Bearer {tokens[user]}"})
+        wait_until("the symlink", (home / path).is_symlink)
+
+    def assert_refused(*paths):
+        for path in paths:
+            with failing_with(errno.EACCES):
+                (home / path).stat()
+
+    for path, user in [("team/", "editor"), ("team/inner/", "guest"), ("report", "guest")]:
+        share(path, user)
+    (home / "team/own").symlink_to("../taxes")
+    (home / "team/own_plan").symlink_to("plan")
+    refused = {"template": "../taxes", "folder": "..", "similar": "../team-private/plan", "chain": "own"}
+    for name, target in (refused | {"inside": "../team/own_plan", "sibling": "plan"}).items():
+        plant("editor", f"team/{name}", target)
+    plant("guest", "team/inner/up", "../plan")
+    plant("guest", "report", "taxes")
+    plant("partner", "shortcut", "taxes")
+    assert (home / "team/own").read_text() == (home / "shortcut").read_text() == "taxes"
+    assert (home / "team/inside").read_text() == "team/plan"
+    assert_refused("report", "team/inner/up", *(f"team/{name}" for name in refused))
+
+    fixture.token = tokens["editor"]
+    computer = fixture.computer("editor")
+    computer.remote = "shoal://Shared/team"
+    assert (Mount(computer).path / "own_plan").read_text() == "team/plan"
+
+    # Whoever moves a link becomes the owner of its version.
+    fixture.token = tokens["partner"]
+    fixture.computer("partner").shoal("mv", f"{fixture.remote}/team/template", f"{fixture.remote}/team/renamed")
+    assert_refused("team/renamed")
+    (home / "team").rename(home / "crew")
+    (home / "crew/sibling").rename(home / "team-private/sibling")
+    assert_refused("crew/renamed", "crew/chain", "team-private/sibling")
+
+    plant("editor", "crew/late", "plan")
+    (home / "crew/late").rename(home / "crew/moved")
+    plant("editor", "crew/late", "plan")
+    assert (home / "crew/late").read_text() == (home / "crew/moved").read_text() == "team/plan"
+    for grant in cluster.api("GET", f"file-grants?bucket={bucket}")["grants"]:
+        cluster.api("DELETE", f"file-grants/{grant['id']}")
+    assert_refused("crew/late", "crew/moved")
+    run("ln", "-sfn", "plan", home / "crew/late")
+    assert (home / "crew/late").read_text() == "team/plan"
+
+    cluster.shoal("group", "create", "links")
+    cluster.shoal("group", "add-user", "links", "guest-links")
+    cluster.shoal("share", "create", f"{fixture.remote}/crew/", "--group", "links", "--write")
+    plant("guest", "crew/member", "plan")
+    assert (home / "crew/member").read_text() == "team/plan"
+    assert_refused("crew/folder", "crew/renamed")
+
+    # Only an administrator sees who has a grant through a group.
+    cluster.shoal("grant", bucket, "--group", "links", "--write")
+    plant("guest", "member", "taxes")
+    assert_refused("member")
+    fixture.token = cluster.token
+    assert (mount(fixture, "admin").path / "member").read_text() == "taxes"
 
 
 def test_shell_locks(fixture):

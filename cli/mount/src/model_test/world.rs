@@ -317,6 +317,10 @@ impl Cluster for Link {
         unreachable!("no program of the model makes a symlink")
     }
 
+    async fn symlink_reach(&self, _: &str, _: Cid) -> Result<Option<String>> {
+        unreachable!("no program of the model makes a symlink")
+    }
+
     async fn check_room(&self, path: &str, size: u64) -> Result<()> {
         self.request(|world| world.check_room(path, size)).await
     }

@@ -3,6 +3,7 @@
 mod blocks;
 mod feed;
 mod link;
+mod reach;
 mod store;
 mod symlinks;
 mod uploads;
@@ -22,7 +23,7 @@ use cli_client::moves::{follow_folder, move_objects};
 use cli_client::request::ApiRequest;
 use cli_sync::replacing;
 use cli_transfer::is_transient;
-use cli_transfer::remote::Folder;
+use cli_transfer::remote::{Folder, SYMLINK_ENTRY};
 use cli_transfer::upload::checked::with_digest;
 pub(crate) use link::Link;
 use lru::LruCache;
@@ -252,11 +253,15 @@ impl Cluster for Remote {
     ) -> Result<Entry> {
         Box::pin(self.link.with_retries(async || self.identify().await)).await?;
         let (name, cid) = (self.name(path), Cid::of(Codec::Raw, target));
-        let mark = format!("{}={}", symlinks::SYMLINK_ENTRY, self.symlink_mark(target));
+        let mark = format!("{SYMLINK_ENTRY}={}", self.symlink_mark(target));
         let request = store::upload(Method::PUT, &name, attributes, target.to_vec().into());
         let request = with_digest(request.parameter("metadata", mark), *cid.digest());
         self.blocks.cache.put(cid, target);
         self.write(&name, &request.conditions(&replacing(None))).await
+    }
+
+    async fn symlink_reach(&self, path: &str, link: Cid) -> Result<Option<String>> {
+        Box::pin(self.link.with_retries(async || Box::pin(self.find_reach(path, link)).await)).await
     }
 
     async fn check_room(&self, path: &str, size: u64) -> Result<()> {

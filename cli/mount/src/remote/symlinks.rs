@@ -4,6 +4,7 @@
 //! therefore has a signature of the target, under a key that only the user can get.
 
 use cli_client::request::ApiRequest;
+use cli_transfer::remote::SYMLINK_ENTRY;
 use protocol_api::{Object, User};
 use protocol_base::{Cid, Codec, Fault};
 use serde::Deserialize;
@@ -11,12 +12,9 @@ use serde::Deserialize;
 use super::Remote;
 use crate::state::Symlink;
 
-/// The user metadata entry. Its value is `LEVELS_UP:SIGNATURE`.
-pub(super) const SYMLINK_ENTRY: &str = "shoal-symlink";
-
 #[derive(Debug)]
 pub(super) struct Identity {
-    user: String,
+    pub(super) user: String,
     /// The user's key in the cluster. Older peers have none, and the mount then signs with its own.
     key: Option<String>,
 }
@@ -47,6 +45,7 @@ impl Remote {
         Ok(())
     }
 
+    /// Returns the value of [`SYMLINK_ENTRY`], which is `LEVELS_UP:SIGNATURE`.
     pub(super) fn symlink_mark(&self, target: &[u8]) -> String {
         let key = self.identity.get().and_then(|it| it.key.as_ref()).unwrap_or(&self.local_key);
         format!("{}:{}", Symlink::levels_up_of(target), signature(key, Cid::of(Codec::Raw, target)))

@@ -87,6 +87,9 @@ pub(crate) trait Cluster: Uploads {
         attributes: Attributes,
     ) -> Result<Entry>;
 
+    /// Returns the folder within which a symlink of another user may resolve, or `None` if it must not be followed.
+    async fn symlink_reach(&self, path: &str, link: Cid) -> Result<Option<String>>;
+
     /// Fails if the user may not write `size` bytes to a path.
     async fn check_room(&self, path: &str, size: u64) -> Result<()>;
 

@@ -1,4 +1,4 @@
-//! Creates and reads symlinks, and keeps those of other users from leading out of the mount.
+//! Creates and reads symlinks, and keeps those of other users within what those users can read.
 
 use rustix::io::Errno;
 
@@ -39,13 +39,18 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let entry = self.node(ino)?.entry.filter(|entry| entry.is_symlink_at(&path));
         let entry = entry.ok_or(Errno::STALE)?;
         let target = self.target_of(&path, entry).await?;
-        if entry.symlink.is_some_and(|link| link.is_own)
-            || self.stays_inside(&path, &target).await?
-        {
+        if entry.symlink.is_some_and(|link| link.is_own) {
             return Ok(target);
         }
+        let reach = self.cluster.symlink_reach(&path, entry.cid).await?;
+        let reason = match self.resolve(&path, &target).await? {
+            None => "it leads out of the mount",
+            Some(end) if reach.is_some_and(|folder| end.starts_with(&folder)) => return Ok(target),
+            Some(_) => "its author may be unable to read its target",
+        };
         let detail = format!(
-            "cannot follow {path}: another user wrote this symlink, and it leads out of the mount"
+            "cannot follow {path} to {:?}: another user wrote this symlink, and {reason}; if you trust it, create it again with `ln -sfn`",
+            String::from_utf8_lossy(&target)
         );
         Err(Error::Local(Errno::ACCESS, detail))
     }
@@ -54,18 +59,19 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         self.finish_read(path, Some(entry), self.begin_read(None, 0..entry.size)?).await
     }
 
-    /// Resolves a target as the kernel will, through any further links.
-    async fn stays_inside(&self, path: &str, target: &[u8]) -> Result<bool> {
+    /// Resolves a target as the kernel will, through any further links. Returns where it ends, as the path of a folder,
+    /// or `None` if it may leave the mount.
+    async fn resolve(&self, path: &str, target: &[u8]) -> Result<Option<String>> {
         let (mut folder, mut remaining) = (parent(path).to_owned(), Vec::new());
         let mut target = target.to_vec();
         'links: for _ in 0..LINKS_MAX {
-            let Ok(text) = str::from_utf8(&target) else { return Ok(false) };
+            let Ok(text) = str::from_utf8(&target) else { return Ok(None) };
             let names = text.split('/').filter(|name| !matches!(*name, "" | "."));
             // Another user could make `a` a link after this check, and `a/..` would then climb further.
             let climbs_late =
                 names.clone().skip_while(|name| *name == "..").any(|name| name == "..");
             if text.starts_with('/') || text.contains('\0') || climbs_late {
-                return Ok(false);
+                return Ok(None);
             }
             remaining.extend(names.rev().map(str::to_owned));
             while let Some(name) = remaining.pop() {
@@ -75,7 +81,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                 };
                 if name == ".." {
                     if folder.is_empty() {
-                        return Ok(false);
+                        return Ok(None);
                     }
                     folder.truncate(parent(&folder).len());
                 } else if let Some(link) = self.entry(&path).filter(is_link) {
@@ -85,7 +91,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
                     folder = path + "/";
                 }
             }
-            return Ok(true);
+            return Ok(Some(folder));
         }
         Err(Errno::LOOP.into())
     }

@@ -1,0 +1,76 @@
+//! Decides how far another user's symlink may lead, from its version's owner and the shares and grants of the bucket.
+//!
+//! The editor of `team/` can store `team/template -> ../taxes`. If the folder's owner followed that link and copied the
+//! file within `team/`, the editor could read it. Whoever moves a link becomes the owner of its version, so a link
+//! never leaves the innermost share that contains it, even if that owner can read more.
+
+use cli_base::target::{Name, segment};
+use cli_client::changes::is_transient;
+use cli_client::metadata::{cid_of, read_bucket, read_object};
+use cli_client::request::ApiRequest;
+use cli_client::shared;
+use protocol_api::{Account, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, Grants};
+use protocol_base::{Cid, Fault, Kind};
+
+use super::Remote;
+
+/// Turns a refusal into `None`, because a fact that this user may not read proves nothing.
+fn if_visible<T>(response: Result<T, Fault>) -> Result<Option<T>, Fault> {
+    response.map(Some).or_else(|fault| if is_transient(&fault) { Err(fault) } else { Ok(None) })
+}
+
+impl Remote {
+    pub(super) async fn find_reach(&self, path: &str, link: Cid) -> Result<Option<String>, Fault> {
+        self.identify().await?;
+        let (endpoints, name) = (&self.link.endpoints, self.name(path));
+        let object = read_object(endpoints, &name, None).await?;
+        if cid_of(&name, &object)? != link {
+            return Err(Fault::new(Kind::NotFound, format!("the symlink {name} has changed")));
+        }
+        let request = ApiRequest::get("file-grants", format!("list the shares of {name}"));
+        let request = request.parameter("bucket", &name.bucket).parameter("key", &name.key);
+        let shares = if_visible(request.send::<FileGrantList>(endpoints).await)?;
+        let shares = shares.unwrap_or_default().grants;
+        // If this user has moved the link, its author is unknown.
+        let is_moved = self.identity.get().is_some_and(|it| it.user == object.owner);
+        let author = Some(object.owner.as_str()).filter(|_| !is_moved);
+        // Only administrators see a group's members, but any editor could have stored the same link.
+        let admits_author = |share: &FileGrantInfo| match share.user.as_deref().zip(author) {
+            Some((recipient, author)) => recipient == author,
+            None => share.access == GrantAccess::Write,
+        };
+        let is_followed = shares.iter().any(|it| it.state == "active" && admits_author(it))
+            || (!is_moved && self.can_read_bucket(&object.owner, &name).await?);
+        let innermost = shares.iter().map(|it| it.key.as_str()).max_by_key(|key| key.len());
+        let folder = self.folder();
+        let reach = innermost.and_then(|key| key.strip_prefix(&folder.location().prefix));
+        // The editor of a shared file can turn it into a link, but can read nothing else.
+        Ok((is_followed && reach != Some(path)).then(|| reach.unwrap_or_default().to_owned()))
+    }
+
+    /// Returns whether `user` is known to have access to the whole bucket.
+    async fn can_read_bucket(&self, user: &str, Name { bucket, .. }: &Name) -> Result<bool, Fault> {
+        let endpoints = &self.link.endpoints;
+        // Giving a share needs that access.
+        if shared::received(endpoints)
+            .await?
+            .iter()
+            .any(|it| it.bucket == *bucket && it.owner == user)
+            || if_visible(read_bucket(endpoints, bucket).await)?.is_some_and(|it| it.owner == user)
+        {
+            return Ok(true);
+        }
+        let request =
+            ApiRequest::get(format!("users/{}", segment(user)), format!("look up {user}"));
+        let account = if_visible(request.send::<Account>(endpoints).await)?;
+        let request = ApiRequest::get("grants", format!("list the grants of {bucket}"));
+        let grants =
+            if_visible(request.parameter("bucket", bucket).send::<Grants>(endpoints).await)?;
+        let is_grantee = |grantee: &str| match grantee.strip_prefix(GROUP_PREFIX) {
+            Some(group) => account.iter().flat_map(|it| &it.groups).any(|it| it == group),
+            None => grantee == user,
+        };
+        Ok(account.as_ref().is_some_and(|it| it.user.role == "admin")
+            || grants.iter().flat_map(|it| &it.grants).any(|it| is_grantee(&it.user)))
+    }
+}
