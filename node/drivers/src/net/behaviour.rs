@@ -9,7 +9,6 @@ use node_runtime::env::GuestProtocol;
 use super::connection_limits::ConnectionLimits;
 use super::connections::Connections;
 use super::discovery::kademlia::{self, Kademlia};
-use super::discovery::multicast;
 use super::gossip;
 use super::guests::{GuestBehaviour, Limits, guests};
 use super::members::MemberSet;
@@ -55,7 +54,10 @@ impl ShoalBehaviour {
     ) -> Result<Self, StartError> {
         let local = key.public().to_peer_id();
         let connections_max = settings.connections_max as usize;
-        let mdns = with_mdns.then(|| multicast::behaviour(local)).transpose()?;
+        let mdns = with_mdns
+            .then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local))
+            .transpose()
+            .map_err(|source| StartError::Setup { source: source.into() })?;
         let identify = identify::Config::new(IDENTIFY_PROTOCOL.to_owned(), key.public())
             .with_agent_version(settings.agent_version.clone())
             // The swarm task chooses and pushes this peer's addresses, and `Sessions` stores the others'.

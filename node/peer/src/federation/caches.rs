@@ -8,6 +8,7 @@ use lru::LruCache;
 use node_services::index::Document;
 use protocol_base::{Cid, Instant};
 
+use super::Catalogs;
 use super::sources::SharedSources;
 
 /// Roots with cached sources: more than clients read concurrently.
@@ -62,15 +63,18 @@ impl FetchCaches {
         lock(&self.missed).peek(root).is_some_and(|at| now.since(*at) < MISS_TTL)
     }
 
-    pub(super) fn add_remote_hits<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
-        let mut remote_hits = lock(&self.remote_hits);
+    pub(super) fn remote_hit(&self, root: &Cid) -> Option<Document> {
+        lock(&self.remote_hits).get(&root.to_string()).cloned()
+    }
+}
+
+impl Catalogs {
+    /// Caches the hits of a remote search.
+    pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
+        let mut remote_hits = lock(&self.caches.remote_hits);
         for document in documents {
             remote_hits.put(document.cid.clone(), document.clone());
         }
-    }
-
-    pub(super) fn remote_hit(&self, root: &Cid) -> Option<Document> {
-        lock(&self.remote_hits).get(&root.to_string()).cloned()
     }
 }
 

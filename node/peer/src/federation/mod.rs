@@ -65,7 +65,7 @@ pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
 pub(crate) use server::{PublicSearch, serve};
 
-use node_services::index::{Document, Index};
+use node_services::index::Index;
 
 use block_client::BlockClient;
 use block_server::BlockServer;
@@ -171,11 +171,6 @@ impl Catalogs {
     /// Locks the routing state of searches inside remote documents.
     pub(crate) fn content_routes(&self) -> MutexGuard<'_, ContentRoutes> {
         self.content_routes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Caches the hits of a remote search.
-    pub(crate) fn remember<'a>(&self, documents: impl IntoIterator<Item = &'a Document>) {
-        self.caches.add_remote_hits(documents);
     }
 
     fn heads(&self) -> Vec<Bytes> {

@@ -5,11 +5,11 @@
 
 use std::time::{Duration, Instant};
 
-use libp2p::{PeerId, StreamProtocol, Swarm, kad};
+use libp2p::{PeerId, StreamProtocol, kad};
 use protocol_base::limits::PROVIDER_KEPT;
 
-use super::Discovery;
 use super::provider_store::ProviderStore;
+use super::{Discovery, Swarm};
 use crate::net::behaviour::ShoalBehaviour;
 use crate::net::transport::PunchPorts;
 
@@ -50,7 +50,7 @@ impl Discovery {
     /// the provider queries.
     pub(in crate::net) fn on_kademlia(
         &mut self,
-        swarm: &mut Swarm<ShoalBehaviour>,
+        swarm: &mut Swarm,
         event: kad::Event,
         is_only_for_relaying: impl Fn(&PeerId) -> bool,
         now: Instant,

@@ -5,7 +5,7 @@
 //! through Raft, and only members open a *session*, the streams that carry the cluster's traffic.
 //!
 //! 1. A peer needs one contact. [`bootstrap`] schedules dials to the configured addresses, and
-//!    [`multicast`] finds peers on the local network. The layers above dial the addresses in a
+//!    multicast DNS finds peers on the local network. The layers above dial the addresses in a
 //!    ticket, and those of members, which they save across restarts and gossip within the cluster.
 //! 2. On each connection, both sides report their addresses with libp2p's identify protocol.
 //!    [`Discovery::on_identified`] adds the [usable](super::addresses) ones to the address book in
@@ -29,7 +29,6 @@
 mod bootstrap;
 mod dial_queue;
 pub(super) mod kademlia;
-pub(super) mod multicast;
 mod overlay_peers;
 mod provider_queries;
 mod provider_store;
@@ -41,11 +40,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use libp2p::swarm::{ConnectionId, DialError};
-use libp2p::{Multiaddr, PeerId, Swarm, identify};
+use libp2p::{Multiaddr, PeerId, identify, mdns};
 use node_runtime::env::NetEvent;
 use tracing::debug;
 
-use super::addresses::{best_contact, usable_with_relays};
+use super::addresses::{best_contact, usable, usable_with_relays};
 use super::behaviour::ShoalBehaviour;
 use super::identity::peer_from_libp2p;
 use super::transport::is_wrong_peer;
@@ -57,6 +56,8 @@ use provider_queries::ProviderQueries;
 
 /// Discovered peers are dialled only while fewer than this many dials are pending.
 const DISCOVERY_DIALS_MAX: u32 = 8;
+
+type Swarm = libp2p::Swarm<ShoalBehaviour>;
 
 /// The state of discovery. The swarm task owns it, and supplies the events and the time.
 pub(super) struct Discovery {
@@ -82,12 +83,7 @@ impl Discovery {
     }
 
     /// Dials the bootstrap addresses that are due. `is_alone` means that no member is connected.
-    pub(super) fn dial_bootstrap(
-        &mut self,
-        swarm: &mut Swarm<ShoalBehaviour>,
-        is_alone: bool,
-        now: Instant,
-    ) {
+    pub(super) fn dial_bootstrap(&mut self, swarm: &mut Swarm, is_alone: bool, now: Instant) {
         for dial in self.bootstrap.due(is_alone, now) {
             let connection = dial.connection_id();
             if let Err(err) = swarm.dial(dial) {
@@ -98,7 +94,7 @@ impl Discovery {
     }
 
     /// Dials the peers in the dial queue, while there is room for more dials.
-    pub(super) fn dial_discovered(&mut self, swarm: &mut Swarm<ShoalBehaviour>, now: Instant) {
+    pub(super) fn dial_discovered(&mut self, swarm: &mut Swarm, now: Instant) {
         while swarm.network_info().connection_counters().num_pending_outgoing()
             < DISCOVERY_DIALS_MAX
         {
@@ -120,6 +116,15 @@ impl Discovery {
             self.bootstrap.forget_own(dial);
         } else {
             self.bootstrap.failed(dial, is_wrong_peer(error));
+        }
+    }
+
+    /// Records the address of each peer found on the local network, and queues a dial to it.
+    pub(super) fn on_mdns(&mut self, swarm: &mut Swarm, event: mdns::Event, now: Instant) {
+        let mdns::Event::Discovered(found) = event else { return };
+        for (peer, address) in found {
+            swarm.behaviour_mut().sessions.add_addresses(peer, usable([address]));
+            self.dial_queue.add(peer, now);
         }
     }
 
@@ -146,11 +151,9 @@ impl Discovery {
             }
             Some(_) | None => self.overlay_peers().forget(&peer),
         }
-        if !is_member {
-            return None;
-        }
+        let peer = peer_from_libp2p(&peer).filter(|_| is_member)?;
         let addresses = addresses.iter().map(Multiaddr::to_string).collect();
-        Some(NetEvent::Discovered { peer: peer_from_libp2p(&peer)?, addresses })
+        Some(NetEvent::Discovered { peer, addresses })
     }
 
     /// Removes a peer from the routing table and from the overlay contacts.

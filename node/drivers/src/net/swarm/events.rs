@@ -203,8 +203,7 @@ impl SwarmTask {
                 self.discovery.on_kademlia(&mut self.swarm, event, is_left_out, Instant::now());
             }
             ShoalBehaviourEvent::Mdns(event) => {
-                let sessions = &mut self.swarm.behaviour_mut().sessions;
-                self.discovery.on_multicast(sessions, event, Instant::now());
+                self.discovery.on_mdns(&mut self.swarm, event, Instant::now());
             }
             ShoalBehaviourEvent::Ping(event) => self.on_ping(event),
             ShoalBehaviourEvent::RelayServer(event) => self.on_relay_server(&event),
