@@ -8,10 +8,13 @@
 use super::rendezvous::{Rendezvous, ScoredMember, Selection};
 use super::score::{draw, log_wait_time, partition_key};
 use super::table::put;
+use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 
 /// Average candidates per partition. With 24, one selection in thousands needs all members.
 const CANDIDATES_MEAN: usize = 24;
+
+const CACHED: &str = "a sampled partition has cached candidates";
 
 /// Finds the members whose score for a partition is within a bound.
 #[derive(Debug)]
@@ -92,13 +95,12 @@ impl Candidates {
         scored: &mut Vec<ScoredMember>,
     ) {
         let at = partition as usize;
-        let end = |at: usize| self.ends.get(at).map_or(0, |end| *end as usize);
+        let end = |at: usize| self.ends.get(at).invariant(CACHED).map_or(0, |end| *end as usize);
         let start = at.checked_sub(1).map_or(0, end);
-        let mine = self.scored.get(start..end(at)).unwrap_or_default();
+        let mine = self.scored.get(start..end(at)).invariant(CACHED).unwrap_or_default();
         scored.clear();
         scored.extend(mine.iter().map(|entrant| ScoredMember {
-            score: entrant.score
-                - rendezvous.members.get(usize::from(entrant.member)).map_or(0, |m| m.weight),
+            score: entrant.score - rendezvous.member(entrant.member).map_or(0, |m| m.weight),
             ..*entrant
         }));
     }
@@ -139,8 +141,7 @@ impl Source<'_> {
                 return choice;
             }
         }
-        rendezvous.score_all(partition, scored);
-        rendezvous.choose(scored, excluded)
+        rendezvous.choose_among_all(partition, scored, excluded)
     }
 
     /// Returns the placement table under the current weights.

@@ -7,12 +7,13 @@
 use std::cmp::Ordering;
 
 use super::candidates::Source;
-use super::rendezvous::{Rendezvous, ScoredMember};
+use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember};
 use super::score::log2;
 use super::share::SHARE_BITS;
-use super::table::{Placement, held, put};
+use super::table::{Placement, ROW_EXISTS, held, put};
 use super::tuning::{hard_cap, shed};
 use crate::PeerId;
+use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 use crate::topology::{Epoch, Topology, TopologyPeer};
 
@@ -107,8 +108,8 @@ impl Placement {
 /// number of replicas that it won.
 fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
     let index = usize::from(newcomer);
-    let Some(zone) = rendezvous.members.get(index).map(|m| m.zone) else { return 0 };
-    let share = rendezvous.shares().get(index).copied().unwrap_or(0);
+    let Some(zone) = rendezvous.member(newcomer).map(|m| m.zone) else { return 0 };
+    let share = rendezvous.shares().get(index).invariant(MEMBER_EXISTS).copied().unwrap_or(0);
     let wanted = usize::try_from(share >> SHARE_BITS).unwrap_or(usize::MAX);
     // For each partition, the weight needed to win it and the member that would be displaced.
     let mut needs: Vec<(i32, Option<u16>)> = Vec::with_capacity(PARTITIONS as usize);
@@ -136,7 +137,7 @@ fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
         ),
         needed => needed,
     };
-    if let Some(member) = rendezvous.members.get_mut(index) {
+    if let Some(member) = rendezvous.members.get_mut(index).invariant(MEMBER_EXISTS) {
         member.weight = weight;
     }
     let mut won = 0;
@@ -146,7 +147,10 @@ fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
         }
         won += 1;
         let start = partition as usize * rendezvous.copies;
-        let row = table.get_mut(start..start + rendezvous.copies).unwrap_or_default();
+        let row = table
+            .get_mut(start..start + rendezvous.copies)
+            .invariant(ROW_EXISTS)
+            .unwrap_or_default();
         row.iter_mut().filter(|m| Some(**m) == loser).for_each(|m| *m = newcomer);
         let choice = rendezvous.choice_of(row, partition);
         put(table, partition, rendezvous.copies, &choice);
@@ -169,7 +173,8 @@ fn fill_vacancies(rendezvous: &Rendezvous, table: &mut [u16]) -> u64 {
     let mut scored: Vec<ScoredMember> = Vec::new();
     let mut lost = 0;
     for (partition, start) in (0..PARTITIONS).zip((0..).step_by(rendezvous.copies)) {
-        let row = table.get(start..start + rendezvous.copies).unwrap_or_default();
+        let row =
+            table.get(start..start + rendezvous.copies).invariant(ROW_EXISTS).unwrap_or_default();
         if row.contains(&VACANT) {
             lost += 1;
             let choice = Source::All.choose(rendezvous, partition, i32::MAX, &mut scored, None);

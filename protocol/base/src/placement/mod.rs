@@ -1,11 +1,25 @@
 //! Maps blocks to the peers that should hold them.
 //!
-//! A CID's digest determines its [`Partition`]. A [`Placement`] is the table of every partition's
-//! replica set for one [`crate::topology::Topology`]. It uses weighted rendezvous hashing over
-//! distinct zones, with weights tuned until no peer holds more than 5% above its fair share.
+//! The leading bits of a CID's digest select one of 2^17 [`Partition`]s, and all blocks of a
+//! partition share a *replica set*. A [`Placement`] is the table of every partition's replica set for
+//! one [`crate::topology::Topology`], the committed list of peers with their zones, capacities and
+//! weights. A *member* is a peer with capacity; other peers hold nothing.
 //!
-//! Every peer computes the same table from the same topology, so placement needs no messages. It
-//! ignores liveness, and avoids floating point because ties could break differently between
+//! 1. **Score** (`score`). Weighted rendezvous hashing gives each member a score for a partition,
+//!    from a hash of the two and the member's weight. The lowest score is the best.
+//! 2. **Select** (`rendezvous`). Each zone offers its best member, and the best offers win. A zone
+//!    gets a second replica only after every zone has one. The same order continues past the replica
+//!    set, and names the fallbacks for a peer that is full or offline ([`Placement::ranked`]).
+//! 3. **Tune** (`share`, `tuning`). A member's *fair share* is proportional to its capacity, as far as
+//!    the zones and one replica per peer allow. A weight is not a capacity: weights are adjusted with
+//!    the aim that no member holds more than 5% above its fair share.
+//! 4. **Change** (`evolve`). When a peer joins or leaves, the others keep their weights, so only that
+//!    peer's share moves. Members that end up over the 5% then shed replicas, which may move about an
+//!    eleventh more. The new weights are committed with the topology.
+//!
+//! Every peer computes the same table from the same topology, so a lookup needs no messages and the
+//! table is never sent. Placement ignores liveness and free space: it says where blocks belong, and
+//! repair moves them there. It avoids floating point, because ties could break differently between
 //! machines. See `docs/internals/design-decisions.md` and `docs/internals/benchmarks.md`.
 //!
 //! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998;

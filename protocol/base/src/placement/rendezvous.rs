@@ -8,9 +8,14 @@ use std::collections::BTreeMap;
 
 use super::score::{draw, log_wait_time, partition_key, peer_seed};
 use super::share::{fair_shares, zone_bounds};
-use crate::PeerId;
+use crate::invariant::Invariant;
 use crate::limits::REPLICAS_MAX;
 use crate::topology::{Topology, Weight, Zone};
+use crate::{PeerId, invariant};
+
+const SELECTION_FITS: &str = "a selection has at most REPLICAS_MAX members";
+pub(super) const MEMBER_EXISTS: &str = "a member index names a member of the topology";
+pub(super) const ZONE_EXISTS: &str = "a zone index names a zone of the topology";
 
 /// A peer with storage capacity.
 #[derive(Clone, Debug)]
@@ -43,13 +48,17 @@ pub(super) struct Selection {
 
 impl Selection {
     pub(super) fn as_slice(&self) -> &[ScoredMember] {
-        self.chosen.get(..self.len).unwrap_or_default()
+        self.chosen.get(..self.len).invariant(SELECTION_FITS).unwrap_or_default()
     }
 
     fn push(&mut self, entrant: ScoredMember) {
-        if let Some(slot) = self.chosen.get_mut(self.len) {
+        self.set(self.len, entrant);
+        self.len = (self.len + 1).min(self.chosen.len());
+    }
+
+    fn set(&mut self, at: usize, entrant: ScoredMember) {
+        if let Some(slot) = self.chosen.get_mut(at).invariant(SELECTION_FITS) {
             *slot = entrant;
-            self.len += 1;
         }
     }
 
@@ -61,11 +70,10 @@ impl Selection {
             if *better < entrant {
                 break;
             }
-            let better = *better;
-            self.chosen.iter_mut().skip(at).take(1).for_each(|slot| *slot = better);
+            self.set(at, *better);
             at -= 1;
         }
-        self.chosen.iter_mut().skip(at).take(1).for_each(|slot| *slot = entrant);
+        self.set(at, entrant);
     }
 }
 
@@ -121,7 +129,7 @@ impl Rendezvous {
     pub(super) fn zone_sums(&self, values: &[u64]) -> Vec<u64> {
         let mut sums = vec![0; self.zone_sizes.len()];
         for (member, value) in self.members.iter().zip(values) {
-            if let Some(sum) = sums.get_mut(usize::from(member.zone)) {
+            if let Some(sum) = sums.get_mut(usize::from(member.zone)).invariant(ZONE_EXISTS) {
                 *sum += value;
             }
         }
@@ -134,13 +142,18 @@ impl Rendezvous {
         u16::try_from(index).ok()
     }
 
+    /// Returns the member at an index that a table or a selection holds.
+    pub(super) fn member(&self, index: u16) -> Option<&Member> {
+        self.members.get(usize::from(index)).invariant(MEMBER_EXISTS)
+    }
+
     fn zone(&self, member: u16) -> u16 {
-        self.members.get(usize::from(member)).map_or(0, |m| m.zone)
+        self.member(member).map_or(0, |m| m.zone)
     }
 
     /// Returns a member's score for a partition. Cost: 5 ns.
     pub(super) fn score(&self, member: u16, partition: u32) -> i32 {
-        self.members.get(usize::from(member)).map_or(i32::MAX, |m| {
+        self.member(member).map_or(i32::MAX, |m| {
             log_wait_time(draw(m.seed, partition_key(partition))).wrapping_sub(m.weight)
         })
     }
@@ -164,7 +177,20 @@ impl Rendezvous {
             let zone = self.zone(*member);
             *entrant = ScoredMember { score, member: *member, zone };
         }
-        self.choose(scored.get(..row.len()).unwrap_or_default(), None)
+        self.choose(scored.get(..row.len()).invariant(SELECTION_FITS).unwrap_or_default(), None)
+    }
+
+    /// Scores every member into `scored` and selects among them, without `excluded`.
+    pub(super) fn choose_among_all(
+        &self,
+        partition: u32,
+        scored: &mut Vec<ScoredMember>,
+        excluded: Option<u16>,
+    ) -> Selection {
+        self.score_all(partition, scored);
+        let choice = self.choose(scored, excluded);
+        invariant!(excluded.is_some() || choice.len == self.copies, "a replica set is complete");
+        choice
     }
 
     /// Selects the best `copies` of `scored`, without `excluded`. Cost: O(candidates).
@@ -209,7 +235,8 @@ impl Rendezvous {
             .iter()
             .map(|entrant| {
                 let mut turn = 0;
-                if let Some(next) = turns.get_mut(usize::from(entrant.zone)) {
+                if let Some(next) = turns.get_mut(usize::from(entrant.zone)).invariant(ZONE_EXISTS)
+                {
                     turn = *next;
                     *next += 1;
                 }

@@ -5,6 +5,8 @@
 //! Whatever a peer or zone cannot take for these reasons is divided proportionally among the rest
 //! (water-filling).
 
+use super::rendezvous::ZONE_EXISTS;
+use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 
 /// Fractional bits of a share, which is measured in partition replicas.
@@ -57,7 +59,7 @@ pub(super) fn fair_shares(
     let by_zone = |level: u128| {
         let mut sums = vec![0u64; bounds.len()];
         for (part, zone) in &parts {
-            if let Some(sum) = sums.get_mut(*zone) {
+            if let Some(sum) = sums.get_mut(*zone).invariant(ZONE_EXISTS) {
                 *sum += filled(*part, level);
             }
         }
@@ -86,7 +88,9 @@ pub(super) fn fair_shares(
         .collect();
     parts
         .iter()
-        .map(|(part, zone)| filled(*part, levels.get(*zone).copied().unwrap_or(level)))
+        .map(|(part, zone)| {
+            filled(*part, levels.get(*zone).invariant(ZONE_EXISTS).copied().unwrap_or(level))
+        })
         .collect()
 }
 

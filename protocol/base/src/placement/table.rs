@@ -2,11 +2,14 @@
 
 use super::candidates::CandidateFilter;
 use super::partition::Partition;
-use super::rendezvous::{Rendezvous, ScoredMember, Selection};
+use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember, Selection};
 use super::tuning;
-use crate::PeerId;
+use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 use crate::topology::{ReplicaCount, Topology, Weight};
+use crate::{PeerId, invariant};
+
+pub(super) const ROW_EXISTS: &str = "the placement table has a row for every partition";
 
 /// The replica set of every partition at one epoch.
 ///
@@ -47,8 +50,8 @@ impl Placement {
     #[must_use]
     pub fn tuned_topology(&self) -> Topology {
         let weight = |id| {
-            let member = self.rendezvous.find(id).map(usize::from);
-            member.and_then(|index| self.rendezvous.members.get(index)).map_or(0, |m| m.weight)
+            let member = self.rendezvous.find(id);
+            member.and_then(|index| self.rendezvous.member(index)).map_or(0, |m| m.weight)
         };
         let weights = self.topology.peers().iter().map(|peer| Weight(weight(peer.id))).collect();
         self.topology.clone().with_weights(weights)
@@ -118,14 +121,11 @@ impl Placement {
     pub(super) fn row(&self, partition: Partition) -> &[u16] {
         let copies = self.rendezvous.copies;
         let start = partition.index() * copies;
-        self.table.get(start..start + copies).unwrap_or_default()
+        self.table.get(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default()
     }
 
     pub(super) fn id(&self, member: u16) -> PeerId {
-        self.rendezvous
-            .members
-            .get(usize::from(member))
-            .map_or(PeerId::from_public_key([0; 32]), |m| m.id)
+        self.rendezvous.member(member).map_or(PeerId::from_public_key([0; 32]), |m| m.id)
     }
 }
 
@@ -148,7 +148,7 @@ pub(super) fn partition_number(partition: Partition) -> u32 {
 pub(super) fn held(table: &[u16], members: usize) -> Vec<u32> {
     let mut held = vec![0; members];
     for member in table {
-        if let Some(count) = held.get_mut(usize::from(*member)) {
+        if let Some(count) = held.get_mut(usize::from(*member)).invariant(MEMBER_EXISTS) {
             *count += 1;
         }
     }
@@ -157,8 +157,9 @@ pub(super) fn held(table: &[u16], members: usize) -> Vec<u32> {
 
 /// Writes a selection to a partition's row.
 pub(super) fn put(table: &mut [u16], partition: u32, copies: usize, choice: &Selection) {
+    invariant!(choice.as_slice().len() <= copies, "a selection fits its row");
     let start = partition as usize * copies;
-    let row = table.get_mut(start..start + copies).unwrap_or_default();
+    let row = table.get_mut(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default();
     row.iter_mut().zip(choice.as_slice()).for_each(|(slot, entrant)| *slot = entrant.member);
 }
 
@@ -171,18 +172,19 @@ pub(super) fn table_of(rendezvous: &Rendezvous) -> Vec<u16> {
         scored.clear();
         filter.collect_candidates(partition, &mut scored);
         for entrant in &mut scored {
-            let member = rendezvous.members.get(usize::from(entrant.member));
+            let member = rendezvous.member(entrant.member);
             entrant.score = entrant.score.wrapping_sub(member.map_or(0, |m| m.weight));
         }
         let mut choice = rendezvous.choose(&scored, None);
         if !rendezvous.is_final(&choice, filter.bound()) {
-            rendezvous.score_all(partition, &mut scored);
-            choice = rendezvous.choose(&scored, None);
+            choice = rendezvous.choose_among_all(partition, &mut scored, None);
         }
         put(&mut table, partition, rendezvous.copies, &choice);
     }
     table
 }
 
+#[cfg(test)]
+mod invariants_test;
 #[cfg(test)]
 mod tests;

@@ -9,10 +9,11 @@
 //!   replicas go to the next best peers, and nothing else moves.
 
 use super::candidates::{Candidates, Source};
-use super::rendezvous::{Rendezvous, ScoredMember};
+use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember, ZONE_EXISTS};
 use super::score::{ONE, log2};
 use super::share::{SHARE_BITS, SHARE_MAX, zone_bounds};
-use super::table::{held, put, table_of};
+use super::table::{ROW_EXISTS, held, put, table_of};
+use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 
 /// The log-odds of a peer or zone that must be in every replica set.
@@ -131,7 +132,8 @@ impl Targets {
     /// Sets initial weights, assuming that selections are independent.
     fn initialise(&self, rendezvous: &mut Rendezvous) {
         for (member, share) in rendezvous.members.iter_mut().zip(&self.shares) {
-            let Some(zone) = self.zones.get(usize::from(member.zone)) else { continue };
+            let zone = self.zones.get(usize::from(member.zone)).invariant(ZONE_EXISTS);
+            let Some(zone) = zone else { continue };
             member.weight = self.independent_weight(*share, zone.share, zone.most);
         }
     }
@@ -162,7 +164,8 @@ impl Targets {
                 let source = Source::Found(candidates);
                 let choice = source.choose(rendezvous, partition, bound, &mut scored, None);
                 for entrant in choice.as_slice() {
-                    if let Some(count) = counts.get_mut(usize::from(entrant.member)) {
+                    let index = usize::from(entrant.member);
+                    if let Some(count) = counts.get_mut(index).invariant(MEMBER_EXISTS) {
                         *count += 1;
                     }
                 }
@@ -175,12 +178,10 @@ impl Targets {
             let sums = rendezvous.zone_sums(&counts);
             for (index, member) in rendezvous.members.iter_mut().enumerate() {
                 let zone = usize::from(member.zone);
-                let (Some(share), Some(holds)) = (self.shares.get(index), counts.get(index)) else {
-                    continue;
-                };
-                let (Some(target), Some(sum)) = (self.zones.get(zone), sums.get(zone)) else {
-                    continue;
-                };
+                let of_member = self.shares.get(index).zip(counts.get(index));
+                let Some((share, holds)) = of_member.invariant(MEMBER_EXISTS) else { continue };
+                let of_zone = self.zones.get(zone).zip(sums.get(zone));
+                let Some((target, sum)) = of_zone.invariant(ZONE_EXISTS) else { continue };
                 // Count zero as half a replica, because zero has no logarithm.
                 let wanted = self.independent_weight(*share, target.share, target.most);
                 let got = self.independent_weight((*holds).max(scale / 2), *sum, target.most);
@@ -233,9 +234,11 @@ fn find_required_weights(
         let choice = source.choose(rendezvous, partition, bound, &mut scored, None);
         for entrant in &scored {
             let index = usize::from(entrant.member);
-            let Some(member) = rendezvous.members.get(index) else { continue };
+            let Some(member) = rendezvous.member(entrant.member) else { continue };
             let rival = if choice.as_slice().contains(entrant) {
-                counts.iter_mut().skip(index).take(1).for_each(|count| *count += 1);
+                if let Some(count) = counts.get_mut(index).invariant(MEMBER_EXISTS) {
+                    *count += 1;
+                }
                 let others = rendezvous.choose(&scored, Some(entrant.member));
                 let mut next = others.as_slice().iter().filter(|e| !choice.as_slice().contains(e));
                 next.next().copied()
@@ -246,7 +249,9 @@ fn find_required_weights(
                 let tie = i32::from(entrant.member > rival.member);
                 entrant.score.saturating_add(member.weight) - rival.score + tie
             });
-            needs.iter_mut().skip(index).take(1).for_each(|needs| needs.push(need));
+            if let Some(needs) = needs.get_mut(index).invariant(MEMBER_EXISTS) {
+                needs.push(need);
+            }
         }
     }
     counts
@@ -328,7 +333,7 @@ fn find_margins(
         let mut is_affected = false;
         for member in row {
             let index = usize::from(*member);
-            if excess.get(index).is_none_or(|excess| *excess == 0) {
+            if excess.get(index).invariant(MEMBER_EXISTS).is_none_or(|excess| *excess == 0) {
                 continue;
             }
             is_affected = true;
@@ -339,7 +344,7 @@ fn find_margins(
                 let tie = i32::from(*member < next.member);
                 next.score.saturating_sub(rendezvous.score(*member, partition)).saturating_add(tie)
             });
-            if let Some(mine) = margins.get_mut(index) {
+            if let Some(mine) = margins.get_mut(index).invariant(MEMBER_EXISTS) {
                 mine.push(margin);
             }
         }
@@ -365,7 +370,7 @@ fn reselect(
     for partition in partitions {
         let start = *partition as usize * rendezvous.copies;
         let at = start..start + rendezvous.copies;
-        let old = before.get(at.clone()).unwrap_or_default();
+        let old = before.get(at.clone()).invariant(ROW_EXISTS).unwrap_or_default();
         let differ = |table: &[u16]| copies_moved(table.get(at.clone()).unwrap_or_default(), old);
         moved -= differ(table);
         let choice = source.choose(rendezvous, *partition, bound, &mut scored, None);

@@ -28,6 +28,23 @@ fn topology(replicas: u8, peers: Vec<TopologyPeer>) -> Topology {
     Topology::new(Epoch(1), ReplicaCount::new(replicas).unwrap(), peers)
 }
 
+fn checked(placement: Placement) -> Placement {
+    placement.check_invariants();
+    placement
+}
+
+fn place(topology: &Topology) -> Placement {
+    checked(Placement::new(topology))
+}
+
+fn with_peer(placement: &Placement, epoch: Epoch, peer: TopologyPeer) -> Placement {
+    checked(placement.with_peer(epoch, peer))
+}
+
+fn without_peer(placement: &Placement, epoch: Epoch, id: PeerId) -> Placement {
+    checked(placement.without_peer(epoch, id))
+}
+
 /// Returns an evenly spaced sample of partitions.
 fn sample() -> impl Iterator<Item = Partition> {
     Partition::all().step_by(PARTITIONS as usize / 256)
@@ -36,16 +53,16 @@ fn sample() -> impl Iterator<Item = Partition> {
 #[test]
 fn the_order_in_which_peers_are_listed_does_not_matter() {
     let mut list = peers(1, 20, 5, 8);
-    let placement = Placement::new(&topology(3, list.clone()));
+    let placement = place(&topology(3, list.clone()));
     Prng::new(2).shuffle(&mut list);
-    assert_eq!(moved(&placement, &Placement::new(&topology(3, list))).copies_moved(), 0);
+    assert_eq!(moved(&placement, &place(&topology(3, list))).copies_moved(), 0);
 }
 
 #[test]
 fn replicas_are_in_distinct_zones_where_possible() {
     for (count, zones, replicas) in [(20, 5, 3), (9, 3, 3), (12, 4, 4), (12, 2, 3), (12, 3, 8)] {
         let topology = topology(replicas, peers(3, count, zones, 8));
-        let placement = Placement::new(&topology);
+        let placement = place(&topology);
         for partition in sample() {
             let zone_of = |id| topology.peer(id).unwrap().zone.clone();
             let set: BTreeSet<PeerId> = placement.replica_set(partition).collect();
@@ -66,9 +83,9 @@ fn replicas_are_in_distinct_zones_where_possible() {
 #[test]
 fn a_peer_without_capacity_holds_nothing_and_moves_nothing() {
     let mut list = peers(4, 6, 1, 1);
-    let without = Placement::new(&topology(3, list[..5].to_vec()));
+    let without = place(&topology(3, list[..5].to_vec()));
     list[5].capacity_bytes = 0;
-    let with = Placement::new(&topology(3, list.clone()));
+    let with = place(&topology(3, list.clone()));
     assert_eq!(with.partitions_of(list[5].id).count(), 0);
     assert_eq!(with.ranked(Partition::new(7).unwrap(), 100).len(), 5);
     assert_eq!(moved(&without, &with).copies_moved(), 0);
@@ -77,7 +94,7 @@ fn a_peer_without_capacity_holds_nothing_and_moves_nothing() {
 #[test]
 fn fewer_peers_than_copies_all_hold_everything() {
     for count in 0..3 {
-        let placement = Placement::new(&topology(3, peers(5, count, 2, 8)));
+        let placement = place(&topology(3, peers(5, count, 2, 8)));
         for partition in sample() {
             let set: BTreeSet<PeerId> = placement.replica_set(partition).collect();
             assert_eq!(set.len(), count);
@@ -90,7 +107,7 @@ fn fewer_peers_than_copies_all_hold_everything() {
 fn the_replica_set_leads_the_ranking() {
     for (count, zones, replicas) in [(20, 1, 3), (30, 5, 3), (11, 3, 5)] {
         let topology = topology(replicas, peers(6, count, zones, 8));
-        let placement = Placement::new(&topology);
+        let placement = place(&topology);
         for partition in sample() {
             let all = placement.ranked(partition, count);
             assert_eq!(all.iter().collect::<BTreeSet<_>>().len(), count);
@@ -107,10 +124,10 @@ fn the_replica_set_leads_the_ranking() {
 
 #[test]
 fn weights_carried_in_the_topology_give_the_same_placement() {
-    let placement = Placement::new(&topology(3, peers(7, 50, 5, 8)));
+    let placement = place(&topology(3, peers(7, 50, 5, 8)));
     let tuned = placement.tuned_topology();
     assert_eq!(tuned.weights().len(), 50);
-    assert_eq!(moved(&placement, &Placement::new(&tuned)).copies_moved(), 0);
+    assert_eq!(moved(&placement, &place(&tuned)).copies_moved(), 0);
 }
 
 /// Returns the fullest peer's excess over its fair share, in thousandths of that share.
@@ -126,7 +143,7 @@ fn fullest_above_share(placement: &Placement) -> u64 {
 fn no_peer_exceeds_its_share_by_five_percent() {
     for (count, zones, spread) in [(5, 1, 8), (5, 5, 1), (20, 1, 8), (20, 5, 8), (100, 5, 8)] {
         for seed in [10, 11].into_iter().take(if count < 100 { 2 } else { 1 }) {
-            let placement = Placement::new(&topology(3, peers(seed, count, zones, spread)));
+            let placement = place(&topology(3, peers(seed, count, zones, spread)));
             let above = fullest_above_share(&placement);
             assert!(above <= 50, "{above} of {count} peers in {zones} zones, seed {seed}");
         }
@@ -138,24 +155,24 @@ fn a_join_and_a_leave_move_at_most_a_tenth_more_than_they_have_to() {
     for (count, zones, spread) in [(5, 1, 8), (20, 1, 1), (20, 5, 8), (100, 5, 8)] {
         let mut list = peers(20 + count as u64, count + 1, zones, spread);
         let newcomer = list.pop().unwrap();
-        let placement = Placement::new(&topology(3, list.clone()));
+        let placement = place(&topology(3, list.clone()));
 
-        let joined = placement.with_peer(Epoch(2), newcomer.clone());
+        let joined = with_peer(&placement, Epoch(2), newcomer.clone());
         let loads = joined.loads();
         let load = loads.iter().find(|load| load.peer == newcomer.id).unwrap();
         let moves = moved(&placement, &joined).copies_moved();
         assert!(moves * 10 <= (load.fair_copies_q16 >> 16) * 11, "{moves} for {load:?}");
         assert!(fullest_above_share(&joined) <= 50, "{count} peers in {zones} zones");
         // Every peer computes the same table from the committed topology.
-        let committed = Placement::new(joined.topology());
+        let committed = place(joined.topology());
         assert_eq!(moved(&joined, &committed).copies_moved(), 0);
         assert_eq!(joined.topology().epoch(), Epoch(2));
 
-        let left = placement.without_peer(Epoch(2), list[1].id);
+        let left = without_peer(&placement, Epoch(2), list[1].id);
         let held = placement.partitions_of(list[1].id).count() as u64;
         let moves = moved(&placement, &left).copies_moved();
         assert!(moves >= held && moves * 10 <= held * 11, "{moves} for {held}");
-        let committed = Placement::new(left.topology());
+        let committed = place(left.topology());
         assert_eq!(moved(&left, &committed).copies_moved(), 0);
     }
 }
@@ -164,19 +181,19 @@ fn a_join_and_a_leave_move_at_most_a_tenth_more_than_they_have_to() {
 fn placement_stays_valid_while_growing_and_shrinking() {
     // Cover fewer peers than replicas, fewer zones than replicas, and a peer without capacity.
     let list = peers(30, 7, 4, 3);
-    let mut placement = Placement::new(&topology(3, Vec::new()));
+    let mut placement = place(&topology(3, Vec::new()));
     let mut steps = Vec::new();
     for (epoch, mut peer) in (2..).zip(list.clone()) {
         peer.capacity_bytes *= u64::from(epoch != 4);
-        placement = placement.with_peer(Epoch(epoch), peer);
+        placement = with_peer(&placement, Epoch(epoch), peer);
         steps.push(placement.clone());
     }
     let mut changed = list[0].clone();
     changed.capacity_bytes *= 2;
-    placement = placement.with_peer(Epoch(20), changed);
+    placement = with_peer(&placement, Epoch(20), changed);
     steps.push(placement.clone());
     for (epoch, peer) in (21..).zip(&list) {
-        placement = placement.without_peer(Epoch(epoch), peer.id);
+        placement = without_peer(&placement, Epoch(epoch), peer.id);
         steps.push(placement.clone());
     }
     for step in steps {
@@ -189,7 +206,7 @@ fn placement_stays_valid_while_growing_and_shrinking() {
             assert_eq!(set.len(), holders.min(3));
             assert_eq!(set.iter().map(zone).collect::<BTreeSet<_>>().len(), zones.min(3));
         }
-        let committed = Placement::new(step.topology());
+        let committed = place(step.topology());
         assert_eq!(moved(&step, &committed).copies_moved(), 0, "{:?}", step.topology().epoch());
     }
     assert_eq!(placement.topology().peers().len(), 0);
@@ -199,8 +216,8 @@ fn placement_stays_valid_while_growing_and_shrinking() {
 #[ignore = "long"]
 fn moves_lead_from_one_placement_to_the_other() {
     let list = peers(40, 12, 4, 8);
-    let before = Placement::new(&topology(3, list.clone()));
-    let after = before.without_peer(Epoch(2), list[3].id);
+    let before = place(&topology(3, list.clone()));
+    let after = without_peer(&before, Epoch(2), list[3].id);
     let mut received = 0;
     for step in moved(&before, &after).moves() {
         assert!(before.is_replica(step.partition, step.from.unwrap()));
@@ -218,7 +235,7 @@ fn the_placement_of_a_known_topology_never_changes() {
     // Peers that disagree on a row would store and look for blocks in different places. Changing
     // these digests needs an entry in `docs/internals/design-decisions.md` and a migration path.
     let digest = |topology: &Topology| {
-        let placement = Placement::new(topology);
+        let placement = place(topology);
         let mut bytes = Vec::new();
         for partition in Partition::all() {
             for id in placement.replica_set(partition) {
@@ -242,11 +259,14 @@ fn the_placement_of_a_known_topology_never_changes() {
 #[test]
 fn peers_that_open_new_zones_get_usable_weights() {
     let mut list = peers(5, 8, 1, 1);
-    let mut placement = Placement::new(&topology(3, list.drain(..4).collect()));
+    let mut placement = place(&topology(3, list.drain(..4).collect()));
     for (peer, zone) in list.into_iter().zip(["b", "c", "b", "d"]) {
-        placement =
-            placement.with_peer(Epoch(2), TopologyPeer { zone: Zone::new(zone).unwrap(), ..peer });
-        assert_eq!(moved(&placement, &Placement::new(placement.topology())).copies_moved(), 0);
+        placement = with_peer(
+            &placement,
+            Epoch(2),
+            TopologyPeer { zone: Zone::new(zone).unwrap(), ..peer },
+        );
+        assert_eq!(moved(&placement, &place(placement.topology())).copies_moved(), 0);
         for peer in placement.topology().peers() {
             assert!(
                 placement.partitions_of(peer.id).count() > PARTITIONS as usize / 8,
@@ -263,9 +283,17 @@ fn a_committed_weight_that_overflows_is_replaced_at_the_next_change() {
     list.sort_by_key(|peer| peer.id);
     list[0].zone = Zone::new("b").unwrap();
     let weights = [i32::MIN, 0, 0, 0, 0].map(Weight).to_vec();
-    let old = Placement::new(&topology(3, list.clone()).with_weights(weights));
+    let old = place(&topology(3, list.clone()).with_weights(weights));
     assert_eq!(old.partitions_of(list[0].id).count(), PARTITIONS as usize);
-    for new in [old.with_peer(Epoch(2), newcomer), old.without_peer(Epoch(2), list[1].id)] {
+    for new in [with_peer(&old, Epoch(2), newcomer), without_peer(&old, Epoch(2), list[1].id)] {
         assert!(new.tuned_topology().weights().iter().all(|it| it.0.unsigned_abs() < 1 << 30));
+    }
+}
+
+#[test]
+fn no_decoded_weights_break_an_invariant() {
+    let extremes = [i32::MIN, i32::MAX, 0, -1, 1 << 30, i32::MIN + 1].map(Weight);
+    for zones in [1, 2, 4] {
+        place(&topology(3, peers(8, extremes.len(), zones, 8)).with_weights(extremes.to_vec()));
     }
 }
