@@ -199,6 +199,7 @@ impl World {
         let Some(queue) = self.peers[peer].queue.as_mut() else { return };
         let mut out = Vec::new();
         queue.handle(self.now, input, &|_, _| Affinity::Enough, &mut out);
+        queue.check_invariants();
         if let Some(at) = queue.next_deadline() {
             let delay = at.since(self.now);
             self.later(delay, Event::Tick { peer });

@@ -5,11 +5,12 @@
 //! or return to their origin. Running jobs never move.
 
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{
     FRAME_BODY_BYTES_MAX, WORK_GRANT_JOBS_MAX, WORK_HOLDER_BYTES, WORK_LEASE, WORK_LENT_BYTES,
     WORK_MESSAGE_SPARE,
 };
-use protocol_base::{Instant, PeerId};
+use protocol_base::{Instant, PeerId, invariant};
 
 use super::compare::has_more_work;
 use super::interface::{Affinity, AffinityFn, Change, Output};
@@ -18,7 +19,7 @@ use super::message::{Done, LeaseId, LeasedJob, Message};
 use super::queue::Queue;
 use super::ready::Fraction;
 use super::steal::{GrantId, WorkRequestKind};
-use super::table::OwnJobState;
+use super::table::{IN_TABLE, OwnJobState};
 use super::waiters::Waiter;
 
 /// Minimum average jobs per waiter. A share costs a grant, a report and a new wait request, so
@@ -47,7 +48,7 @@ impl Queue {
     /// Each waiter, farthest first, gets the shares of all remaining peers from itself onwards, and
     /// distributes them in turn. The reach is reduced until a share averages [`SHARE_JOBS_MIN`]
     /// jobs. Other ready jobs do not count, because they were shared when they arrived.
-    pub(super) fn serve(
+    pub(super) fn grant_shares_to_waiters(
         &mut self,
         now: Instant,
         surplus: Surplus,
@@ -73,11 +74,11 @@ impl Queue {
             let behind = reach - distance;
             let quota = Fraction { numerator: behind, denominator: reach }.of(bytes);
             let part = Fraction { numerator: quota, denominator: self.ready.bytes() };
-            let jobs = self.lend(now, waiter.peer, part, fit, out);
+            let jobs = self.lease_jobs_to_peer(now, waiter.peer, part, fit, out);
             if !jobs.is_empty() {
                 bytes = bytes.saturating_sub(weight_of(&jobs));
                 let answer = GrantId { ask: waiter.ask, number: waiter.answers };
-                self.grant(waiter.peer, answer, jobs, behind, out);
+                self.send_grant_to_peer(waiter.peer, answer, jobs, behind, out);
                 self.waiters.put_back_served(now, waiter);
                 reach = distance;
             } else {
@@ -87,7 +88,7 @@ impl Queue {
     }
 
     /// Responds to a request with `part` of the ready work. Returns whether any job was granted.
-    pub(super) fn give(
+    pub(super) fn grant_jobs_to_thief(
         &mut self,
         now: Instant,
         to: PeerId,
@@ -97,11 +98,11 @@ impl Queue {
         out: &mut Vec<Output>,
     ) -> bool {
         self.hints.fetched(to);
-        let jobs = self.lend(now, to, part, fit, out);
+        let jobs = self.lease_jobs_to_peer(now, to, part, fit, out);
         if jobs.is_empty() {
             return false;
         }
-        self.grant(to, GrantId { ask, number: 0 }, jobs, 1, out);
+        self.send_grant_to_peer(to, GrantId { ask, number: 0 }, jobs, 1, out);
         if self.ready.reserved_for(to).next().is_some() {
             self.hints.work_for(to);
         }
@@ -140,7 +141,14 @@ impl Queue {
             // Moving an average job for a smaller difference would reverse the imbalance, and the
             // job would come back.
             if half >= own / (self.ready.len() as u64).max(1) {
-                self.give(now, with, ask, Fraction { numerator: half, denominator: own }, fit, out);
+                self.grant_jobs_to_thief(
+                    now,
+                    with,
+                    ask,
+                    Fraction { numerator: half, denominator: own },
+                    fit,
+                    out,
+                );
             }
         } else if has_more_work(their_bytes, own) && self.policy.comparisons > 0 {
             self.compare_with(now, with, out);
@@ -153,7 +161,7 @@ impl Queue {
     }
 
     /// Removes about `part` of the ready work and returns the jobs to grant to `to`.
-    pub(super) fn lend(
+    pub(super) fn lease_jobs_to_peer(
         &mut self,
         now: Instant,
         to: PeerId,
@@ -183,9 +191,10 @@ impl Queue {
             room = rest;
             if id.origin == self.own {
                 let token = *token.get_or_insert_with(|| self.allocate_number(out));
-                let Some(entry) = self.table.get(id) else { continue };
+                let Some(entry) = self.table.get(id).invariant(IN_TABLE) else { continue };
+                invariant!(entry.state == OwnJobState::Ready, "a job has at most one live lease");
                 let job = entry.job.clone();
-                self.ready.remove(&job);
+                self.ready.remove_queued(&job);
                 let lease_ms = u32::try_from(WORK_LEASE.as_millis()).unwrap_or(u32::MAX);
                 if self.bugs.has(Bug::JobDroppedOnSteal) {
                     self.table.remove(id);
@@ -197,10 +206,10 @@ impl Queue {
                 lent.push(LeasedJob { job, token, lease_ms });
             } else if id.origin == to {
                 // An idle origin takes its own jobs back instead of waiting for a slow thief.
-                if let Some(loan) = self.taken.give_back(now, id) {
+                if let Some(loan) = self.taken.return_to_origin(now, id) {
                     self.ready.remove(&loan.job);
                 }
-            } else if let Some(loan) = self.taken.pass_on(now, id) {
+            } else if let Some(loan) = self.taken.release_to_next_thief(now, id) {
                 self.ready.remove(&loan.job);
                 lent.push(loan);
             }
@@ -208,7 +217,8 @@ impl Queue {
         lent
     }
 
-    pub(super) fn grant(
+    /// Sends leased jobs to `to`. An empty grant says that this peer has no work for it.
+    pub(super) fn send_grant_to_peer(
         &mut self,
         to: PeerId,
         answer: GrantId,
@@ -216,6 +226,7 @@ impl Queue {
         reach: u64,
         out: &mut Vec<Output>,
     ) {
+        invariant!(jobs.len() <= WORK_GRANT_JOBS_MAX, "a grant fits in one message");
         let reach = u32::try_from(reach).unwrap_or(u32::MAX);
         self.moves.gave(to, &jobs);
         let GrantId { ask, number } = answer;

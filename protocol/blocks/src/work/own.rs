@@ -7,6 +7,7 @@
 use core::time::Duration;
 
 use protocol_base::fault_injection::Bug;
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{
     WORK_BUSY_PAUSE, WORK_DEAD_MAX, WORK_JOBS_MAX, WORK_RETRY_PAUSE, WORK_RETRY_PAUSE_MAX,
 };
@@ -16,7 +17,7 @@ use super::interface::{Change, Output};
 use super::job::{Job, JobId, JobSpec, Priority, Row, RowState, truncate_reason};
 use super::message::{Done, LeaseId, Outcome};
 use super::queue::Queue;
-use super::table::{OwnJob, OwnJobState};
+use super::table::{IN_TABLE, OwnJob, OwnJobState};
 
 impl Queue {
     pub(super) fn enqueue(
@@ -93,7 +94,7 @@ impl Queue {
         }
         match done.outcome {
             Outcome::Done => {
-                if let Some(entry) = self.table.remove(id) {
+                if let Some(entry) = self.table.remove(id).invariant(IN_TABLE) {
                     self.ready.remove(&entry.job);
                     out.push(Output::Store(Change::Remove(id)));
                     out.push(Output::Done { job: id });
@@ -103,7 +104,7 @@ impl Queue {
             Outcome::Returned => self.make_ready(id),
             Outcome::Failed { reason } => self.fail(now, id, truncate_reason(reason), out),
             Outcome::Refused { reason } => {
-                if let Some(job) = self.table.get_mut_job(id)
+                if let Some(job) = self.table.get_mut_job(id).invariant(IN_TABLE)
                     && job.spec.kind.is_found_again()
                 {
                     // Make this the last attempt.
@@ -128,7 +129,7 @@ impl Queue {
     }
 
     pub(super) fn fail(&mut self, now: Instant, id: JobId, reason: String, out: &mut Vec<Output>) {
-        let Some(job) = self.table.get_mut_job(id) else { return };
+        let Some(job) = self.table.get_mut_job(id).invariant(IN_TABLE) else { return };
         job.attempts = job.attempts.saturating_add(1);
         let attempts = job.attempts;
         let job = job.clone();
@@ -168,11 +169,11 @@ impl Queue {
         else {
             return;
         };
-        self.ready.remove(&before);
-        if let Some(job) = self.table.get_mut_job(id) {
+        self.ready.remove_queued(&before);
+        if let Some(job) = self.table.get_mut_job(id).invariant(IN_TABLE) {
             job.spec.priority = priority;
         }
-        if let Some(entry) = self.table.get(id) {
+        if let Some(entry) = self.table.get(id).invariant(IN_TABLE) {
             let job = entry.job.clone();
             let row = entry.row();
             self.wait(&job);
@@ -193,7 +194,7 @@ impl Queue {
 
     /// Ends a job's backoff or lease.
     pub(super) fn make_ready(&mut self, id: JobId) {
-        let Some(entry) = self.table.get(id) else { return };
+        let Some(entry) = self.table.get(id).invariant(IN_TABLE) else { return };
         match entry.state {
             OwnJobState::Pausing { .. }
             | OwnJobState::Running { .. }
@@ -221,11 +222,11 @@ impl Queue {
         if !self.table.get(id).is_some_and(|entry| is_dead(&entry.state)) {
             return;
         }
-        if let Some(job) = self.table.get_mut_job(id) {
+        if let Some(job) = self.table.get_mut_job(id).invariant(IN_TABLE) {
             job.attempts = 0;
         }
         self.table.set(id, OwnJobState::Ready);
-        if let Some(entry) = self.table.get(id) {
+        if let Some(entry) = self.table.get(id).invariant(IN_TABLE) {
             let job = entry.job.clone();
             let row = entry.row();
             self.wait(&job);

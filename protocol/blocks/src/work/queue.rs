@@ -8,8 +8,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{WORK_NUMBERS_RESERVED, WORK_SLOTS_MAX};
-use protocol_base::{Instant, PeerId, Prng};
+use protocol_base::{Instant, PeerId, Prng, invariant};
 
 use super::compare::Comparisons;
 use super::grant::{SHARE_JOBS_MIN, Surplus, weight_of};
@@ -23,7 +24,7 @@ use super::slots::Slots;
 use super::steal::{FreeSlots, GrantId, Thief};
 use super::stolen::StolenJobs;
 use super::summary::StealStats;
-use super::table::{JobTable, OwnJobState};
+use super::table::{IN_TABLE, JobTable, OwnJobState};
 use super::waiters::Waiters;
 
 /// How long new jobs accumulate before waiters get their shares. Dividing a whole burst gives
@@ -60,7 +61,7 @@ pub struct Queue {
     /// Whether there are jobs that waiters have not been offered.
     pub(super) has_new_jobs: bool,
     /// When to offer the new jobs to waiters.
-    serve_at: Option<Instant>,
+    share_at: Option<Instant>,
     comparisons: Comparisons,
     pub(super) hints: Hints,
     pub(super) thief: Thief,
@@ -114,7 +115,7 @@ impl Queue {
             batches: false,
             waiters: Waiters::default(),
             has_new_jobs: false,
-            serve_at: None,
+            share_at: None,
             comparisons: Comparisons::default(),
             hints: Hints::default(),
             thief,
@@ -179,7 +180,7 @@ impl Queue {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         let deadlines = [
-            self.serve_at,
+            self.share_at,
             self.comparisons.next_deadline(),
             self.hints.next_deadline(),
             self.table.next_deadline(),
@@ -222,10 +223,9 @@ impl Queue {
             }
             let ids: Vec<JobId> = self.ready.reserved_for(holder).map(|(id, _)| id).collect();
             for id in ids {
-                let Some(job) = self.table.get(id).map(|entry| entry.job.clone()) else {
-                    continue;
-                };
-                self.ready.remove(&job);
+                let Some(entry) = self.table.get(id).invariant(IN_TABLE) else { continue };
+                let job = entry.job.clone();
+                self.ready.remove_queued(&job);
                 self.wait(&job);
             }
         }
@@ -239,19 +239,24 @@ impl Queue {
         self.policy.background_slots.clamp(1, WORK_SLOTS_MAX)
     }
 
-    /// Runs after every input: starts jobs, serves waiters, sends due messages and looks for work.
+    /// Runs after every input: starts jobs, shares new ones, sends due messages and looks for work.
     fn settle(&mut self, now: Instant, fit: AffinityFn<'_>, out: &mut Vec<Output>) {
         self.begin(now, out);
-        match self.serve_at {
+        match self.share_at {
             Some(at) if at <= now => {
-                self.serve_at = None;
+                self.share_at = None;
                 let jobs = self.ready.len() as u64;
                 let bytes = self.ready.bytes();
-                self.serve(now, Surplus { reach: u64::MAX, jobs, bytes }, fit, out);
+                self.grant_shares_to_waiters(
+                    now,
+                    Surplus { reach: u64::MAX, jobs, bytes },
+                    fit,
+                    out,
+                );
             }
             // Wait briefly, so that a burst is divided as a whole.
             None if self.has_new_jobs && !self.waiters.is_empty() => {
-                self.serve_at = Some(now.after(COALESCE_DELAY));
+                self.share_at = Some(now.after(COALESCE_DELAY));
             }
             Some(_) | None => {}
         }
@@ -330,12 +335,14 @@ impl Queue {
     fn start(&mut self, now: Instant, id: JobId, slot: u64, out: &mut Vec<Output>) {
         let (job, token) = if id.origin == self.own {
             let token = self.allocate_number(out);
-            let Some(entry) = self.table.get(id) else { return };
+            let Some(entry) = self.table.get(id).invariant(IN_TABLE) else { return };
+            invariant!(entry.state == OwnJobState::Ready, "only a ready job starts");
             let job = entry.job.clone();
             self.table.set(id, OwnJobState::Running { token });
             (job, token)
         } else {
             self.taken.start(id);
+            // Not an invariant: a grant that repeats a lease ends the loan of a job that is ready.
             let Some(loan) = self.taken.get(id) else { return };
             (loan.lent.job.clone(), loan.lent.token)
         };
@@ -393,8 +400,8 @@ impl Queue {
                 self.on_compare(now, from, ask, bytes, fit, out);
             }
             Message::Steal { ask } => {
-                if !self.give(now, from, ask, Fraction::HALF, fit, out) {
-                    self.grant(from, GrantId { ask, number: 0 }, Vec::new(), 1, out);
+                if !self.grant_jobs_to_thief(now, from, ask, Fraction::HALF, fit, out) {
+                    self.send_grant_to_peer(from, GrantId { ask, number: 0 }, Vec::new(), 1, out);
                 }
             }
             Message::Seek { ask, thief, more } => {
@@ -402,9 +409,9 @@ impl Queue {
                 let is_known = thief == from || self.thief.knows(thief);
                 if thief != self.own
                     && is_known
-                    && !self.give(now, thief, ask, Fraction::HALF, fit, out)
+                    && !self.grant_jobs_to_thief(now, thief, ask, Fraction::HALF, fit, out)
                 {
-                    self.thief.pass_on(ask, thief, more, out);
+                    self.thief.send_search_to_random_peer(ask, thief, more, out);
                 }
             }
             Message::Wait { ask } => {
@@ -426,7 +433,7 @@ impl Queue {
                 }
                 if is_taken && reach > 1 {
                     self.begin(now, out);
-                    self.serve(now, surplus, fit, out);
+                    self.grant_shares_to_waiters(now, surplus, fit, out);
                     // Waiters outside this grant's reach are served by other peers.
                     self.waiters.fade(now);
                 }
@@ -440,3 +447,6 @@ impl Queue {
         }
     }
 }
+
+#[cfg(test)]
+mod invariants_test;

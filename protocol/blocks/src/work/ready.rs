@@ -5,8 +5,9 @@
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{REPAIR_BATCH_BLOCKS_MAX, REPAIR_BATCH_BYTES_MAX, WORK_GRANT_JOBS_MAX};
-use protocol_base::{PeerId, WallTime};
+use protocol_base::{PeerId, WallTime, invariant};
 
 use super::interface::{Affinity, StealAmount};
 use super::job::{Job, JobId, Priority};
@@ -91,7 +92,7 @@ pub(super) struct Ready {
     jobs: BTreeMap<OrderKey, Waiting>,
     /// Weights of the jobs reserved for other peers, by peer.
     reserved: BTreeMap<(PeerId, OrderKey), u64>,
-    /// Total weight of `jobs`.
+    /// Total weight of `jobs`. It saturates, because a full queue of the largest jobs overflows it.
     bytes: u64,
 }
 
@@ -119,6 +120,12 @@ impl Ready {
             return true;
         }
         job.spec.holder.is_some_and(|holder| self.reserved.remove(&(holder, key)).is_some())
+    }
+
+    /// Removes a job that must be present.
+    pub(super) fn remove_queued(&mut self, job: &Job) {
+        let was_queued = self.remove(job);
+        invariant!(was_queued, "a ready job is queued");
     }
 
     /// Returns the id and weight of each job reserved for `peer`, in execution order.
@@ -153,7 +160,8 @@ impl Ready {
         let first = self.next(is_background, slots, slots_by_target)?;
         let keys = if batches { self.batch(first) } else { vec![first] };
         for key in &keys {
-            if let Some(Waiting { weight, .. }) = self.jobs.remove(key) {
+            let waiting = self.jobs.remove(key).invariant("a batch holds distinct ready jobs");
+            if let Some(Waiting { weight, .. }) = waiting {
                 self.bytes = self.bytes.saturating_sub(weight);
             }
         }
@@ -323,4 +331,19 @@ fn spread(candidates: &[GrantCandidate], wanted: i128, chosen: &mut Vec<JobId>) 
         }
     }
     given
+}
+
+#[cfg(test)]
+impl Ready {
+    /// Checks the invariants, and returns the ids of all jobs, including the reserved ones.
+    pub(super) fn checked_ids(&self) -> std::collections::BTreeSet<JobId> {
+        let bytes: u64 = self.jobs.values().map(|job| job.weight).sum();
+        invariant!(self.bytes == bytes, "the load is the total weight of the ready jobs");
+        let mut ids = std::collections::BTreeSet::new();
+        for key in self.jobs.keys().chain(self.reserved.keys().map(|(_, key)| key)) {
+            let is_new = ids.insert(key.id);
+            invariant!(is_new, "a job is queued only once");
+        }
+        ids
+    }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use protocol_base::PeerId;
+use protocol_base::invariant::Invariant;
 
 #[derive(Debug)]
 struct ExecutionSlot {
@@ -38,7 +39,8 @@ impl Slots {
 
     /// Removes a job from a slot and returns how many jobs started in it, at least 1.
     pub(super) fn leave(&mut self, number: u64) -> u32 {
-        let Some(slot) = self.occupied.get_mut(&number) else { return 1 };
+        let slot = self.occupied.get_mut(&number).invariant("a running job occupies a slot");
+        let Some(slot) = slot else { return 1 };
         slot.running -= 1;
         let started = slot.started;
         if slot.running == 0 {
@@ -51,5 +53,16 @@ impl Slots {
     pub(super) fn targets(&self, is_background: bool) -> impl Iterator<Item = Option<PeerId>> {
         let slots = self.occupied.values().filter(move |slot| slot.is_background == is_background);
         slots.map(|slot| slot.target)
+    }
+}
+
+#[cfg(test)]
+impl Slots {
+    /// `running` has the slot number of each running job.
+    pub(super) fn check_invariants(&self, running: impl Iterator<Item = u64>) {
+        let mut counts = BTreeMap::new();
+        running.for_each(|number| *counts.entry(number).or_insert(0) += 1);
+        let occupied = self.occupied.iter().map(|(number, slot)| (*number, slot.running));
+        protocol_base::invariant!(occupied.eq(counts), "each slot counts its running jobs");
     }
 }

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{CLUSTER_PEERS_MAX, WORK_REQUESTS_MAX, WORK_SEEK_PEERS_MAX, WORK_WAIT};
 use protocol_base::{Instant, PeerId, Prng};
 
@@ -19,6 +20,8 @@ use super::message::Message;
 
 /// Maximum number of times the backoff doubles.
 const DOUBLINGS_MAX: u32 = 16;
+
+const ON_RING: &str = "a position on the ring names a live peer";
 
 /// The state of the search for work.
 #[derive(Debug)]
@@ -165,7 +168,7 @@ impl Thief {
             None
         } else if asked > 0 {
             let ask = self.ask(now, None, WorkRequestKind::Search);
-            self.pass_on(ask, self.own, asked.min(WORK_SEEK_PEERS_MAX), out);
+            self.send_search_to_random_peer(ask, self.own, asked.min(WORK_SEEK_PEERS_MAX), out);
             Some(ask)
         } else {
             None
@@ -175,17 +178,23 @@ impl Thief {
 
     pub(super) fn random_peer(&mut self) -> Option<PeerId> {
         let pick = self.prng.index(self.peers.len())?;
-        self.peers.get(pick).copied()
+        self.peers.get(pick).invariant(ON_RING).copied()
     }
 
     /// Sends the search of `thief` to a random other peer, unless `more` is 0.
-    pub(super) fn pass_on(&mut self, ask: u64, thief: PeerId, more: u8, out: &mut Vec<Output>) {
+    pub(super) fn send_search_to_random_peer(
+        &mut self,
+        ask: u64,
+        thief: PeerId,
+        more: u8,
+        out: &mut Vec<Output>,
+    ) {
         let Some(more) = more.checked_sub(1) else { return };
         let position = self.peers.binary_search(&thief).ok();
         let count = self.peers.len() - usize::from(position.is_some());
         let Some(pick) = self.prng.index(count) else { return };
         let pick = pick + usize::from(position.is_some_and(|position| pick >= position));
-        let Some(to) = self.peers.get(pick).copied() else { return };
+        let Some(to) = self.peers.get(pick).invariant(ON_RING).copied() else { return };
         out.push(Output::Send { to, message: Message::Seek { ask, thief, more } });
     }
 
@@ -300,7 +309,7 @@ impl Thief {
         let count = self.peers.len() + 1;
         let own = self.peers.partition_point(|other| *other < self.own);
         let rank = (own + count).checked_sub(distance)? % count;
-        self.peers.get(if rank > own { rank - 1 } else { rank }).copied()
+        self.peers.get(if rank > own { rank - 1 } else { rank }).invariant(ON_RING).copied()
     }
 
     /// Registers as a waiter with the peers 1, 2, 4, … positions before this one.

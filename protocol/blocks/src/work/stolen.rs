@@ -6,8 +6,9 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{WORK_LEASE, WORK_REPORT_JOBS_MAX, WORK_STOLEN_MAX};
-use protocol_base::{Instant, PeerId};
+use protocol_base::{Instant, PeerId, invariant};
 
 use super::job::{JobId, Priority};
 use super::message::{Done, LeaseId, LeasedJob, Message, Outcome};
@@ -19,6 +20,8 @@ const REPORT_DELAY: Duration = Duration::from_secs(2);
 const URGENT_REPORT_DELAY: Duration = Duration::from_millis(2);
 /// Lease renewal interval, which tolerates three lost reports.
 const RENEW_EVERY: Duration = Duration::from_secs(WORK_LEASE.as_secs() / 4);
+
+const HAS_REPORT: &str = "the origin of a stolen job has a pending report";
 
 /// A job leased from another peer.
 #[derive(Debug)]
@@ -80,7 +83,7 @@ impl StolenJobs {
     /// Removes a job without reporting it, because it was passed on or its lease ended.
     pub(super) fn remove(&mut self, id: JobId) -> Option<StolenJob> {
         let loan = self.loans.remove(&id)?;
-        if let Some(report) = self.pending.get_mut(&id.origin) {
+        if let Some(report) = self.pending.get_mut(&id.origin).invariant(HAS_REPORT) {
             report.held -= 1;
         }
         Some(loan)
@@ -88,7 +91,7 @@ impl StolenJobs {
 
     /// Removes a job to pass it to another thief with its remaining lease. Returns `None` if too
     /// little of the lease remains.
-    pub(super) fn pass_on(&mut self, now: Instant, id: JobId) -> Option<LeasedJob> {
+    pub(super) fn release_to_next_thief(&mut self, now: Instant, id: JobId) -> Option<LeasedJob> {
         let left = self.loans.get(&id)?.until.since(now);
         if left < RENEW_EVERY {
             return None;
@@ -101,10 +104,10 @@ impl StolenJobs {
     }
 
     /// Removes a job and schedules an immediate report that returns it to its origin.
-    pub(super) fn give_back(&mut self, now: Instant, id: JobId) -> Option<LeasedJob> {
+    pub(super) fn return_to_origin(&mut self, now: Instant, id: JobId) -> Option<LeasedJob> {
         let lent = self.loans.get(&id)?.lent.clone();
         self.end(now, LeaseId { job: id, token: lent.token }, Outcome::Returned);
-        if let Some(report) = self.pending.get_mut(&id.origin) {
+        if let Some(report) = self.pending.get_mut(&id.origin).invariant(HAS_REPORT) {
             report.report_at = Some(now);
         }
         Some(lent)
@@ -145,7 +148,8 @@ impl StolenJobs {
     }
 
     fn report(&mut self, now: Instant, origin: PeerId, reports: &mut Vec<(PeerId, Message)>) {
-        let Some(report) = self.pending.get_mut(&origin) else { return };
+        let Some(report) = self.pending.get_mut(&origin).invariant(HAS_REPORT) else { return };
+        let held_count = report.held;
         let mut done = core::mem::take(&mut report.done);
         report.report_at = (report.held > 0).then(|| now.after(RENEW_EVERY));
         if report.held == 0 {
@@ -157,6 +161,7 @@ impl StolenJobs {
             loan.until = now.after(WORK_LEASE);
             held.push(LeaseId { job: *id, token: loan.lent.token });
         }
+        invariant!(held.len() == held_count, "a report renews every lease held from its origin");
         while !done.is_empty() || !held.is_empty() {
             let rest = done.split_off(done.len().min(WORK_REPORT_JOBS_MAX));
             let done = core::mem::replace(&mut done, rest);
@@ -170,5 +175,22 @@ impl StolenJobs {
     /// Returns when the next report is due.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.pending.values().filter_map(|report| report.report_at).min()
+    }
+}
+
+#[cfg(test)]
+impl StolenJobs {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&JobId, &StolenJob)> {
+        self.loans.iter()
+    }
+
+    pub(super) fn check_invariants(&self) {
+        invariant!(self.loans.len() <= WORK_STOLEN_MAX, "the stolen jobs are bounded");
+        invariant!(self.loans.keys().all(|id| self.pending.contains_key(&id.origin)), HAS_REPORT);
+        for (origin, report) in &self.pending {
+            let held = self.loans.keys().filter(|id| id.origin == *origin).count();
+            invariant!(report.held == held, "a pending report counts its origin's leases");
+            invariant!(report.report_at.is_some(), "a pending report has a deadline");
+        }
     }
 }

@@ -4,9 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::{Instant, PeerId};
+use protocol_base::invariant::Invariant;
+use protocol_base::{Instant, PeerId, invariant};
 
 use super::job::{Job, JobId, JobKind, JobSpec, Row, RowState, Subject};
+
+pub(super) const IN_TABLE: &str = "an own job stays in the table until it ends";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum OwnJobState {
@@ -60,9 +63,9 @@ impl JobTable {
         assert!(before.is_none(), "job numbers must be unique");
     }
 
-    /// Sets a job's state. Does nothing if the job is unknown.
+    /// Sets the state of a job that is in the table.
     pub(super) fn set(&mut self, id: JobId, state: OwnJobState) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(entry) = self.entries.get_mut(&id).invariant(IN_TABLE) else { return };
         let before = core::mem::replace(&mut entry.state, state.clone());
         self.untrack_state(id, &before);
         self.track_state(id, &state);
@@ -85,7 +88,7 @@ impl JobTable {
         let first = (kind, subject, id(0, 0));
         let last = (kind, subject, id(u8::MAX, u64::MAX));
         let ids = self.subjects.range(first..=last);
-        ids.filter_map(|(_, _, id)| self.entries.get(id))
+        ids.filter_map(|(_, _, id)| self.entries.get(id).invariant(IN_TABLE))
     }
 
     /// Returns the job that `spec` duplicates, if any. Dead letters match only if the kind is
@@ -118,7 +121,8 @@ impl JobTable {
     fn untrack_state(&mut self, id: JobId, state: &OwnJobState) {
         match state {
             OwnJobState::Pausing { until } | OwnJobState::Granted { until, .. } => {
-                self.deadlines.remove(&(*until, id));
+                let had_deadline = self.deadlines.remove(&(*until, id));
+                invariant!(had_deadline, "every backoff and lease has a deadline");
             }
             OwnJobState::Dead { .. } => self.dead -= 1,
             OwnJobState::Ready | OwnJobState::Running { .. } => {}
@@ -159,5 +163,16 @@ impl JobTable {
     pub(super) fn lent_to(&self, peer: PeerId) -> Vec<JobId> {
         let is_lent = |entry: &&OwnJob| matches!(&entry.state, OwnJobState::Granted { to, .. } if *to == peer);
         self.iter().filter(is_lent).map(|entry| entry.job.id).collect()
+    }
+}
+
+#[cfg(test)]
+impl JobTable {
+    pub(super) fn check_invariants(&self) {
+        let mut rebuilt = Self::default();
+        self.iter().for_each(|entry| rebuilt.insert(entry.job.clone(), entry.state.clone()));
+        invariant!(self.deadlines == rebuilt.deadlines, "the deadlines match the job states");
+        invariant!(self.subjects == rebuilt.subjects, "the subject index matches the jobs");
+        invariant!(self.dead == rebuilt.dead, "the dead letter count matches the job states");
     }
 }

@@ -65,6 +65,7 @@ pub(super) struct Harness {
     pub queue: Queue,
     pub stored: Stored,
     pub now: Instant,
+    steps: usize,
 }
 
 impl Harness {
@@ -75,7 +76,7 @@ impl Harness {
     fn from_stored(stored: Stored) -> Self {
         let prng = Prng::new(1);
         let queue = Queue::new(id(1), Policy::default(), prng, stored.numbers, stored.rows());
-        Self { queue, stored, now: Instant::ZERO }
+        Self { queue, stored, now: Instant::ZERO, steps: 0 }
     }
 
     /// Restarts the queue from its stored state.
@@ -86,6 +87,11 @@ impl Harness {
     pub(super) fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = Vec::new();
         self.queue.handle(self.now, input, &|_, _| Affinity::Enough, &mut out);
+        // A check costs O(jobs), so tests that fill the queue check only some of their steps.
+        if self.queue.table.len() <= 256 || self.steps.is_multiple_of(16_384) {
+            self.queue.check_invariants();
+        }
+        self.steps += 1;
         for output in &out {
             if let Output::Store(change) = output {
                 self.stored.apply(change);
