@@ -44,7 +44,7 @@ impl StoredCatalog {
 ///
 /// `quota` is the total entry quota. `held` lists the other stored catalogs that are not being
 /// pulled.
-pub(super) fn give_way(
+pub(super) fn choose_victims(
     now: WallTime,
     quota: u64,
     wanted: &StoredCatalog,
@@ -86,7 +86,7 @@ mod tests {
     use protocol_base::limits::{CATALOG_KEPT, CATALOG_TRIAL, CATALOG_TRIAL_SHARE};
     use protocol_base::{ClusterId, WallTime};
 
-    use super::{StoredCatalog, give_way};
+    use super::{StoredCatalog, choose_victims};
 
     const QUOTA: u64 = 8_000;
 
@@ -110,7 +110,7 @@ mod tests {
     }
 
     fn evicted(at: u64, lacking: u64, held: &[StoredCatalog]) -> Vec<u8> {
-        let evicted = give_way(days(at), QUOTA, &newcomer(), lacking, held.to_vec());
+        let evicted = choose_victims(days(at), QUOTA, &newcomer(), lacking, held.to_vec());
         evicted.into_iter().map(|cluster| cluster.as_bytes()[0]).collect()
     }
 
@@ -154,7 +154,7 @@ mod tests {
                 one.used_at = Some(days(day - day % 5));
             }
             for _ in 0..10 {
-                let evicted = give_way(days(day), QUOTA, &newcomer(), 1_000, held.clone());
+                let evicted = choose_victims(days(day), QUOTA, &newcomer(), 1_000, held.clone());
                 held.retain(|one| !evicted.contains(&one.cluster));
                 if !evicted.is_empty() {
                     held.push(kept(newest, day, None));
@@ -173,7 +173,7 @@ mod tests {
         let held = [kept(1, 0, None), kept(2, 99, None), kept(3, 0, Some(99))];
         assert_eq!(evicted(100, 1_000, &held), [0_u8; 0]);
         let grows = |used, lacking| {
-            give_way(days(100), QUOTA, &kept(9, 0, Some(used)), lacking, held.to_vec())
+            choose_victims(days(100), QUOTA, &kept(9, 0, Some(used)), lacking, held.to_vec())
         };
         assert_eq!(grows(99, 1_000), [held[0].cluster]);
         assert_eq!(grows(99, 1_001), [held[0].cluster, held[1].cluster]);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{HEADS_COMPARED_BYTES_MAX, HEADS_PER_RESPONSE_MAX};
 use protocol_base::{ClusterId, Prng};
 
@@ -40,7 +41,7 @@ impl Heads {
         let items = latest.iter().map(|(cluster, ((version, issued), _))| {
             (*issued, item_id(*cluster, *version, *issued))
         });
-        let items = Items::of(items).unwrap_or_default();
+        let items = Items::of(items).ok().invariant("heads form a set").unwrap_or_default();
         Self { limits, items, latest }
     }
 

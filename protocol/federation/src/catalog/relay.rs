@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use protocol_base::limits::{
     CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST, CATALOG_NEW_FORWARD_INTERVAL,
 };
-use protocol_base::{ClusterId, Instant, WallTime};
+use protocol_base::{ClusterId, Instant, WallTime, invariant};
 
 use super::{Allowance, CatalogVersion, Head};
 
@@ -40,7 +40,7 @@ impl TokenBucket {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Latest {
     pub(super) order: (CatalogVersion, WallTime),
-    pub(super) heard: Instant,
+    pub(super) received_at: Instant,
     /// When this peer last forwarded one of the cluster's heads.
     pub(super) forwarded_at: Instant,
 }
@@ -49,7 +49,7 @@ impl Latest {
     /// Returns whether `head` is worth accepting: a newer version, or a refresh that is not too
     /// soon.
     pub(super) fn is_superseded_by(&self, head: &Head, now: Instant) -> bool {
-        let is_soon = now.since(self.heard) < CATALOG_HEAD_PAUSE;
+        let is_soon = now.since(self.received_at) < CATALOG_HEAD_PAUSE;
         head.order() > self.order && !(is_soon && head.standing == self.order.0)
     }
 }
@@ -76,15 +76,17 @@ impl Relay {
 
     /// Records a head of an untracked cluster and returns whether to forward it. `clusters` is the
     /// number of known clusters.
-    pub(super) fn hear(&mut self, now: Instant, head: &Head, clusters: usize) -> bool {
+    pub(super) fn on_head(&mut self, now: Instant, head: &Head, clusters: usize) -> bool {
         let cluster = head.cluster();
         let order = head.order();
         let Some(known) = self.untracked.get(&cluster).copied() else {
             let is_taken = self.new.take(now);
             if is_taken {
                 self.make_room();
-                self.untracked.insert(cluster, Latest { order, heard: now, forwarded_at: now });
+                self.untracked
+                    .insert(cluster, Latest { order, received_at: now, forwarded_at: now });
             }
+            invariant!(self.untracked.len() <= self.clusters_max.max(1), "the relay is bounded");
             return is_taken;
         };
         if !known.is_superseded_by(head, now) {
@@ -92,13 +94,13 @@ impl Relay {
         }
         let is_forwarded = self.may_forward(now, known.forwarded_at, clusters);
         let forwarded_at = if is_forwarded { now } else { known.forwarded_at };
-        self.untracked.insert(cluster, Latest { order, heard: now, forwarded_at });
+        self.untracked.insert(cluster, Latest { order, received_at: now, forwarded_at });
         is_forwarded
     }
 
     /// If the table is full, evicts the cluster that has been silent longest. Cost: O(clusters).
     fn make_room(&mut self) {
-        let silent = || self.untracked.iter().min_by_key(|(_, latest)| latest.heard);
+        let silent = || self.untracked.iter().min_by_key(|(_, latest)| latest.received_at);
         if self.untracked.len() >= self.clusters_max
             && let Some(cluster) = silent().map(|(cluster, _)| *cluster)
         {

@@ -112,7 +112,9 @@ impl Sources {
                     .0
                     .iter_mut()
                     .find(|(one, penalty)| one == contact && *penalty < CORRUPT_PENALTY);
-                one.into_iter().for_each(|(_, penalty)| *penalty = now);
+                if let Some((_, penalty)) = one {
+                    *penalty = now;
+                }
                 return Duration::ZERO;
             }
             SourceOutcome::Wrong => (CORRUPT_PENALTY, Duration::ZERO),

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use protocol_base::limits::{
     CATALOG_KEPT, CATALOG_RETRY, CATALOG_RETRY_HEARD, CATALOG_RETRY_MAX, CATALOG_TRIAL,
 };
-use protocol_base::{ClusterId, Instant, WallTime};
+use protocol_base::{ClusterId, Instant, WallTime, invariant};
 use protocol_metadata::metadata::DisplayName;
 use serde::{Deserialize, Serialize};
 
@@ -62,21 +62,23 @@ pub struct StoredVersion {
 pub(super) struct ClusterState {
     pub(super) head: Head,
     pub(super) signed: Bytes,
-    pub(super) heard: Instant,
+    pub(super) head_received_at: Instant,
     /// When this peer last forwarded one of the cluster's heads.
     pub(super) forwarded_at: Instant,
     /// The highest version forwarded.
     pub(super) forwarded_version: Option<CatalogVersion>,
     /// When this process first heard of the cluster.
-    pub(super) met: Instant,
-    pub(super) standing: Option<CatalogVersion>,
-    pub(super) held: u64,
+    pub(super) discovered_at: Instant,
+    /// The version of the last complete pull.
+    pub(super) stored_version: Option<CatalogVersion>,
+    pub(super) stored_entries: u64,
     pub(super) current_at: Option<WallTime>,
-    pub(super) since: Option<WallTime>,
+    /// When the catalog was first stored.
+    pub(super) stored_since: Option<WallTime>,
     pub(super) used_at: Option<WallTime>,
     pub(super) is_pulling: bool,
     /// When the last pull started.
-    pub(super) asked_at: Instant,
+    pub(super) pull_started_at: Instant,
     /// Whether the last successful pull took too long.
     pub(super) is_slow: bool,
     /// The entry quota reserved for the pull in progress.
@@ -84,16 +86,17 @@ pub(super) struct ClusterState {
     /// Consecutive failed pulls.
     pub(super) failures: u32,
     /// Earliest time of the next pull.
-    pub(super) next: Instant,
+    pub(super) next_pull_at: Instant,
     /// When the time charged for all received entries will have elapsed.
     pub(super) cost_repaid_at: Instant,
     /// No pull starts before this time, even if new heads arrive.
     pub(super) throttled_until: Instant,
-    pub(super) faults: u32,
-    pub(super) cut_off_until: Option<Instant>,
+    /// Pulls that received invalid data since the last success or ban.
+    pub(super) violations: u32,
+    pub(super) banned_until: Option<Instant>,
     pub(super) is_too_large: bool,
     /// The version of the stored summary. Only catalogs that do not fit have one.
-    pub(super) summed: Option<CatalogVersion>,
+    pub(super) summary_version: Option<CatalogVersion>,
     /// Whether an unfinished pull may have changed the stored entries.
     pub(super) is_partial: bool,
     pub(super) preference: Option<Preference>,
@@ -107,27 +110,27 @@ impl ClusterState {
         Self {
             head,
             signed,
-            heard: now,
+            head_received_at: now,
             forwarded_at: Instant::ZERO,
             forwarded_version: None,
-            met: now,
-            standing: None,
-            held: 0,
+            discovered_at: now,
+            stored_version: None,
+            stored_entries: 0,
             current_at: None,
-            since: None,
+            stored_since: None,
             used_at: None,
             is_pulling: false,
-            asked_at: now,
+            pull_started_at: now,
             is_slow: false,
             reserved: 0,
             failures: 0,
-            next: now,
+            next_pull_at: now,
             cost_repaid_at: now,
             throttled_until: now,
-            faults: 0,
-            cut_off_until: None,
+            violations: 0,
+            banned_until: None,
             is_too_large: false,
-            summed: None,
+            summary_version: None,
             is_partial: false,
             preference: None,
             is_private: false,
@@ -144,8 +147,8 @@ impl ClusterState {
             self.is_private = *is_private;
         }
         if preference.is_some() && (!self.is_preferred() || self.failures > 0) {
-            self.summed = None;
-            self.next = now.max(self.throttled_until);
+            self.summary_version = None;
+            self.next_pull_at = now.max(self.throttled_until);
         }
         self.preference = preference;
     }
@@ -159,7 +162,8 @@ impl ClusterState {
 
     /// Records a newer head and reschedules the next pull.
     pub(super) fn update_head(&mut self, now: Instant, wall: WallTime, head: Head, signed: Bytes) {
-        if self.standing >= Some(head.standing) {
+        invariant!(head.order() > self.head.order(), "a cluster's head never goes back");
+        if self.stored_version >= Some(head.standing) {
             // Use the issue time, so that a delayed head does not make the entries look fresher.
             self.current_at = self.current_at.max(Some(wall.min(head.issued)));
         }
@@ -169,20 +173,20 @@ impl ClusterState {
         }
         // A new head suggests that the cluster is reachable again, but must not trigger a retry
         // every time. A summary is refetched early only if the catalog has halved.
-        let may_ask = !self.is_too_large || head.entries < self.head.entries / 2;
-        if may_ask && self.failures > 0 {
-            self.next = self.next.min(now.after(CATALOG_RETRY_HEARD));
-        } else if may_ask && self.head.standing != head.standing {
+        let may_pull = !self.is_too_large || head.entries < self.head.entries / 2;
+        if may_pull && self.failures > 0 {
+            self.next_pull_at = self.next_pull_at.min(now.after(CATALOG_RETRY_HEARD));
+        } else if may_pull && self.head.standing != head.standing {
             // A catalog's wait for a pull starts when the catalog became outdated.
-            self.next = if self.is_behind() { self.next.min(now) } else { now };
+            self.next_pull_at = if self.is_behind() { self.next_pull_at.min(now) } else { now };
         }
-        self.next = self.next.max(self.throttled_until);
-        (self.head, self.signed, self.heard) = (head, signed, now);
+        self.next_pull_at = self.next_pull_at.max(self.throttled_until);
+        (self.head, self.signed, self.head_received_at) = (head, signed, now);
     }
 
     /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
     pub(super) fn is_behind(&self) -> bool {
-        let known = if self.is_too_large { self.summed } else { self.standing };
+        let known = if self.is_too_large { self.summary_version } else { self.stored_version };
         known < Some(self.head.standing)
     }
 
@@ -196,12 +200,14 @@ impl ClusterState {
     pub(super) const fn is_unproven(&self) -> bool {
         self.failures_counted() > 0
             || self.is_slow
-            || self.standing.is_none() && self.summed.is_none()
+            || self.stored_version.is_none() && self.summary_version.is_none()
     }
 
     /// Returns whether the cluster is in its trial period and no local user has used it.
     pub(super) fn is_newcomer(&self, now: Instant, wall: WallTime) -> bool {
-        let since = self.since.map_or_else(|| now.since(self.met), |since| wall.since(since));
+        let since = self
+            .stored_since
+            .map_or_else(|| now.since(self.discovered_at), |since| wall.since(since));
         !self.is_preferred() && self.used_at.is_none() && since < CATALOG_TRIAL
     }
 
@@ -213,46 +219,44 @@ impl ClusterState {
     }
 
     /// Returns whether the cluster is banned.
-    pub(super) fn is_cut_off(&self, now: Instant) -> bool {
-        self.cut_off_until.is_some_and(|until| now < until)
+    pub(super) fn is_banned(&self, now: Instant) -> bool {
+        self.banned_until.is_some_and(|until| now < until)
     }
 
     /// Returns whether the cluster has data stored here and is not long silent, which protects it
     /// from eviction by an unknown cluster.
     pub(super) fn is_active(&self, now: Instant) -> bool {
-        (self.held > 0 || self.summed.is_some()) && now.since(self.heard) < CATALOG_KEPT
+        (self.stored_entries > 0 || self.summary_version.is_some())
+            && now.since(self.head_received_at) < CATALOG_KEPT
     }
 
     /// Records that the cluster's entries were deleted.
     pub(super) const fn forget_entries(&mut self) {
-        (self.standing, self.held, self.current_at, self.since) = (None, 0, None, None);
+        (self.stored_version, self.stored_entries, self.current_at, self.stored_since) =
+            (None, 0, None, None);
     }
 
     /// Delays the next pull with exponential backoff.
     pub(super) fn back_off(&mut self, now: Instant) {
         let pause = CATALOG_RETRY * 2_u32.saturating_pow(self.failures.min(16));
-        self.next = now.after(pause.min(CATALOG_RETRY_MAX));
+        self.next_pull_at = now.after(pause.min(CATALOG_RETRY_MAX));
     }
 
     /// Returns the record to persist.
-    pub(super) fn kept(&self) -> ClusterRecord {
-        let Self { signed, standing, held, current_at, since, used_at, .. } = self;
-        let head = signed.clone();
-        let standing = *standing;
-        let held = *held;
+    pub(super) fn record(&self) -> ClusterRecord {
         ClusterRecord {
-            head,
-            standing,
-            held,
-            current_at: *current_at,
-            since: *since,
-            used_at: *used_at,
+            head: self.signed.clone(),
+            standing: self.stored_version,
+            held: self.stored_entries,
+            current_at: self.current_at,
+            since: self.stored_since,
+            used_at: self.used_at,
         }
     }
 
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
-    pub(super) fn known(&self, now: Instant, silent: Duration) -> ClusterStatus {
-        let is_silent = now.since(self.heard) > silent
+    pub(super) fn status(&self, now: Instant, silent: Duration) -> ClusterStatus {
+        let is_silent = now.since(self.head_received_at) > silent
             || matches!(
                 self.preference,
                 Some(
@@ -261,7 +265,7 @@ impl ClusterState {
                 )
             );
         let reach = match self {
-            _ if self.is_cut_off(now) => Reachability::CutOff,
+            _ if self.is_banned(now) => Reachability::CutOff,
             Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
             Self { failures: 0, .. } if !is_silent => Reachability::Reached,
             _ => Reachability::Unreached,
@@ -272,7 +276,7 @@ impl ClusterState {
             name: self.head.name.clone(),
             peers: self.head.peers,
             entries: self.head.entries,
-            held: self.held,
+            held: self.stored_entries,
             current_at: self.current_at,
             reach,
             contacts: self.contacts(),

@@ -13,9 +13,10 @@ use protocol_base::{ClusterId, Instant, Prng, WallTime};
 use super::publisher::{Publisher, items, sequence_of};
 use super::{Bugs, NetworkSplit};
 use crate::catalog::catalog_test::key;
+use crate::catalog::registry::invariants_test::CheckedRegistry;
 use crate::catalog::{
-    CatalogRegistry, CatalogVersion, ClusterRecord, EntryId, HeadOutcome, Pull, PullOutcome,
-    Reachability, Reconciler, RegistryLimits,
+    CatalogVersion, ClusterRecord, EntryId, HeadOutcome, Pull, PullOutcome, Reachability,
+    Reconciler, RegistryLimits,
 };
 
 /// Entries per request.
@@ -68,7 +69,7 @@ pub(super) struct Context<'a> {
 
 pub(super) struct Listener {
     pub(super) at: usize,
-    registry: CatalogRegistry,
+    registry: CheckedRegistry,
     /// Sequence numbers of the stored entries.
     index: BTreeMap<ClusterId, BTreeSet<u64>>,
     /// Registry records as written. `synced` holds those that survive a power cut.
@@ -85,7 +86,7 @@ impl Listener {
     pub(super) fn new(at: usize) -> Self {
         Self {
             at,
-            registry: CatalogRegistry::new(limits()),
+            registry: CheckedRegistry::new(limits()),
             index: BTreeMap::new(),
             written: BTreeMap::new(),
             synced: BTreeMap::new(),
@@ -96,12 +97,12 @@ impl Listener {
     }
 
     pub(super) fn hear(&mut self, (now, wall): (Instant, WallTime), head: &Bytes) {
-        let heard = self.registry.hear(now, wall, head);
+        let heard = self.registry.on_gossiped_head(now, wall, head);
         assert!(!matches!(heard, HeadOutcome::Refused(_)), "{heard:?}");
     }
 
     fn learn(&mut self, (now, wall): (Instant, WallTime), head: &Bytes) {
-        self.registry.learn(now, wall, head);
+        self.registry.on_fetched_head(now, wall, head);
     }
 
     /// Returns the heads that this peer serves on request.
@@ -285,10 +286,10 @@ impl Listener {
         }
         self.synced = self.written.clone();
         self.pulls.clear();
-        self.registry = CatalogRegistry::new(limits());
+        self.registry = CheckedRegistry::new(limits());
         for (cluster, kept) in &mut self.written {
             let is_there = self.index.get(cluster).is_some_and(|held| !held.is_empty());
-            assert!(self.registry.take_in(context.now.0, kept.clone(), is_there));
+            assert!(self.registry.restore(context.now.0, kept.clone(), is_there));
             // A catalog whose entries are missing is pulled again.
             kept.standing = kept.standing.filter(|_| is_there || kept.held == 0);
         }

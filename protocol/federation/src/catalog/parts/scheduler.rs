@@ -9,6 +9,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::BLOCK_BYTES_MAX;
 use protocol_base::{Codec, Instant, PeerId};
 
@@ -199,7 +200,7 @@ impl<T> Scheduler<T> {
             })?
         };
         for position in &wants {
-            let want = self.wants.get_mut(position)?;
+            let want = self.wants.get_mut(position).invariant("a requested block is wanted")?;
             let length = link.expected_length(&want.block);
             let new = Claim { length, next: None, slices: BTreeMap::new() };
             want.claims.entry(peer).or_insert(new).next =
@@ -207,8 +208,8 @@ impl<T> Scheduler<T> {
             request.blocks.push(want.block.clone());
             self.round = self.round.max(position.0);
         }
-        let first = self.wants.get(wants.first()?)?;
-        let addresses = first.sources.get(&peer)?.clone();
+        let first = self.wants.get(wants.first().invariant("a request names a block")?)?;
+        let addresses = first.sources.get(&peer).invariant("a request goes to a source")?.clone();
         let message = if is_whole {
             OverlayRequest::Block { root: first.block.root, path: first.block.path.clone() }
         } else {

@@ -7,6 +7,7 @@
 
 mod preferred;
 mod pulls;
+mod released;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use protocol_base::limits::{
     CATALOG_CLOCK_SKEW_MAX, CATALOG_FORWARD_INTERVAL, CATALOG_HEAD_PAUSE, CATALOG_NEW_BURST,
     CATALOG_NEW_PAUSE, CATALOG_REFRESH, CATALOG_RESIDENCY_MIN, CATALOG_TRIAL_SHARE,
 };
-use protocol_base::{ClusterId, Instant, WallTime};
+use protocol_base::{ClusterId, Instant, WallTime, invariant};
 
 use super::head::is_expired;
 use super::pace::silent_after;
@@ -102,22 +103,23 @@ impl CatalogRegistry {
     }
 
     /// Restores a cluster from its stored record, and returns whether it is still wanted.
-    /// `is_there` says whether the index has its entries; if not, they are pulled again.
-    pub fn take_in(&mut self, now: Instant, kept: ClusterRecord, is_there: bool) -> bool {
-        let Ok(head) = Head::checked(&kept.head) else { return false };
+    /// `is_indexed` says whether the index has its entries; if not, they are pulled again.
+    #[doc(hidden)]
+    pub fn restore(&mut self, now: Instant, record: ClusterRecord, is_indexed: bool) -> bool {
+        let Ok(head) = Head::checked(&record.head) else { return false };
         let cluster = head.cluster();
         let preference = self.preferred.get(&cluster).cloned();
         let has_room = preference.is_some() || self.states.len() < self.limits.clusters;
         if !self.limits.want(cluster) || !has_room {
             return false;
         }
-        let mut state = ClusterState::new(now, head, kept.head);
-        (state.standing, state.held, state.current_at) =
-            (kept.standing, kept.held, kept.current_at);
-        (state.since, state.used_at) = (kept.since, kept.used_at);
+        let mut state = ClusterState::new(now, head, record.head);
+        (state.stored_version, state.stored_entries) = (record.standing, record.held);
+        state.current_at = record.current_at;
+        (state.stored_since, state.used_at) = (record.since, record.used_at);
         state.is_partial = state.is_behind();
         state.prefer(now, preference);
-        if state.held > 0 && !is_there {
+        if state.stored_entries > 0 && !is_indexed {
             state.forget_entries();
             // Persist the reset before any entries are pulled again.
             self.changed.insert(cluster);
@@ -127,13 +129,15 @@ impl CatalogRegistry {
     }
 
     /// Handles a head received by gossip. Cost: one signature check.
-    pub fn hear(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
+    #[doc(hidden)]
+    pub fn on_gossiped_head(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
         self.accept(now, wall, bytes, true)
     }
 
     /// Handles a head received in response to a request. This peer's gossip neighbours have not
     /// seen it, so it is still forwarded if it later arrives by gossip.
-    pub fn learn(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
+    #[doc(hidden)]
+    pub fn on_fetched_head(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
         self.accept(now, wall, bytes, false);
     }
 
@@ -143,9 +147,9 @@ impl CatalogRegistry {
         let Ok(head) = Head::checked(bytes) else { return };
         let Some(state) = self.states.get_mut(&head.cluster()) else { return };
         // While gossip brings heads, a confirmation would make the next one look too early to forward.
-        let is_overdue = now.since(state.heard) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
+        let is_overdue = now.since(state.head_received_at) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
         if is_overdue && state.head.standing == head.standing {
-            state.heard = now;
+            state.head_received_at = now;
             if !state.is_behind() && !state.is_partial {
                 state.current_at = state.current_at.and(Some(wall));
             }
@@ -181,7 +185,7 @@ impl CatalogRegistry {
             // Forward the heads of untracked clusters, unless they are blocked.
             let clusters = self.clusters();
             let is_blocked = self.limits.blocked.contains(&cluster);
-            let is_forwarded = is_gossip && !is_blocked && self.relay.hear(now, &head, clusters);
+            let is_forwarded = is_gossip && !is_blocked && self.relay.on_head(now, &head, clusters);
             return if is_forwarded { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
         }
         let clusters = self.clusters();
@@ -196,7 +200,7 @@ impl CatalogRegistry {
         };
         let latest = Latest {
             order: state.head.order(),
-            heard: state.heard,
+            received_at: state.head_received_at,
             forwarded_at: state.forwarded_at,
         };
         if latest.is_superseded_by(&head, now) {
@@ -236,7 +240,8 @@ impl CatalogRegistry {
         if !has_room && !state.is_preferred() {
             return HeadOutcome::Old;
         }
-        self.states.insert(cluster, state);
+        let before = self.states.insert(cluster, state);
+        invariant!(before.is_none(), "a cluster is admitted only once");
         self.changed.insert(cluster);
         HeadOutcome::New(cluster)
     }
@@ -250,16 +255,19 @@ impl CatalogRegistry {
     fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
         let idle =
             || self.states.iter().filter(|(_, state)| !state.is_pulling && !state.is_preferred());
-        let least = idle()
-            .min_by_key(|(_, state)| (state.is_active(now), state.used_at.is_some(), state.heard));
+        let least = idle().min_by_key(|(_, state)| {
+            (state.is_active(now), state.used_at.is_some(), state.head_received_at)
+        });
         // An attacker with many ids must neither evict active clusters nor lock others out by
         // filling every slot.
         let least = least.filter(|(_, state)| !state.is_active(now)).or_else(|| {
             let newcomers = || idle().filter(|(_, state)| state.is_newcomer(now, wall));
-            let had_time = |state: &ClusterState| now.since(state.met) >= CATALOG_RESIDENCY_MIN;
+            let had_time =
+                |state: &ClusterState| now.since(state.discovered_at) >= CATALOG_RESIDENCY_MIN;
             // Evict the latest newcomer, so that clusters that preceded a flood stay.
-            let last =
-                newcomers().filter(|(_, state)| had_time(state)).max_by_key(|(_, state)| state.met);
+            let last = newcomers()
+                .filter(|(_, state)| had_time(state))
+                .max_by_key(|(_, state)| state.discovered_at);
             let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
             last.filter(|_| newcomers().count() as u64 > their_part)
         });
@@ -301,7 +309,7 @@ impl CatalogRegistry {
     pub fn take_changed(&mut self) -> Vec<(ClusterId, Option<ClusterRecord>)> {
         let changed = core::mem::take(&mut self.changed).into_iter();
         changed
-            .map(|cluster| (cluster, self.states.get(&cluster).map(ClusterState::kept)))
+            .map(|cluster| (cluster, self.states.get(&cluster).map(ClusterState::record)))
             .collect()
     }
 
@@ -310,7 +318,7 @@ impl CatalogRegistry {
     pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
         let mut states: Vec<&ClusterState> =
             self.states.values().filter(|state| !state.is_private).collect();
-        states.sort_by_key(|state| core::cmp::Reverse(state.heard));
+        states.sort_by_key(|state| core::cmp::Reverse(state.head_received_at));
         states.into_iter().take(at_most).map(|state| state.signed.clone()).collect()
     }
 
@@ -339,6 +347,9 @@ impl CatalogRegistry {
     #[must_use]
     pub fn known(&self, now: Instant) -> Vec<ClusterStatus> {
         let silent = silent_after(self.clusters());
-        self.states.values().map(|state| state.known(now, silent)).collect()
+        self.states.values().map(|state| state.status(now, silent)).collect()
     }
 }
+
+#[cfg(test)]
+pub(super) mod invariants_test;

@@ -62,7 +62,7 @@ impl CatalogRegistry {
     #[must_use]
     pub fn stored_versions(&self) -> BTreeMap<ClusterId, StoredVersion> {
         let stored = self.states.iter().filter_map(|(cluster, state)| {
-            let version = state.standing.filter(|_| !state.is_partial)?;
+            let version = state.stored_version.filter(|_| !state.is_partial)?;
             Some((*cluster, StoredVersion { version, is_latest: !state.is_behind() }))
         });
         stored.collect()
@@ -71,13 +71,15 @@ impl CatalogRegistry {
     /// Returns the least recently used catalogs that must go so that a preferred one fits.
     pub(super) fn displaced_by(&self, cluster: ClusterId, entries: u64) -> Vec<ClusterId> {
         let mut others: Vec<_> = self.states.iter().filter(|(id, _)| **id != cluster).collect();
-        let mut total = entries + others.iter().map(|(_, state)| state.held).sum::<u64>();
-        others.retain(|(_, state)| state.held > 0 && !state.is_pulling && !state.is_preferred());
+        let mut total = entries + others.iter().map(|(_, state)| state.stored_entries).sum::<u64>();
+        others.retain(|(_, state)| {
+            state.stored_entries > 0 && !state.is_pulling && !state.is_preferred()
+        });
         others.sort_by_key(|(_, state)| state.used_at);
         let mut displaced = Vec::new();
         for (other, state) in others {
             if total > self.limits.entries {
-                total -= state.held;
+                total -= state.stored_entries;
                 displaced.push(*other);
             }
         }

@@ -2,19 +2,22 @@
 
 use core::time::Duration;
 
+use protocol_base::invariant::Invariant;
 use protocol_base::limits::{
     CATALOG_BAN, CATALOG_CHANGE_PAUSE, CATALOG_CHANGES_FREE, CATALOG_FAULTS_MAX, CATALOG_GROWTH,
     CATALOG_PULL_PENALTIES_MAX, CATALOG_PULL_PENALTY, CATALOG_PULLS_MAX, CATALOG_RETRY,
     CATALOG_SLOW, CATALOG_SLOW_ENTRY, CATALOG_UNPROVEN_MAX, CATALOG_UNUSED_MAX,
     SUMMARY_CROWDED_PAUSE, SUMMARY_PART_BYTES, SUMMARY_PAUSE, SUMMARY_RATE_BYTES,
 };
-use protocol_base::{ClusterId, Instant, WallTime};
+use protocol_base::{ClusterId, Instant, WallTime, invariant};
 
 use super::CatalogRegistry;
-use crate::catalog::eviction::{StoredCatalog, give_way};
+use crate::catalog::eviction::{StoredCatalog, choose_victims};
 use crate::catalog::pace::silent_after;
 use crate::catalog::state::ClusterState;
 use crate::catalog::{CatalogVersion, PublicKey};
+
+const TRACKED: &str = "a cluster stays in the registry while it is due, pulled or evicted";
 
 /// The parameters of one catalog pull.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +81,8 @@ impl CatalogRegistry {
 
     /// Returns the earliest time at which a catalog may be pulled.
     fn due_at(&self, state: &ClusterState) -> Instant {
-        let at = state.cut_off_until.map_or(state.next, |until| state.next.max(until));
+        let at =
+            state.banned_until.map_or(state.next_pull_at, |until| state.next_pull_at.max(until));
         if state.is_preferred() { at } else { at.max(self.strangers.open_at()) }
     }
 
@@ -88,16 +92,16 @@ impl CatalogRegistry {
         // Prefer stored catalogs, then new ones, then those that failed. The penalty is bounded, so
         // none starves.
         let turn = |state: &ClusterState| {
-            let waits = u32::from(state.held == 0)
+            let waits = u32::from(state.stored_entries == 0)
                 + state.failures_counted().min(CATALOG_PULL_PENALTIES_MAX);
-            state.next.after(CATALOG_PULL_PENALTY * waits)
+            state.next_pull_at.after(CATALOG_PULL_PENALTY * waits)
         };
         due.min_by_key(|(_, state)| turn(state)).map(|(cluster, _)| cluster)
     }
 
     /// Returns the part of the total quota that other clusters leave for `cluster`.
     fn room(&self, cluster: ClusterId) -> u64 {
-        let is_kept = self.states.get(&cluster).is_some_and(|state| state.held > 0);
+        let is_kept = self.states.get(&cluster).is_some_and(|state| state.stored_entries > 0);
         // Do not evict a stored catalog for reservations that other pulls may never use.
         let aside = |state: &ClusterState| match (is_kept, state.is_unproven()) {
             (true, true) => 0,
@@ -107,7 +111,7 @@ impl CatalogRegistry {
         let others = self.states.iter().filter(|(other, _)| **other != cluster);
         let is_preferred = self.preferred.contains_key(&cluster);
         let others = others.filter(|(_, state)| !is_preferred || state.is_preferred());
-        let taken: u64 = others.map(|(_, state)| state.held.max(aside(state))).sum();
+        let taken: u64 = others.map(|(_, state)| state.stored_entries.max(aside(state))).sum();
         self.limits.entries.saturating_sub(taken)
     }
 
@@ -115,56 +119,65 @@ impl CatalogRegistry {
     /// If that is not possible, the catalog has outgrown its space and is itself evicted.
     ///
     /// Returns the clusters whose entries must be deleted before the next pull.
-    pub fn give_way(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
+    #[doc(hidden)]
+    pub fn evict_for_next_pull(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
         let silent = silent_after(self.clusters());
         let holding = |(cluster, state): (&ClusterId, &ClusterState), entries| StoredCatalog {
             cluster: *cluster,
             entries,
             used_at: state.used_at,
-            since: state.since,
-            is_silent: now.since(state.heard) > silent,
+            since: state.stored_since,
+            is_silent: now.since(state.head_received_at) > silent,
         };
-        let due = self.due(now).and_then(|cluster| self.states.get_key_value(&cluster));
+        let due = self
+            .due(now)
+            .and_then(|cluster| self.states.get_key_value(&cluster).invariant(TRACKED));
         let Some((cluster, state)) = due else { return Vec::new() };
         let lacking = state.required_capacity().saturating_sub(self.room(*cluster));
         let may_fit = state.required_capacity() <= self.limits.entries_of_one;
         let fits = may_fit && lacking == 0;
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         if fits && state.is_preferred() {
-            gone = self.displaced_by(*cluster, state.head.entries);
+            evicted = self.displaced_by(*cluster, state.head.entries);
         } else if may_fit && !fits && !state.is_preferred() {
             let others = self.states.iter().filter(|(other, _)| *other != cluster);
-            let held = others
-                .filter(|(_, state)| state.held > 0 && !state.is_pulling && !state.is_preferred());
-            let held = held.map(|(cluster, state)| holding((cluster, state), state.held)).collect();
+            let held = others.filter(|(_, state)| {
+                state.stored_entries > 0 && !state.is_pulling && !state.is_preferred()
+            });
+            let held = held
+                .map(|(cluster, state)| holding((cluster, state), state.stored_entries))
+                .collect();
             let wanted = holding((cluster, state), state.head.entries);
-            gone = give_way(wall, self.limits.entries, &wanted, lacking, held);
+            evicted = choose_victims(wall, self.limits.entries, &wanted, lacking, held);
         }
         // Fetch the summaries of evicted catalogs only after the pull that displaced them.
         let mut next = now.after(SUMMARY_PAUSE);
-        if !fits && gone.is_empty() && state.held > 0 {
-            gone.push(*cluster);
+        if !fits && evicted.is_empty() && state.stored_entries > 0 {
+            evicted.push(*cluster);
             next = now;
         }
-        for cluster in &gone {
-            if let Some(state) = self.states.get_mut(cluster) {
-                state.next = next;
+        for cluster in &evicted {
+            if let Some(state) = self.states.get_mut(cluster).invariant(TRACKED) {
+                invariant!(!state.is_pulling, "a catalog is not evicted during its pull");
+                state.next_pull_at = next;
                 // Queries go to the cluster instead, until its catalog changes and fits again.
                 state.is_too_large = true;
                 state.forget_entries();
             }
         }
-        self.changed.extend(gone.iter().copied());
-        gone
+        self.changed.extend(evicted.iter().copied());
+        evicted
     }
 
     /// Starts the next due pull, which is in progress until [`Self::pulled`]. Call
-    /// [`Self::give_way`] first.
+    /// [`Self::evict_for_next_pull`] first.
     pub fn next_pull(&mut self, now: Instant) -> Option<Pull> {
         let cluster = self.due(now)?;
         let room = self.limits.entries_of_one.min(self.room(cluster));
-        let state = self.states.get_mut(&cluster)?;
-        (state.is_pulling, state.asked_at) = (true, now);
+        let state = self.states.get_mut(&cluster).invariant(TRACKED)?;
+        invariant!(!state.is_pulling, "a cluster has at most one pull in progress");
+        invariant!(state.is_behind(), "only an outdated catalog is pulled");
+        (state.is_pulling, state.pull_started_at) = (true, now);
         state.is_partial = true;
         state.is_too_large = state.required_capacity() > room;
         // Allow for growth during the pull. A much larger catalog must be declared in a head first.
@@ -172,7 +185,7 @@ impl CatalogRegistry {
         let entries_max = room.min(state.head.entries.saturating_add(some_more));
         state.reserved = if state.is_too_large { 0 } else { entries_max };
         if !state.is_too_large {
-            state.summed = None;
+            state.summary_version = None;
         }
         Some(Pull {
             cluster,
@@ -193,7 +206,7 @@ impl CatalogRegistry {
         self.waiting().map(|(_, state)| self.due_at(state)).min()
     }
 
-    /// Records the result of a pull.
+    /// Records the result of a pull. Call it once for each pull that [`Self::next_pull`] started.
     ///
     /// `held` is the number of the cluster's entries now stored, if known. `taken` is the number
     /// received, even if the pull failed.
@@ -204,10 +217,11 @@ impl CatalogRegistry {
         end: PullOutcome,
         (held, taken): (Option<u64>, u64),
     ) {
-        let Some(state) = self.states.get_mut(&cluster) else { return };
+        let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
+        invariant!(state.is_pulling, "a pull ends once, after it has started");
         (state.is_pulling, state.reserved) = (false, 0);
-        state.held = held.unwrap_or(state.held);
-        let took = now.since(state.asked_at);
+        state.stored_entries = held.unwrap_or(state.stored_entries);
+        let took = now.since(state.pull_started_at);
         // Charge for each entry received, whatever the result, to limit the load from a constantly
         // changing catalog.
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
@@ -216,48 +230,48 @@ impl CatalogRegistry {
         state.throttled_until = now.after(state.cost_repaid_at.since(now).saturating_sub(free));
         match end {
             PullOutcome::Whole { standing, entries } => {
-                (state.standing, state.held, state.current_at) =
+                (state.stored_version, state.stored_entries, state.current_at) =
                     (Some(standing), entries, Some(wall));
                 state.is_partial = false;
-                (state.failures, state.faults, state.cut_off_until) = (0, 0, None);
+                (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
                 // If the contact was behind the latest head, do not retry at once.
-                state.next = now.after(CATALOG_RETRY);
+                state.next_pull_at = now.after(CATALOG_RETRY);
             }
             PullOutcome::Unreached => {
                 state.back_off(now);
                 state.failures = state.failures.saturating_add(1);
             }
-            PullOutcome::Crowded => state.next = now.after(SUMMARY_CROWDED_PAUSE),
+            PullOutcome::Crowded => state.next_pull_at = now.after(SUMMARY_CROWDED_PAUSE),
             PullOutcome::Summed { standing, bytes } => {
-                state.summed = Some(standing);
-                (state.failures, state.faults, state.cut_off_until) = (0, 0, None);
+                state.summary_version = Some(standing);
+                (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow =
                     took > CATALOG_SLOW + Duration::from_secs(bytes / SUMMARY_PART_BYTES as u64);
                 let pause = Duration::from_secs(bytes / SUMMARY_RATE_BYTES);
-                state.next = now.after(pause.max(SUMMARY_PAUSE));
+                state.next_pull_at = now.after(pause.max(SUMMARY_PAUSE));
             }
             PullOutcome::Lied => {
-                state.faults += 1;
+                state.violations += 1;
                 state.failures = state.failures.saturating_add(1);
                 state.back_off(now);
-                if state.faults >= CATALOG_FAULTS_MAX {
-                    state.cut_off_until = Some(now.after(CATALOG_BAN));
-                    state.faults = 0;
+                if state.violations >= CATALOG_FAULTS_MAX {
+                    state.banned_until = Some(now.after(CATALOG_BAN));
+                    state.violations = 0;
                 }
             }
         }
-        state.next = state.next.max(state.throttled_until);
-        state.since = state.since.or(Some(wall)).filter(|_| state.held > 0);
+        state.next_pull_at = state.next_pull_at.max(state.throttled_until);
+        state.stored_since = state.stored_since.or(Some(wall)).filter(|_| state.stored_entries > 0);
         self.changed.insert(cluster);
     }
 
     /// Schedules another fetch of each summary that has been evicted.
     pub fn summaries_kept(&mut self, now: Instant, is_kept: impl Fn(ClusterId) -> bool) {
         for (cluster, state) in &mut self.states {
-            if state.summed.is_some() && !state.is_pulling && !is_kept(*cluster) {
-                state.summed = None;
-                state.next = now.after(SUMMARY_CROWDED_PAUSE);
+            if state.summary_version.is_some() && !state.is_pulling && !is_kept(*cluster) {
+                state.summary_version = None;
+                state.next_pull_at = now.after(SUMMARY_CROWDED_PAUSE);
             }
         }
     }

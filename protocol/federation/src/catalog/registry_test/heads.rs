@@ -12,14 +12,12 @@ use protocol_base::{Instant, WallTime};
 
 use super::super::catalog_test::{head, key};
 use super::super::pace::silent_after;
-use super::super::{
-    CatalogRegistry, CatalogVersion, ClusterKey, Head, HeadOutcome, Reachability, RegistryLimits,
-};
-use super::{at, head_at, hear, id, known, limits, pull, whole};
+use super::super::{CatalogVersion, ClusterKey, Head, HeadOutcome, Reachability, RegistryLimits};
+use super::{CheckedRegistry, at, head_at, hear, id, known, limits, pull, whole};
 
 #[test]
 fn accepts_newer_heads_and_ignores_older_ones() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     assert_eq!(hear(&mut registry, 0, &head(1, 5), 1), HeadOutcome::New(id(1)));
     for sequence in [5, 4, 1] {
         assert_eq!(hear(&mut registry, 60, &head(1, sequence), 1), HeadOutcome::Old, "{sequence}");
@@ -34,7 +32,7 @@ fn accepts_newer_heads_and_ignores_older_ones() {
 
 #[test]
 fn own_head_is_forwarded_once_and_not_stored() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     assert_eq!(hear(&mut registry, 9, &head(0, 5), 0), HeadOutcome::New(id(0)));
     for sequence in [5, 4] {
         assert_eq!(hear(&mut registry, 60, &head(0, sequence), 0), HeadOutcome::Old, "{sequence}");
@@ -45,7 +43,7 @@ fn own_head_is_forwarded_once_and_not_stored() {
 
 #[test]
 fn refreshes_are_rate_limited_but_changes_are_not() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     let mut refresh = head(1, 5);
     hear(&mut registry, 100, &refresh, 1);
     let pause = CATALOG_HEAD_PAUSE.as_secs();
@@ -58,14 +56,14 @@ fn refreshes_are_rate_limited_but_changes_are_not() {
 
 #[test]
 fn admission_of_new_clusters_is_rate_limited() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 10_000, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 10_000, ..limits() });
     let mut news = 0;
     for seed in 0..2_000_u16 {
         let mut bytes = [7; 32];
         bytes[..2].copy_from_slice(&seed.to_be_bytes());
         let secret = ClusterKey::from_seed(bytes);
         let head = Head { key: secret.public(), ..head(1, 1) };
-        let heard = registry.hear(at(1).0, at(1).1, &head.sign(&secret).unwrap());
+        let heard = registry.on_gossiped_head(at(1).0, at(1).1, &head.sign(&secret).unwrap());
         news += u32::from(matches!(heard, HeadOutcome::New(_)));
     }
     assert!((CATALOG_NEW_BURST..CATALOG_NEW_BURST + 2).contains(&news), "{news}");
@@ -73,7 +71,7 @@ fn admission_of_new_clusters_is_rate_limited() {
 
 #[test]
 fn rapid_changes_are_recorded_but_not_all_forwarded() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 1, &head(1, 1), 1);
     assert_eq!(hear(&mut registry, 1, &head(1, 2), 1), HeadOutcome::Soon);
     assert_eq!(registry.next_pull(at(1).0).unwrap().standing.sequence, 2);
@@ -82,21 +80,21 @@ fn rapid_changes_are_recorded_but_not_all_forwarded() {
 
 #[test]
 fn requested_head_is_forwarded_when_it_arrives_by_gossip() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     let signed = |sequence| head(1, sequence).sign(&key(1)).unwrap();
-    registry.learn(at(1).0, at(1).1, &signed(1));
+    registry.on_fetched_head(at(1).0, at(1).1, &signed(1));
     assert_eq!(hear(&mut registry, 1, &head(1, 1), 1), HeadOutcome::New(id(1)));
     assert_eq!(hear(&mut registry, 1, &head(1, 1), 1), HeadOutcome::Old);
-    registry.learn(at(3).0, at(3).1, &signed(3));
+    registry.on_fetched_head(at(3).0, at(3).1, &signed(3));
     assert_eq!(hear(&mut registry, 3, &head(1, 2), 1), HeadOutcome::Old);
     assert_eq!(hear(&mut registry, 3, &head(1, 3), 1), HeadOutcome::New(id(1)));
-    registry.learn(at(5).0, at(5).1, &signed(3));
+    registry.on_fetched_head(at(5).0, at(5).1, &signed(3));
     assert_eq!(hear(&mut registry, 5, &head(1, 3), 1), HeadOutcome::Old);
 }
 
 #[test]
 fn ignores_heads_from_the_future() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     let ahead = CATALOG_CLOCK_SKEW_MAX.as_secs() + 2;
     let head_of = |seconds: u64| Head { issued: at(seconds).1, ..head(1, 1) };
     assert_eq!(hear(&mut registry, 1, &head_of(ahead), 1), HeadOutcome::Old);
@@ -105,7 +103,7 @@ fn ignores_heads_from_the_future() {
 
 #[test]
 fn silent_cluster_is_reported_unreachable() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     pull(&mut registry, 1, whole(5, 3));
     let late = silent_after(2).as_secs() + 1;
@@ -122,7 +120,7 @@ fn silent_cluster_is_reported_unreachable() {
 
 #[test]
 fn only_the_stored_version_can_be_confirmed() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     pull(&mut registry, 1, whole(5, 3));
     let late = silent_after(2).as_secs() + 1;
@@ -138,7 +136,7 @@ fn only_the_stored_version_can_be_confirmed() {
 #[test]
 fn counts_untracked_clusters() {
     let mut registry =
-        CatalogRegistry::new(RegistryLimits { allowed: BTreeSet::from([id(1)]), ..limits() });
+        CheckedRegistry::new(RegistryLimits { allowed: BTreeSet::from([id(1)]), ..limits() });
     hear(&mut registry, 0, &head(1, 1), 1);
     assert_eq!(registry.clusters(), 2);
     (2..9).for_each(|seed| drop(hear(&mut registry, 0, &head(seed, 1), seed)));
@@ -147,7 +145,7 @@ fn counts_untracked_clusters() {
 
 #[test]
 fn new_clusters_do_not_evict_active_ones() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     for seed in 1..=4 {
         hear(&mut registry, 0, &head(seed, 1), seed);
     }
@@ -175,7 +173,7 @@ fn new_clusters_do_not_evict_active_ones() {
 
 #[test]
 fn unused_newcomers_cannot_hold_every_slot() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 8, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 8, ..limits() });
     for seed in 1..=8 {
         hear(&mut registry, seed.into(), &head(seed, 1), seed);
         pull(&mut registry, seed.into(), whole(1, 3));
@@ -188,7 +186,7 @@ fn unused_newcomers_cannot_hold_every_slot() {
         "newcomers have a guaranteed time"
     );
     assert_eq!(hear(&mut registry, later, &head(9, 1), 9), HeadOutcome::New(id(9)));
-    let known = |registry: &CatalogRegistry, seed| {
+    let known = |registry: &CheckedRegistry, seed| {
         registry.known(at(later).0).into_iter().any(|known| known.cluster == id(seed))
     };
     assert!(known(&registry, 7) && !known(&registry, 8), "the latest eligible newcomer is evicted");
@@ -204,12 +202,12 @@ fn unused_newcomers_cannot_hold_every_slot() {
 #[test]
 fn own_and_blocked_clusters_are_not_tracked() {
     let none = |limits: RegistryLimits| {
-        let mut registry = CatalogRegistry::new(limits);
+        let mut registry = CheckedRegistry::new(limits);
         hear(&mut registry, 0, &head(1, 1), 1) == HeadOutcome::Old
     };
     assert!(!none(limits()));
     // The own cluster's head is forwarded but not stored.
-    let mut registry = CatalogRegistry::new(RegistryLimits { own: id(1), ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { own: id(1), ..limits() });
     assert_eq!(hear(&mut registry, 0, &head(1, 1), 1), HeadOutcome::New(id(1)));
     assert_eq!(hear(&mut registry, 0, &head(1, 1), 1), HeadOutcome::Old);
     assert!(registry.known(at(0).0).is_empty() && registry.next_pull(at(0).0).is_none());
@@ -220,7 +218,7 @@ fn own_and_blocked_clusters_are_not_tracked() {
 #[test]
 fn untracked_head_is_forwarded_once() {
     let mut registry =
-        CatalogRegistry::new(RegistryLimits { allowed: BTreeSet::from([id(2)]), ..limits() });
+        CheckedRegistry::new(RegistryLimits { allowed: BTreeSet::from([id(2)]), ..limits() });
     assert_eq!(hear(&mut registry, 0, &head(1, 5), 1), HeadOutcome::New(id(1)));
     for sequence in [5, 4] {
         assert_eq!(hear(&mut registry, 60, &head(1, sequence), 1), HeadOutcome::Old, "{sequence}");
@@ -236,7 +234,7 @@ fn untracked_head_is_forwarded_once() {
 
 #[test]
 fn newcomers_share_a_forwarding_limit_without_starving() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 100, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 100, ..limits() });
     (0..=51).for_each(|seed| drop(hear(&mut registry, 0, &head(seed, 1), seed)));
     registry.used(at(0).1, id(1));
     // All but the last change once a second, until the burst allowance is used up.
@@ -260,13 +258,13 @@ fn newcomers_share_a_forwarding_limit_without_starving() {
 
 #[test]
 fn registry_survives_a_restart() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     pull(&mut registry, 1, whole(5, 3));
     let kept: Vec<_> = registry.take_changed().into_iter().filter_map(|(_, kept)| kept).collect();
-    let mut again = CatalogRegistry::new(limits());
+    let mut again = CheckedRegistry::new(limits());
     for one in kept {
-        assert!(again.take_in(at(0).0, one, true));
+        assert!(again.restore(at(0).0, one, true));
     }
     let now = known(&again, 0, 1);
     assert_eq!((now.held, now.current_at), (3, Some(at(1).1)));
@@ -282,7 +280,7 @@ fn registry_survives_a_restart() {
 
 #[test]
 fn silent_cluster_expires_and_old_heads_do_not_revive_it() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head_at(1, 0, 3), 1);
     pull(&mut registry, 1, whole(1, 3));
     hear(&mut registry, 0, &head_at(2, 9, 3), 2);

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use protocol_base::{ClusterId, Instant, WallTime};
 
 use super::catalog_test::{head, key};
-use super::{
-    CatalogRegistry, CatalogVersion, ClusterStatus, Head, HeadOutcome, PullOutcome, RegistryLimits,
-};
+use super::registry::invariants_test::CheckedRegistry;
+use super::{CatalogVersion, ClusterStatus, Head, HeadOutcome, PullOutcome, RegistryLimits};
 
 mod heads;
 mod preferred;
@@ -33,29 +32,29 @@ fn at(seconds: u64) -> (Instant, WallTime) {
     (Instant::from_millis(seconds * 1_000), WallTime::from_unix_millis(seconds * 1_000))
 }
 
-fn hear(registry: &mut CatalogRegistry, seconds: u64, head: &Head, seed: u8) -> HeadOutcome {
+fn hear(registry: &mut CheckedRegistry, seconds: u64, head: &Head, seed: u8) -> HeadOutcome {
     let (now, wall) = at(seconds);
-    registry.hear(now, wall, &head.sign(&key(seed)).unwrap())
+    registry.on_gossiped_head(now, wall, &head.sign(&key(seed)).unwrap())
 }
 
-fn known(registry: &CatalogRegistry, seconds: u64, seed: u8) -> ClusterStatus {
+fn known(registry: &CheckedRegistry, seconds: u64, seed: u8) -> ClusterStatus {
     registry.known(at(seconds).0).into_iter().find(|known| known.cluster == id(seed)).unwrap()
 }
 
 /// Runs the due pull with the result `end`.
-fn pull(registry: &mut CatalogRegistry, seconds: u64, end: PullOutcome) -> Option<ClusterId> {
+fn pull(registry: &mut CheckedRegistry, seconds: u64, end: PullOutcome) -> Option<ClusterId> {
     pull_many(registry, seconds, end, 0)
 }
 
 /// Like [`pull`], with `taken` entries received.
 fn pull_many(
-    registry: &mut CatalogRegistry,
+    registry: &mut CheckedRegistry,
     seconds: u64,
     end: PullOutcome,
     taken: u64,
 ) -> Option<ClusterId> {
     let (now, wall) = at(seconds);
-    while !registry.give_way(now, wall).is_empty() {}
+    while !registry.evict_for_next_pull(now, wall).is_empty() {}
     let pull = registry.next_pull(now)?;
     let held = match end {
         PullOutcome::Whole { entries, .. } => Some(entries),

@@ -1,12 +1,12 @@
 //! Tests of the priority of friends and of the limit on all other clusters.
 
 use super::{
-    CatalogRegistry, Head, PullOutcome, at, head, head_at, hear, id, known, limits, pull, whole,
+    CheckedRegistry, Head, PullOutcome, at, head, head_at, hear, id, known, limits, pull, whole,
 };
 use crate::catalog::Preference;
 
-fn with_private_friend(seed: u8) -> CatalogRegistry {
-    let mut registry = CatalogRegistry::new(limits());
+fn with_private_friend(seed: u8) -> CheckedRegistry {
+    let mut registry = CheckedRegistry::new(limits());
     let friend = Preference::Friend {
         contacts: vec!["/roster".to_owned()],
         is_private: true,

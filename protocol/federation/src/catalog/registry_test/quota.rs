@@ -7,14 +7,12 @@ use protocol_base::limits::{
 };
 
 use super::super::catalog_test::head;
-use super::super::{
-    CatalogRegistry, CatalogVersion, Head, PullOutcome, Reachability, RegistryLimits,
-};
-use super::{at, head_at, hear, id, known, limits, pull, whole};
+use super::super::{CatalogVersion, Head, PullOutcome, Reachability, RegistryLimits};
+use super::{CheckedRegistry, at, head_at, hear, id, known, limits, pull, whole};
 
 #[test]
 fn pulls_in_progress_count_towards_the_quota() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     for seed in 1..=4 {
         hear(&mut registry, 0, &Head { entries: 90, ..head(seed, 1) }, seed);
     }
@@ -24,21 +22,21 @@ fn pulls_in_progress_count_towards_the_quota() {
 
 #[test]
 fn restored_cluster_without_entries_is_pulled_again() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     pull(&mut registry, 1, whole(5, 3));
     let (_, kept) = registry.take_changed().pop().unwrap();
-    let mut again = CatalogRegistry::new(limits());
-    assert!(again.take_in(at(0).0, kept.clone().unwrap(), false));
+    let mut again = CheckedRegistry::new(limits());
+    assert!(again.restore(at(0).0, kept.clone().unwrap(), false));
     assert_eq!((known(&again, 0, 1).held, known(&again, 0, 1).current_at), (0, None));
     assert_eq!(pull(&mut again, 0, whole(5, 3)), Some(id(1)));
     let blocked = RegistryLimits { blocked: BTreeSet::from([id(1)]), ..limits() };
-    assert!(!CatalogRegistry::new(blocked).take_in(at(0).0, kept.unwrap(), true));
+    assert!(!CheckedRegistry::new(blocked).restore(at(0).0, kept.unwrap(), true));
 }
 
 #[test]
 fn quotas_bound_what_is_pulled() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     for (seed, entries) in [(1, 90), (2, 90), (3, 90)] {
         hear(&mut registry, 0, &head(seed, 1), seed);
         let pull = registry.next_pull(at(0).0).unwrap();
@@ -49,7 +47,7 @@ fn quotas_bound_what_is_pulled() {
     }
     // A catalog that outgrows its space loses its entries and is queried remotely.
     hear(&mut registry, 1, &Head { entries: 71, ..head(1, 2) }, 1);
-    assert_eq!(registry.give_way(at(1).0, at(1).1), [id(1)]);
+    assert_eq!(registry.evict_for_next_pull(at(1).0, at(1).1), [id(1)]);
     assert_eq!(
         (known(&registry, 1, 1).held, known(&registry, 1, 1).reach),
         (0, Reachability::TooLarge)
@@ -66,7 +64,7 @@ fn quotas_bound_what_is_pulled() {
 
 #[test]
 fn reservation_follows_the_declared_size() {
-    let mut registry = CatalogRegistry::new(RegistryLimits {
+    let mut registry = CheckedRegistry::new(RegistryLimits {
         entries_of_one: 1 << 20,
         entries: 1 << 20,
         ..limits()
@@ -79,7 +77,7 @@ fn reservation_follows_the_declared_size() {
 
 #[test]
 fn reservations_do_not_evict_a_stored_catalog() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &Head { entries: 50, ..head(1, 1) }, 1);
     pull(&mut registry, 0, whole(1, 50));
     registry.used(at(0).1, id(1));
@@ -88,12 +86,12 @@ fn reservations_do_not_evict_a_stored_catalog() {
         assert!(!registry.next_pull(at(1).0).unwrap().is_too_large);
     }
     hear(&mut registry, 2, &Head { entries: 51, ..head(1, 2) }, 1);
-    assert_eq!(registry.give_way(at(2).0, at(2).1), []);
+    assert_eq!(registry.evict_for_next_pull(at(2).0, at(2).1), []);
 }
 
 #[test]
 fn oversized_catalog_is_summarised_at_a_limited_rate() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     let large = |sequence| Head { entries: 101, ..head(1, sequence) };
     let summed = |sequence, bytes| PullOutcome::Summed {
         standing: CatalogVersion { epoch: 1, sequence },
@@ -128,7 +126,7 @@ fn oversized_catalog_is_summarised_at_a_limited_rate() {
 
 #[test]
 fn evicts_unused_catalogs_but_never_used_ones() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     for seed in 1..=3 {
         hear(&mut registry, 0, &head_at(seed, 0, 80), seed);
         pull(&mut registry, 0, whole(1, 80));
@@ -140,10 +138,10 @@ fn evicts_unused_catalogs_but_never_used_ones() {
     for seed in 1..=3 {
         hear(&mut registry, week, &head_at(seed, week, 80), seed);
     }
-    assert_eq!(registry.give_way(now, wall), [], "no pull is due");
+    assert_eq!(registry.evict_for_next_pull(now, wall), [], "no pull is due");
     hear(&mut registry, week, &head_at(4, week, 90), 4);
-    assert_eq!(registry.give_way(now, wall), [id(2)]);
-    assert_eq!(registry.give_way(now, wall), [], "there is room now");
+    assert_eq!(registry.evict_for_next_pull(now, wall), [id(2)]);
+    assert_eq!(registry.evict_for_next_pull(now, wall), [], "there is room now");
     let kept = registry.take_changed().into_iter().find(|(cluster, _)| *cluster == id(2));
     assert_eq!(kept.unwrap().1.unwrap().held, 0);
     let taken = registry.next_pull(now).unwrap();
@@ -151,26 +149,26 @@ fn evicts_unused_catalogs_but_never_used_ones() {
     registry.pulled((now, wall), id(4), whole(1, 90), (Some(90), 90));
     // The evicted catalog cannot return by displacing used or new ones.
     hear(&mut registry, week + 60, &head_at(2, week + 60, 80), 2);
-    assert_eq!(registry.give_way(at(week + 60).0, at(week + 60).1), []);
+    assert_eq!(registry.evict_for_next_pull(at(week + 60).0, at(week + 60).1), []);
     assert!(registry.next_pull(at(week + 60).0).unwrap().is_too_large);
     assert_eq!([1, 3, 4].map(|seed| known(&registry, week + 60, seed).held), [80, 80, 90]);
 }
 
 #[test]
 fn nothing_is_evicted_for_a_catalog_over_the_cluster_quota() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     for seed in 1..=3 {
         hear(&mut registry, 0, &head_at(seed, 0, 80), seed);
         pull(&mut registry, 0, whole(1, 80));
     }
     let late = 2 * CATALOG_TRIAL.as_secs();
     hear(&mut registry, late, &head_at(4, late, 101), 4);
-    assert_eq!(registry.give_way(at(late).0, at(late).1), []);
+    assert_eq!(registry.evict_for_next_pull(at(late).0, at(late).1), []);
 }
 
 #[test]
 fn new_clusters_do_not_evict_a_used_offline_cluster() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 1), 1);
     pull(&mut registry, 0, whole(1, 3));
     registry.used(at(0).1, id(1));

@@ -8,14 +8,12 @@ use protocol_base::limits::{
 use protocol_base::{ClusterId, WallTime};
 
 use super::super::catalog_test::head;
-use super::super::{
-    CatalogRegistry, CatalogVersion, Head, Pull, PullOutcome, Reachability, RegistryLimits,
-};
-use super::{at, hear, id, known, limits, pull, pull_many, whole};
+use super::super::{CatalogVersion, Head, Pull, PullOutcome, Reachability, RegistryLimits};
+use super::{CheckedRegistry, at, hear, id, known, limits, pull, pull_many, whole};
 
 #[test]
 fn pulls_a_catalog_until_complete_and_after_each_change() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     assert_eq!(known(&registry, 0, 1).current_at, None);
     assert_eq!(pull(&mut registry, 1, whole(5, 3)), Some(id(1)));
@@ -35,7 +33,7 @@ fn pulls_a_catalog_until_complete_and_after_each_change() {
 
 #[test]
 fn unreachable_cluster_backs_off_until_its_next_head() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     let mut tries = 0;
     for second in 0..600 {
@@ -57,7 +55,7 @@ fn unreachable_cluster_backs_off_until_its_next_head() {
 
 #[test]
 fn never_pulls_a_version_older_than_the_stored_one() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     // The contact was ahead of the gossiped head.
     assert_eq!(pull(&mut registry, 1, whole(9, 3)), Some(id(1)));
@@ -68,7 +66,7 @@ fn never_pulls_a_version_older_than_the_stored_one() {
         registry.next_pull(at(40).0).unwrap().standing,
         CatalogVersion { epoch: 1, sequence: 10 }
     );
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     let first = registry.next_pull(at(0).0).unwrap();
     hear(&mut registry, 1, &head(1, 6), 1);
@@ -82,7 +80,7 @@ fn never_pulls_a_version_older_than_the_stored_one() {
 
 #[test]
 fn repeated_invalid_data_causes_a_temporary_ban() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 5), 1);
     let mut second = 0;
     for _ in 0..CATALOG_FAULTS_MAX {
@@ -100,7 +98,7 @@ fn repeated_invalid_data_causes_a_temporary_ban() {
 
 #[test]
 fn new_catalog_waits_longer_but_does_not_starve() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 1), 1);
     pull(&mut registry, 0, whole(1, 3));
     let waits = CATALOG_PULL_PENALTY.as_secs();
@@ -117,7 +115,7 @@ fn new_catalog_waits_longer_but_does_not_starve() {
 
 #[test]
 fn unproven_clusters_do_not_block_responsive_ones() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 100, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 100, ..limits() });
     hear(&mut registry, 0, &head(1, 1), 1);
     pull(&mut registry, 0, whole(1, 3));
     (2..20).for_each(|seed| drop(hear(&mut registry, 1, &head(seed, 1), seed)));
@@ -135,7 +133,7 @@ fn unproven_clusters_do_not_block_responsive_ones() {
 
 #[test]
 fn constantly_changing_catalog_is_throttled() {
-    let mut registry = CatalogRegistry::new(limits());
+    let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 0, &head(1, 1), 1);
     let free = u64::from(CATALOG_CHANGES_FREE);
     pull_many(&mut registry, 0, whole(1, 3), free);
@@ -162,7 +160,7 @@ fn constantly_changing_catalog_is_throttled() {
 
 #[test]
 fn used_catalogs_do_not_wait_for_unused_ones() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 100, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 100, ..limits() });
     for seed in 1..20 {
         hear(&mut registry, 0, &head(seed, 1), seed);
         pull(&mut registry, 0, whole(1, 3));
@@ -170,7 +168,7 @@ fn used_catalogs_do_not_wait_for_unused_ones() {
     registry.used(at(1).1, id(19));
     (1..20).for_each(|seed| drop(hear(&mut registry, 60 + u64::from(seed), &head(seed, 2), seed)));
     let next =
-        |registry: &mut CatalogRegistry| registry.next_pull(at(90).0).map(|pull| pull.cluster);
+        |registry: &mut CheckedRegistry| registry.next_pull(at(90).0).map(|pull| pull.cluster);
     let started: Vec<ClusterId> = (0..20).map_while(|_| next(&mut registry)).collect();
     assert_eq!(started.len(), CATALOG_UNUSED_MAX + 1);
     assert_eq!(started.last(), Some(&id(19)));
@@ -178,7 +176,7 @@ fn used_catalogs_do_not_wait_for_unused_ones() {
 
 #[test]
 fn returning_used_cluster_does_not_queue_behind_new_ones() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 100, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 100, ..limits() });
     hear(&mut registry, 0, &head(1, 1), 1);
     pull(&mut registry, 0, whole(1, 3));
     registry.used(at(0).1, id(1));
@@ -198,7 +196,7 @@ fn returning_used_cluster_does_not_queue_behind_new_ones() {
 
 #[test]
 fn slow_clusters_do_not_block_fast_ones() {
-    let mut registry = CatalogRegistry::new(RegistryLimits { clusters: 100, ..limits() });
+    let mut registry = CheckedRegistry::new(RegistryLimits { clusters: 100, ..limits() });
     for seed in 1..20 {
         hear(&mut registry, 0, &head(seed, 1), seed);
         let cluster = registry.next_pull(at(0).0).unwrap().cluster;
