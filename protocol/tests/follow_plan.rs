@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::{ClusterId, Prng};
 use protocol_federation::follow::{
-    Counts, Findings, Plan, Planner, RemoteFile, Step, Terms, local_files, local_versions,
+    ComparisonCache, Counts, Plan, Planner, RemoteFile, Step, Terms, local_files, local_versions,
 };
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
 use protocol_metadata::metadata::{Actor, FeatureLevel, ObjectName, ObjectVersion, Op, query};
@@ -77,17 +77,17 @@ impl Follower {
     }
 
     fn plan(&self, catalog: Option<&Catalog>) -> Plan {
-        self.plan_from(catalog, Findings::default())
+        self.plan_from(catalog, ComparisonCache::default())
     }
 
-    fn plan_from(&self, catalog: Option<&Catalog>, mut findings: Findings) -> Plan {
+    fn plan_from(&self, catalog: Option<&Catalog>, mut cache: ComparisonCache) -> Plan {
         let state = &self.cluster.state;
-        let mut gaps = findings.version_gaps();
+        let mut gaps = cache.version_gaps();
         while let Some(gap) = gaps.pop() {
             let page = local_versions(state, &folder(), &gap).unwrap();
-            gaps.extend(findings.add_versions(gap, &page));
+            gaps.extend(cache.add_versions(gap, &page));
         }
-        assert_eq!(findings.usage().0, self.used_bytes());
+        assert_eq!(cache.usage().0, self.used_bytes());
         let terms = Terms {
             follow: follows::query::follow(state, self.id).unwrap().unwrap(),
             own_cluster: OWN,
@@ -100,8 +100,8 @@ impl Follower {
             postponed: BTreeSet::new(),
             unequal: BTreeSet::new(),
         };
-        let mut gaps: Vec<_> = findings.file_gaps().into_iter().rev().collect();
-        let mut planner = Planner::new(terms, findings);
+        let mut gaps: Vec<_> = cache.file_gaps().into_iter().rev().collect();
+        let mut planner = Planner::new(terms, cache);
         while let Some(gap) = gaps.pop() {
             let files = catalog.into_iter().flat_map(|it| it.files.clone());
             let page: BTreeMap<_, _> =
@@ -209,24 +209,24 @@ fn comparing_only_the_changed_ranges_yields_the_plan_of_a_full_comparison() {
         let mut origin = Catalog::default();
         (0..100).for_each(|path| origin.set(path, Some("original")));
         follower.settle(&origin);
-        let mut findings = Findings::default();
+        let mut cache = ComparisonCache::default();
         for _ in 0..100 {
             let path = prng.below(120).to_string();
             let target = format!("docs/copy/{path}");
             let choice = prng.below(8);
             if choice == 0 {
                 follower.cluster.put("bob", &target).unwrap();
-                findings.forget_object(&folder(), &object(&target));
+                cache.forget_object(&folder(), &object(&target));
             } else {
                 origin.set(&path, (choice > 2).then(|| prng.below(9).to_string()).as_deref());
-                findings.forget_path(&path);
+                cache.forget_path(&path);
             }
-            let plan = follower.plan_from(Some(&origin), findings);
+            let plan = follower.plan_from(Some(&origin), cache);
             assert_eq!(summary(&plan), summary(&follower.plan(Some(&origin))), "seed {seed}");
-            findings = plan.findings;
+            cache = plan.cache;
             for step in plan.steps.into_iter().filter(|_| prng.chance(1, 2)) {
                 if let Step::Import(import) = &step {
-                    findings.forget_object(&folder(), &import.copy.name);
+                    cache.forget_object(&folder(), &import.copy.name);
                 }
                 follower.apply(step).unwrap();
             }

@@ -8,7 +8,8 @@ use node_services::meta::Freshness;
 use node_services::meta::walk_pacer::WalkPacer;
 use protocol_base::{Cid, Fault, Kind, WallTime};
 use protocol_federation::follow::{
-    Findings, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files, local_versions,
+    ComparisonCache, Page, Plan, Planner, RANGE_ROWS, RemoteFile, Terms, local_files,
+    local_versions,
 };
 use protocol_federation::search::Backlog;
 use protocol_metadata::metadata::follows::{Adoption, Folder, Follow};
@@ -32,11 +33,11 @@ pub(super) struct Inputs {
 pub(super) struct Baseline {
     pub(super) inputs: Inputs,
     pub(super) snapshot: Option<CatalogSnapshot>,
-    pub(super) findings: Findings,
+    pub(super) cache: ComparisonCache,
 }
 
 impl Baseline {
-    /// Returns the findings that have outlasted the local changes and those of the origin's catalog,
+    /// Returns the cached comparisons that outlasted the local changes and those of the origin's catalog,
     /// or `None` if the whole folder must be compared.
     pub(super) async fn unchanged(
         self,
@@ -44,8 +45,8 @@ impl Baseline {
         inputs: &Inputs,
         snapshot: Option<CatalogSnapshot>,
         changes: Backlog,
-    ) -> Option<Findings> {
-        let Self { inputs: mut before, snapshot: earlier, mut findings } = self;
+    ) -> Option<ComparisonCache> {
+        let Self { inputs: mut before, snapshot: earlier, mut cache } = self;
         let (Backlog::Some(names), Some(old), Some(new)) =
             (changes, before.catalog, inputs.catalog)
         else {
@@ -65,39 +66,39 @@ impl Baseline {
                 if bucket == from.bucket.as_str()
                     && let Some(path) = key.strip_prefix(&from.prefix)
                 {
-                    findings.forget_path(path);
+                    cache.forget_path(path);
                 }
             }
             for name in &names {
-                findings.forget_object(&to, name);
+                cache.forget_object(&to, name);
             }
-            Some(findings)
+            Some(cache)
         };
         env.compute(forget).await
     }
 }
 
 impl<E: Env> Follows<E> {
-    /// Compares the gaps in `findings`, and returns the plan for the whole folder.
+    /// Compares the gaps in `cache`, and returns the plan for the whole folder.
     pub(super) async fn compare(
         &self,
         Inputs { follow, publishes, adoption, catalog, .. }: Inputs,
         snapshot: Option<CatalogSnapshot>,
-        mut findings: Findings,
+        mut cache: ComparisonCache,
         postponed: BTreeSet<ObjectKey>,
         unequal: BTreeSet<(Cid, Cid)>,
         pacer: &mut WalkPacer<E>,
     ) -> Result<Plan, Fault> {
         let FederationContext { env, meta, .. } = &self.context;
-        let mut gaps = findings.version_gaps();
+        let mut gaps = cache.version_gaps();
         while let Some(gap) = gaps.pop() {
             let (to, start) = (follow.to.clone(), gap.clone());
             let read = move |state: &dyn Source| local_versions(state, &to, &start);
             let page = meta.read(Freshness::Local, read).await?;
-            gaps.extend(findings.add_versions(gap, &page));
+            gaps.extend(cache.add_versions(gap, &page));
             pacer.rest().await;
         }
-        let (used_bytes, used_versions) = findings.usage();
+        let (used_bytes, used_versions) = cache.usage();
         let terms = Terms {
             follow: follow.clone(),
             own_cluster: self.cluster,
@@ -111,8 +112,8 @@ impl<E: Env> Follows<E> {
             unequal,
         };
         // Files get the remaining room in the order of their paths.
-        let mut gaps: Vec<_> = findings.file_gaps().into_iter().rev().collect();
-        let mut planner = Planner::new(terms, findings);
+        let mut gaps: Vec<_> = cache.file_gaps().into_iter().rev().collect();
+        let mut planner = Planner::new(terms, cache);
         while let Some(gap) = gaps.pop() {
             let Follow { from, to, .. } = follow.clone();
             let start = gap.after.clone();

@@ -265,18 +265,18 @@ impl<E: Env> FollowTask<E> {
         // The changes then include every import that `inputs` counts, so none escapes the limit.
         self.changes.during(meta.reach(Freshness::Latest)).await?;
         let (changes, started) = (self.changes.take(), env.now());
-        let mut findings = None;
+        let mut cache = None;
         if let Some(baseline) = self.baseline.take().filter(|_| started < self.full_comparison_at())
         {
             let unchanged = baseline.unchanged(env, &self.inputs, self.snapshot.clone(), changes);
-            findings = self.changes.during(unchanged).await;
+            cache = self.changes.during(unchanged).await;
         }
-        let is_full = findings.is_none();
+        let is_full = cache.is_none();
         let mut pacer = meta.walk_pacer();
         let comparison = self.follows.compare(
             self.inputs.clone(),
             self.snapshot.clone(),
-            findings.unwrap_or_default(),
+            cache.unwrap_or_default(),
             &self.running_keys | &self.failed,
             self.unequal.clone(),
             &mut pacer,
@@ -314,11 +314,11 @@ impl<E: Env> FollowTask<E> {
         self.unequal = plan.unequal;
         self.progress.counts = plan.counts;
         self.progress.is_listed = plan.is_listed;
-        self.progress.used_bytes = plan.findings.usage().0;
+        self.progress.used_bytes = plan.cache.usage().0;
         self.progress.compared = Some(self.inputs.clone());
         self.progress.is_outdated = !self.changes.is_empty();
         let (inputs, snapshot) = (self.inputs.clone(), self.snapshot.clone());
-        self.baseline = Some(Baseline { inputs, snapshot, findings: plan.findings });
+        self.baseline = Some(Baseline { inputs, snapshot, cache: plan.cache });
         self.has_new_inputs = false;
         Ok(())
     }

@@ -15,14 +15,14 @@
 //!    approves, and so does every copy to which it lends blocks.
 
 mod announcement;
-mod findings;
+mod cache;
 mod message;
 mod plan;
 mod ranges;
 mod trail;
 
 pub use announcement::Announcement;
-pub use findings::{Findings, RANGE_ROWS, local_versions};
+pub use cache::{ComparisonCache, RANGE_ROWS, local_versions};
 pub use message::{FollowerRequest, Stall};
 pub use plan::{
     Candidate, Counts, Import, LocalFile, Original, Page, Plan, Planner, RemoteFile, Step, Terms,

@@ -14,7 +14,7 @@ use protocol_metadata::metadata::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::findings::{Finding, Findings, RANGE_ROWS};
+use super::cache::{ComparisonCache, RANGE_ROWS, RangeComparison};
 use super::ranges::Span;
 use super::trail;
 
@@ -193,7 +193,7 @@ pub struct Plan {
     /// The part of [`Terms::unequal`] that may still apply to a file.
     pub unequal: BTreeSet<(Cid, Cid)>,
     /// What the next comparison need not read again.
-    pub findings: Findings,
+    pub cache: ComparisonCache,
 }
 
 /// A comparison in progress.
@@ -206,7 +206,7 @@ pub struct Planner {
     /// Replacements without consent, which go ahead unless they are too many.
     rewrites: Vec<Import>,
     /// The range that is being compared. [`Self::finish`] turns it into the total of all ranges.
-    found: Finding,
+    compared: RangeComparison,
     /// How many more copies may be remembered by CID.
     roots_room: usize,
 }
@@ -263,21 +263,21 @@ impl Import {
 }
 
 impl Planner {
-    /// Begins a comparison of the gaps in `findings`.
+    /// Begins a comparison of the gaps in `cache`.
     #[must_use]
-    pub fn new(terms: Terms, findings: Findings) -> Self {
+    pub fn new(terms: Terms, cache: ComparisonCache) -> Self {
         let room = terms.follow.max_bytes.saturating_sub(terms.used_bytes);
-        let roots: usize = findings.files.values().map(|it| it.roots.len()).sum();
+        let roots: usize = cache.files.values().map(|it| it.roots.len()).sum();
         // Only a full comparison shows which pairs no longer apply.
-        let is_full = findings.files.values().next().is_none();
+        let is_full = cache.files.values().next().is_none();
         let unequal = if is_full { BTreeSet::new() } else { terms.unequal.clone() };
         Self {
             written_max: terms.follow.written_bytes.saturating_add(room),
             terms,
-            plan: Plan { unequal, findings, ..Plan::default() },
+            plan: Plan { unequal, cache, ..Plan::default() },
             imports: Vec::new(),
             rewrites: Vec::new(),
-            found: Finding::default(),
+            compared: RangeComparison::default(),
             roots_room: ROOTS_MAX.saturating_sub(roots),
         }
     }
@@ -290,13 +290,13 @@ impl Planner {
         (mut local, local_end): Page<LocalFile>,
     ) -> Option<Span<String>> {
         let (span, rest) = gap.split(remote_end.into_iter().chain(local_end).min());
-        self.found.is_listed = remote.keys().any(|path| span.reaches(path));
+        self.compared.is_listed = remote.keys().any(|path| span.reaches(path));
         let paths: BTreeSet<String> = remote.keys().chain(local.keys()).cloned().collect();
         // The empty path is the marker of the folder itself.
         for path in paths.iter().filter(|path| !path.is_empty() && span.reaches(path)) {
             self.compare(path, remote.remove(path), local.remove(path));
         }
-        self.plan.findings.files.insert(span, core::mem::take(&mut self.found));
+        self.plan.cache.files.insert(span, core::mem::take(&mut self.compared));
         rest
     }
 
@@ -304,7 +304,7 @@ impl Planner {
         let pair = local.as_ref().zip(remote.as_ref());
         let may_be_equal = pair.is_some_and(|(local, remote)| self.may_be_equal(local, remote));
         let Terms { follow, own_cluster, adopts, .. } = &self.terms;
-        let counts = &mut self.found.counts;
+        let counts = &mut self.compared.counts;
         // Adopting writes no file, so it cannot loop. The origin may have got its files back from here.
         let is_adoptable = *adopts && may_be_equal;
         // Nor can an update of an existing copy, or a copy that is not published again.
@@ -375,11 +375,11 @@ impl Planner {
     ) {
         if self.roots_room > 0 {
             self.roots_room -= 1;
-            self.found.roots.push((record.root, local.is_unapproved));
+            self.compared.roots.push((record.root, local.is_unapproved));
         }
         let catalog = self.catalog_of(remote.as_ref());
         let is_stale = self.terms.catalog.is_none() || catalog < record.catalog;
-        self.found.is_ahead |= is_stale;
+        self.compared.is_ahead |= is_stale;
         let is_current = remote
             .as_ref()
             .is_some_and(|it| it.root == record.root || Some(it.root) == local.origin_root);
@@ -393,8 +393,8 @@ impl Planner {
         let has_new_epoch = wanted.is_published && wanted.catalog.0 != record.catalog.0;
         // Consent covers one replacement of each copy that existed when it was given.
         let consent = self.terms.follow.consent.filter(|it| local.version < it.index);
-        self.found.listed_copies += u64::from(remote.is_some());
-        let counts = &mut self.found.counts;
+        self.compared.listed_copies += u64::from(remote.is_some());
+        let counts = &mut self.compared.counts;
         if wanted.is_published != record.is_published || has_new_epoch || is_exposed {
             counts.pending += 1;
             if self.has_room_for_step(&name) {
@@ -407,7 +407,7 @@ impl Planner {
             Some(_) if is_current => {
                 counts.current += 1;
                 counts.unapproved += u64::from(local.is_unapproved && self.terms.publishes);
-                self.found.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
+                self.compared.rewritten.extend(record.replaced_at.filter(|_| consent.is_none()));
             }
             Some(_) if is_stale => counts.pending += 1,
             Some(remote) => {
@@ -419,7 +419,7 @@ impl Planner {
                     return self.queue(import);
                 }
                 import.copy.record.replaced_at = Some(self.terms.now);
-                self.found.counts.awaiting_consent += 1;
+                self.compared.counts.awaiting_consent += 1;
                 if (self.rewrites.len() as u64) < REWRITES_MAX {
                     self.rewrites.push(import);
                 }
@@ -471,14 +471,14 @@ impl Planner {
         if size > follow.max_bytes.saturating_sub(*used_bytes)
             || *used_versions >= FREE_VERSIONS + follow.max_bytes / BYTES_PER_VERSION
         {
-            let Counts { over_limit, over_limit_bytes, .. } = &mut self.found.counts;
+            let Counts { over_limit, over_limit_bytes, .. } = &mut self.compared.counts;
             *over_limit += 1;
             *over_limit_bytes = over_limit_bytes.saturating_add(size.max(BYTES_PER_VERSION));
             return;
         }
         *used_bytes += size;
         *used_versions += 1;
-        self.found.counts.pending += 1;
+        self.compared.counts.pending += 1;
         if self.terms.postponed.contains(&import.copy.name.key) {
             self.plan.postponed.insert(import.copy.name.key, import.copy.content.root);
         } else if self.imports.len() < STEPS_MAX {
@@ -487,19 +487,20 @@ impl Planner {
     }
 
     fn is_mass_rewrite(&self) -> bool {
-        let rewritten = || self.plan.findings.files.values().flat_map(|it| &it.rewritten);
+        let rewritten = || self.plan.cache.files.values().flat_map(|it| &it.rewritten);
         // The window ends at the latest rewrite, so that waiting never replaces consent.
         let latest = rewritten().copied().max().unwrap_or_default();
         let recent = rewritten().filter(|at| latest.since(**at) < REWRITE_WINDOW);
-        let files = self.found.counts.awaiting_consent + recent.count() as u64;
-        files > REWRITES_MAX || (files >= MASS_REWRITE_MIN && 2 * files > self.found.listed_copies)
+        let files = self.compared.counts.awaiting_consent + recent.count() as u64;
+        files > REWRITES_MAX
+            || (files >= MASS_REWRITE_MIN && 2 * files > self.compared.listed_copies)
     }
 
     /// Returns the content that both an import and a copy have, and whether all such copies await
     /// approval.
     fn reusable_roots(&self) -> BTreeMap<Cid, bool> {
         let wanted: BTreeSet<Cid> = self.imports.iter().map(|it| it.copy.content.root).collect();
-        let copies = self.plan.findings.files.values().flat_map(|it| &it.roots);
+        let copies = self.plan.cache.files.values().flat_map(|it| &it.roots);
         let mut roots = BTreeMap::new();
         for &(root, is_unapproved) in copies.filter(|(root, _)| wanted.contains(root)) {
             *roots.entry(root).or_insert(true) &= is_unapproved;
@@ -510,13 +511,13 @@ impl Planner {
     /// Returns the plan for the whole folder. Every gap must have been merged.
     #[must_use]
     pub fn finish(mut self) -> Plan {
-        for range in self.plan.findings.files.values() {
-            self.found.counts.add(&range.counts);
-            self.found.listed_copies += range.listed_copies;
+        for range in self.plan.cache.files.values() {
+            self.compared.counts.add(&range.counts);
+            self.compared.listed_copies += range.listed_copies;
             self.plan.is_listed |= range.is_listed;
         }
         if !self.is_mass_rewrite() {
-            self.found.counts.awaiting_consent = 0;
+            self.compared.counts.awaiting_consent = 0;
             for import in core::mem::take(&mut self.rewrites) {
                 self.queue(import);
             }
@@ -528,7 +529,7 @@ impl Planner {
             }
             self.plan.steps.push(Step::Import(Box::new(import)));
         }
-        self.plan.findings.files.retain(Finding::is_settled);
-        Plan { counts: self.found.counts, ..self.plan }
+        self.plan.cache.files.retain(RangeComparison::is_settled);
+        Plan { counts: self.compared.counts, ..self.plan }
     }
 }

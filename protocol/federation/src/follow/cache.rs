@@ -1,4 +1,4 @@
-//! What earlier comparisons found in each range of a folder. The next one reads only the *gaps*:
+//! Caches the comparison of each range of a folder. The next comparison reads only the *gaps*:
 //! the ranges that have changed since, or that still needed work.
 
 use protocol_base::{Cid, WallTime};
@@ -13,7 +13,7 @@ pub const RANGE_ROWS: usize = 100;
 
 /// The result of comparing one range of paths.
 #[derive(Debug, Default)]
-pub(super) struct Finding {
+pub(super) struct RangeComparison {
     pub(super) counts: Counts,
     /// Whether the origin lists anything in the range.
     pub(super) is_listed: bool,
@@ -27,7 +27,7 @@ pub(super) struct Finding {
     pub(super) roots: Vec<(Cid, bool)>,
 }
 
-impl Finding {
+impl RangeComparison {
     /// Returns whether the result holds until a file in the range changes.
     pub(super) const fn is_settled(&self) -> bool {
         let Counts { pending, awaiting_consent, over_limit, .. } = self.counts;
@@ -36,11 +36,11 @@ impl Finding {
 }
 
 /// Valid while the follow's settings and the catalog's epoch stay the same, and the catalog does not
-/// go back. The default has found nothing, and so leads to a full comparison.
+/// go back. The default is empty, and so leads to a full comparison.
 #[derive(Debug, Default)]
-pub struct Findings {
+pub struct ComparisonCache {
     /// By path within the folder.
-    pub(super) files: Ranges<String, Finding>,
+    pub(super) files: Ranges<String, RangeComparison>,
     /// The size and number of the local versions, by row key.
     versions: Ranges<Vec<u8>, (u64, u64)>,
 }
@@ -54,7 +54,7 @@ pub fn local_versions(
     query::version_sizes(state, folder, gap.after.as_deref(), RANGE_ROWS)
 }
 
-impl Findings {
+impl ComparisonCache {
     /// Records that the origin's entry for a path has changed.
     pub fn forget_path(&mut self, path: &str) {
         self.files.forget(&path.to_owned(), path.to_owned());
