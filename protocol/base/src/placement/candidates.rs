@@ -8,6 +8,7 @@
 use super::rendezvous::{Rendezvous, ScoredMember, Selection};
 use super::score::{draw, log_wait_time, partition_key};
 use super::table::put;
+use crate::invariant;
 use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 
@@ -141,7 +142,11 @@ impl Source<'_> {
                 return choice;
             }
         }
-        rendezvous.choose_among_all(partition, scored, excluded)
+        rendezvous.score_all(partition, scored);
+        let choice = rendezvous.choose(scored, excluded);
+        let is_complete = choice.as_slice().len() == rendezvous.copies;
+        invariant!(is_complete || excluded.is_some(), "a replica set is complete");
+        choice
     }
 
     /// Returns the placement table under the current weights.

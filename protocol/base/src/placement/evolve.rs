@@ -147,10 +147,8 @@ fn admit(rendezvous: &mut Rendezvous, table: &mut [u16], newcomer: u16) -> u64 {
         }
         won += 1;
         let start = partition as usize * rendezvous.copies;
-        let row = table
-            .get_mut(start..start + rendezvous.copies)
-            .invariant(ROW_EXISTS)
-            .unwrap_or_default();
+        let slots = start..start + rendezvous.copies;
+        let row = table.get_mut(slots).invariant(ROW_EXISTS).unwrap_or_default();
         row.iter_mut().filter(|m| Some(**m) == loser).for_each(|m| *m = newcomer);
         let choice = rendezvous.choice_of(row, partition);
         put(table, partition, rendezvous.copies, &choice);

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use super::score::{draw, log_wait_time, partition_key, peer_seed};
 use super::share::{fair_shares, zone_bounds};
+use crate::PeerId;
 use crate::invariant::Invariant;
 use crate::limits::REPLICAS_MAX;
 use crate::topology::{Topology, Weight, Zone};
-use crate::{PeerId, invariant};
 
 const SELECTION_FITS: &str = "a selection has at most REPLICAS_MAX members";
 pub(super) const MEMBER_EXISTS: &str = "a member index names a member of the topology";
@@ -178,19 +178,6 @@ impl Rendezvous {
             *entrant = ScoredMember { score, member: *member, zone };
         }
         self.choose(scored.get(..row.len()).invariant(SELECTION_FITS).unwrap_or_default(), None)
-    }
-
-    /// Scores every member into `scored` and selects among them, without `excluded`.
-    pub(super) fn choose_among_all(
-        &self,
-        partition: u32,
-        scored: &mut Vec<ScoredMember>,
-        excluded: Option<u16>,
-    ) -> Selection {
-        self.score_all(partition, scored);
-        let choice = self.choose(scored, excluded);
-        invariant!(excluded.is_some() || choice.len == self.copies, "a replica set is complete");
-        choice
     }
 
     /// Selects the best `copies` of `scored`, without `excluded`. Cost: O(candidates).

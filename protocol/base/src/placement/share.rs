@@ -86,12 +86,8 @@ pub(super) fn fair_shares(
             })
         })
         .collect();
-    parts
-        .iter()
-        .map(|(part, zone)| {
-            filled(*part, levels.get(*zone).invariant(ZONE_EXISTS).copied().unwrap_or(level))
-        })
-        .collect()
+    let level_of = |zone: usize| *levels.get(zone).invariant(ZONE_EXISTS).unwrap_or(&level);
+    parts.iter().map(|(part, zone)| filled(*part, level_of(*zone))).collect()
 }
 
 /// Returns the share of a peer with this fraction of the capacity at a water level.

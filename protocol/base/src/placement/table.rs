@@ -1,6 +1,6 @@
 //! The placement table, which gives the replica set of every partition in one topology.
 
-use super::candidates::CandidateFilter;
+use super::candidates::{CandidateFilter, Source};
 use super::partition::Partition;
 use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember, Selection};
 use super::tuning;
@@ -177,7 +177,7 @@ pub(super) fn table_of(rendezvous: &Rendezvous) -> Vec<u16> {
         }
         let mut choice = rendezvous.choose(&scored, None);
         if !rendezvous.is_final(&choice, filter.bound()) {
-            choice = rendezvous.choose_among_all(partition, &mut scored, None);
+            choice = Source::All.choose(rendezvous, partition, i32::MAX, &mut scored, None);
         }
         put(&mut table, partition, rendezvous.copies, &choice);
     }

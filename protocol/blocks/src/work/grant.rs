@@ -141,14 +141,8 @@ impl Queue {
             // Moving an average job for a smaller difference would reverse the imbalance, and the
             // job would come back.
             if half >= own / (self.ready.len() as u64).max(1) {
-                self.grant_jobs_to_thief(
-                    now,
-                    with,
-                    ask,
-                    Fraction { numerator: half, denominator: own },
-                    fit,
-                    out,
-                );
+                let part = Fraction { numerator: half, denominator: own };
+                self.grant_jobs_to_thief(now, with, ask, part, fit, out);
             }
         } else if has_more_work(their_bytes, own) && self.policy.comparisons > 0 {
             self.compare_with(now, with, out);

@@ -246,13 +246,8 @@ impl Queue {
             Some(at) if at <= now => {
                 self.share_at = None;
                 let jobs = self.ready.len() as u64;
-                let bytes = self.ready.bytes();
-                self.grant_shares_to_waiters(
-                    now,
-                    Surplus { reach: u64::MAX, jobs, bytes },
-                    fit,
-                    out,
-                );
+                let surplus = Surplus { reach: u64::MAX, jobs, bytes: self.ready.bytes() };
+                self.grant_shares_to_waiters(now, surplus, fit, out);
             }
             // Wait briefly, so that a burst is divided as a whole.
             None if self.has_new_jobs && !self.waiters.is_empty() => {

@@ -62,13 +62,14 @@ pub struct StoredVersion {
 pub(super) struct ClusterState {
     pub(super) head: Head,
     pub(super) signed: Bytes,
-    pub(super) head_received_at: Instant,
+    /// When the latest head arrived or was confirmed.
+    pub(super) last_seen: Instant,
     /// When this peer last forwarded one of the cluster's heads.
     pub(super) forwarded_at: Instant,
     /// The highest version forwarded.
     pub(super) forwarded_version: Option<CatalogVersion>,
     /// When this process first heard of the cluster.
-    pub(super) discovered_at: Instant,
+    pub(super) first_seen: Instant,
     /// The version of the last complete pull.
     pub(super) stored_version: Option<CatalogVersion>,
     pub(super) stored_entries: u64,
@@ -110,10 +111,10 @@ impl ClusterState {
         Self {
             head,
             signed,
-            head_received_at: now,
+            last_seen: now,
             forwarded_at: Instant::ZERO,
             forwarded_version: None,
-            discovered_at: now,
+            first_seen: now,
             stored_version: None,
             stored_entries: 0,
             current_at: None,
@@ -139,6 +140,10 @@ impl ClusterState {
 
     pub(super) const fn is_preferred(&self) -> bool {
         self.preference.is_some()
+    }
+
+    pub(super) const fn has_evictable_entries(&self) -> bool {
+        self.stored_entries > 0 && !self.is_pulling && !self.is_preferred()
     }
 
     /// Sets the preference, and retries a pull that may succeed because of it.
@@ -181,7 +186,7 @@ impl ClusterState {
             self.next_pull_at = if self.is_behind() { self.next_pull_at.min(now) } else { now };
         }
         self.next_pull_at = self.next_pull_at.max(self.throttled_until);
-        (self.head, self.signed, self.head_received_at) = (head, signed, now);
+        (self.head, self.signed, self.last_seen) = (head, signed, now);
     }
 
     /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
@@ -205,9 +210,8 @@ impl ClusterState {
 
     /// Returns whether the cluster is in its trial period and no local user has used it.
     pub(super) fn is_newcomer(&self, now: Instant, wall: WallTime) -> bool {
-        let since = self
-            .stored_since
-            .map_or_else(|| now.since(self.discovered_at), |since| wall.since(since));
+        let since =
+            self.stored_since.map_or_else(|| now.since(self.first_seen), |since| wall.since(since));
         !self.is_preferred() && self.used_at.is_none() && since < CATALOG_TRIAL
     }
 
@@ -227,7 +231,7 @@ impl ClusterState {
     /// from eviction by an unknown cluster.
     pub(super) fn is_active(&self, now: Instant) -> bool {
         (self.stored_entries > 0 || self.summary_version.is_some())
-            && now.since(self.head_received_at) < CATALOG_KEPT
+            && now.since(self.last_seen) < CATALOG_KEPT
     }
 
     /// Records that the cluster's entries were deleted.
@@ -256,7 +260,7 @@ impl ClusterState {
 
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
     pub(super) fn status(&self, now: Instant, silent: Duration) -> ClusterStatus {
-        let is_silent = now.since(self.head_received_at) > silent
+        let is_silent = now.since(self.last_seen) > silent
             || matches!(
                 self.preference,
                 Some(

@@ -147,9 +147,9 @@ impl CatalogRegistry {
         let Ok(head) = Head::checked(bytes) else { return };
         let Some(state) = self.states.get_mut(&head.cluster()) else { return };
         // While gossip brings heads, a confirmation would make the next one look too early to forward.
-        let is_overdue = now.since(state.head_received_at) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
+        let is_overdue = now.since(state.last_seen) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
         if is_overdue && state.head.standing == head.standing {
-            state.head_received_at = now;
+            state.last_seen = now;
             if !state.is_behind() && !state.is_partial {
                 state.current_at = state.current_at.and(Some(wall));
             }
@@ -200,7 +200,7 @@ impl CatalogRegistry {
         };
         let latest = Latest {
             order: state.head.order(),
-            received_at: state.head_received_at,
+            received_at: state.last_seen,
             forwarded_at: state.forwarded_at,
         };
         if latest.is_superseded_by(&head, now) {
@@ -255,19 +255,18 @@ impl CatalogRegistry {
     fn evict_one(&mut self, now: Instant, wall: WallTime) -> bool {
         let idle =
             || self.states.iter().filter(|(_, state)| !state.is_pulling && !state.is_preferred());
-        let least = idle().min_by_key(|(_, state)| {
-            (state.is_active(now), state.used_at.is_some(), state.head_received_at)
-        });
+        let least =
+            idle().min_by_key(|(_, it)| (it.is_active(now), it.used_at.is_some(), it.last_seen));
         // An attacker with many ids must neither evict active clusters nor lock others out by
         // filling every slot.
         let least = least.filter(|(_, state)| !state.is_active(now)).or_else(|| {
             let newcomers = || idle().filter(|(_, state)| state.is_newcomer(now, wall));
             let had_time =
-                |state: &ClusterState| now.since(state.discovered_at) >= CATALOG_RESIDENCY_MIN;
+                |state: &ClusterState| now.since(state.first_seen) >= CATALOG_RESIDENCY_MIN;
             // Evict the latest newcomer, so that clusters that preceded a flood stay.
             let last = newcomers()
                 .filter(|(_, state)| had_time(state))
-                .max_by_key(|(_, state)| state.discovered_at);
+                .max_by_key(|(_, state)| state.first_seen);
             let their_part = self.limits.clusters as u64 / CATALOG_TRIAL_SHARE;
             last.filter(|_| newcomers().count() as u64 > their_part)
         });
@@ -318,7 +317,7 @@ impl CatalogRegistry {
     pub fn heads(&self, at_most: usize) -> Vec<Bytes> {
         let mut states: Vec<&ClusterState> =
             self.states.values().filter(|state| !state.is_private).collect();
-        states.sort_by_key(|state| core::cmp::Reverse(state.head_received_at));
+        states.sort_by_key(|state| core::cmp::Reverse(state.last_seen));
         states.into_iter().take(at_most).map(|state| state.signed.clone()).collect()
     }
 

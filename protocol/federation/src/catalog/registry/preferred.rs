@@ -72,9 +72,7 @@ impl CatalogRegistry {
     pub(super) fn displaced_by(&self, cluster: ClusterId, entries: u64) -> Vec<ClusterId> {
         let mut others: Vec<_> = self.states.iter().filter(|(id, _)| **id != cluster).collect();
         let mut total = entries + others.iter().map(|(_, state)| state.stored_entries).sum::<u64>();
-        others.retain(|(_, state)| {
-            state.stored_entries > 0 && !state.is_pulling && !state.is_preferred()
-        });
+        others.retain(|(_, state)| state.has_evictable_entries());
         others.sort_by_key(|(_, state)| state.used_at);
         let mut displaced = Vec::new();
         for (other, state) in others {

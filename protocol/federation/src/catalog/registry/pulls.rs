@@ -81,8 +81,7 @@ impl CatalogRegistry {
 
     /// Returns the earliest time at which a catalog may be pulled.
     fn due_at(&self, state: &ClusterState) -> Instant {
-        let at =
-            state.banned_until.map_or(state.next_pull_at, |until| state.next_pull_at.max(until));
+        let at = state.next_pull_at.max(state.banned_until.unwrap_or(Instant::ZERO));
         if state.is_preferred() { at } else { at.max(self.strangers.open_at()) }
     }
 
@@ -127,11 +126,9 @@ impl CatalogRegistry {
             entries,
             used_at: state.used_at,
             since: state.stored_since,
-            is_silent: now.since(state.head_received_at) > silent,
+            is_silent: now.since(state.last_seen) > silent,
         };
-        let due = self
-            .due(now)
-            .and_then(|cluster| self.states.get_key_value(&cluster).invariant(TRACKED));
+        let due = self.due(now).and_then(|cluster| self.states.get_key_value(&cluster));
         let Some((cluster, state)) = due else { return Vec::new() };
         let lacking = state.required_capacity().saturating_sub(self.room(*cluster));
         let may_fit = state.required_capacity() <= self.limits.entries_of_one;
@@ -141,12 +138,8 @@ impl CatalogRegistry {
             evicted = self.displaced_by(*cluster, state.head.entries);
         } else if may_fit && !fits && !state.is_preferred() {
             let others = self.states.iter().filter(|(other, _)| *other != cluster);
-            let held = others.filter(|(_, state)| {
-                state.stored_entries > 0 && !state.is_pulling && !state.is_preferred()
-            });
-            let held = held
-                .map(|(cluster, state)| holding((cluster, state), state.stored_entries))
-                .collect();
+            let held = others.filter(|(_, state)| state.has_evictable_entries());
+            let held = held.map(|other| holding(other, other.1.stored_entries)).collect();
             let wanted = holding((cluster, state), state.head.entries);
             evicted = choose_victims(wall, self.limits.entries, &wanted, lacking, held);
         }
