@@ -166,7 +166,7 @@ impl<E: Env> RegistryTask<E> {
                 let was_evicted = record.as_ref().is_some_and(|record| record.held == 0);
                 let is_indexed = cluster.is_some_and(|cluster| found.contains(&cluster));
                 if let Some((cluster, record)) = cluster.zip(record)
-                    && self.catalog_registry.take_in(now, record, is_indexed)
+                    && self.catalog_registry.restore(now, record, is_indexed)
                 {
                     known.extend(Some(cluster).filter(|_| !was_evicted));
                 } else {
@@ -239,7 +239,7 @@ impl<E: Env> RegistryTask<E> {
             if self.is_evicting || self.index.is_corrupt() {
                 return;
             }
-            let gone = self.catalog_registry.give_way(now, self.context.env.wall());
+            let gone = self.catalog_registry.evict_for_next_pull(now, self.context.env.wall());
             if !gone.is_empty() {
                 info!(clusters = gone.len(), "evicting catalogs to stay within the quota");
                 self.to_evict.extend(gone);
@@ -386,7 +386,7 @@ impl<E: Env> RegistryTask<E> {
     /// Records a head that arrived by gossip. The outcome decides whether it is forwarded.
     fn on_gossiped_head(&mut self, head: &Bytes) -> HeadOutcome {
         let (now, wall) = (self.context.env.now(), self.context.env.wall());
-        let gossiped = self.catalog_registry.hear(now, wall, head);
+        let gossiped = self.catalog_registry.on_gossiped_head(now, wall, head);
         if let HeadOutcome::New(cluster) = &gossiped {
             debug!(%cluster, "new catalog head received");
         }
@@ -397,7 +397,7 @@ impl<E: Env> RegistryTask<E> {
     /// Records a head from a head sync, a pull or a friend's greeting. It is not forwarded.
     fn on_fetched_head(&mut self, head: &Bytes) {
         let (now, wall) = (self.context.env.now(), self.context.env.wall());
-        self.catalog_registry.learn(now, wall, head);
+        self.catalog_registry.on_fetched_head(now, wall, head);
         self.on_head();
     }
 

@@ -109,7 +109,11 @@ fn stored_heads(own: u32, heads: &[Bytes]) -> Heads {
     for (at, head) in (0..).zip(heads) {
         // Space the heads out to stay under the rate limit.
         let now = Instant::from_millis(1_000 * at);
-        registry.hear(now, WallTime::from_unix_millis(FIRST_ISSUED_MS + at * 2_700), head);
+        registry.on_gossiped_head(
+            now,
+            WallTime::from_unix_millis(FIRST_ISSUED_MS + at * 2_700),
+            head,
+        );
     }
     registry.all_heads()
 }
