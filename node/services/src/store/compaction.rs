@@ -5,7 +5,7 @@
 //! puts are delayed only briefly. The file is deleted only after the index durably records that it
 //! has no live blocks. The segments of a draining volume are compacted whatever their garbage.
 //!
-//! A segment that cannot be emptied keeps its file, and `holes` frees its garbage.
+//! A segment that cannot be emptied keeps its file, and `holes` frees its garbage unless the volume is draining.
 
 use std::time::Duration;
 
@@ -149,6 +149,11 @@ impl<E: Env> Writer<E> {
         let needed = self.needed_ranges(victim).await?;
         if needed.is_empty() {
             self.remove_segment(victim).await?;
+        } else if self.table.draining.contains(&victim) {
+            // The file leaves with its disk, so it stays whole. The moves must be durable before the disk may go.
+            self.commit(IndexUpdate::new(&self.table).finish(), Durability::Synced).await?;
+            self.table.set_exhausted(victim, true);
+            self.publish_usage();
         } else {
             self.punch_holes(victim, &needed).await?;
             self.table.set_exhausted(victim, true);
@@ -172,6 +177,7 @@ impl<E: Env> Writer<E> {
     /// Lets compaction examine a segment from its start, because a part that was unreadable no longer is.
     pub(super) fn reconsider(&mut self, number: u32) {
         self.table.set_exhausted(number, false);
+        self.publish_usage();
         self.victim.take_if(|(victim, _)| *victim == number);
     }
 

@@ -141,7 +141,7 @@ impl<E: Env> Store<E> {
                 _ if disk.error.is_some() && disk.error == volume.missing => DiskState::Missing,
                 _ if disk.error.is_some() => DiskState::Failed,
                 None => DiskState::Unknown,
-                Some(_) if volume.is_draining && own.segments == 0 => DiskState::Drained,
+                Some(_) if volume.is_draining && own.unexhausted == 0 => DiskState::Drained,
                 Some(_) if volume.is_draining => DiskState::Draining,
                 Some(_) if volumes.read_only(index).is_some() => DiskState::ReadOnly,
                 Some(space) if room_on(space) < BLOCK_BYTES_MAX.into() => DiskState::Full,

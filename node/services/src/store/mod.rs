@@ -68,6 +68,7 @@ mod scrub_order;
 mod scrub_test;
 mod segment;
 mod settings;
+mod skipped;
 mod space;
 #[cfg(test)]
 mod store_test;
@@ -95,4 +96,5 @@ pub use planted::StorePlanted as Planted;
 pub use scrub::{IndexedBlock, UncheckedFragment};
 pub use scrub_order::{ScrubBlock, ScrubPage, ScrubRun};
 pub use settings::{StoreSettings, Usage};
+pub use skipped::SKIPPED_RANGES;
 pub use summary::{RefreshedSummary, SummaryCache};

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use node_runtime::env::{Disk, DiskFile};
+use protocol_api::{DiskErrors, DiskState};
 use protocol_base::cid::Codec;
 use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::{Cid, OwnerId, Prng};
 
 use super::testing::{MemoryDisk, TestEnv};
-use super::{Store, StoreSettings, start};
+use super::{SKIPPED_RANGES, Store, StoreSettings, start};
 
 const BLOCKS: u64 = 12;
 const OWNERS: u64 = 4;
@@ -238,6 +240,75 @@ impl Run {
         check(referrers.is_empty() == bytes.is_none(), "a block and its references disagree")
     }
 
+    /// Zeroes a part of every record of some blocks. Returns those blocks, and the ranges as a move lists them.
+    async fn damage(&mut self) -> (BTreeSet<u64>, String) {
+        let is_in_segment = |number: &u64| block(*number).len() >= 512;
+        let damaged: BTreeSet<u64> =
+            (0..BLOCKS).filter(is_in_segment).filter(|_| self.prng.chance(1, 3)).collect();
+        let mut list = String::new();
+        for (name, length) in self.disk.list().await.unwrap() {
+            let file = self.disk.open(&name, false).await.unwrap();
+            let content = file.read_at(0, usize::try_from(length).unwrap()).await.unwrap();
+            for bytes in damaged.iter().copied().map(block) {
+                for start in (0..content.len()).filter(|at| content[*at..].starts_with(&bytes)) {
+                    let from = start + self.prng.index(bytes.len() - 16).unwrap();
+                    self.disk.corrupt(&name, |content| content[from..from + 16].fill(0));
+                    list += &format!("{name} {from} {}\n", from + 16);
+                }
+            }
+        }
+        (damaged, list)
+    }
+
+    /// Starts the store, and cuts the power at random moments until its first volume is in `state`.
+    async fn crash_until(&mut self, state: DiskState) -> Result<(), String> {
+        for attempt in 1..100 {
+            self.env.kill().await;
+            self.disk.crash(&mut self.prng);
+            let started = start(self.env.clone(), self.settings.clone()).await;
+            self.store = started.map_err(|error| format!("start: {error}"))?;
+            for _ in 0..self.prng.below(100 * attempt) {
+                tokio::task::yield_now().await;
+            }
+            if self.store.disk_report().await.disks[0].state == state {
+                return Ok(());
+            }
+        }
+        Err(format!("the volume never became {state:?}"))
+    }
+
+    /// Damages the volume and leaves it, by a drain or as a move does. Only the damaged blocks may be lost.
+    async fn leave_damaged_volume(mut self) -> Result<(), String> {
+        self.restart(true).await?;
+        self.store.stop().await;
+        let (damaged, list) = self.damage().await;
+        self.disk.add_volume(1 << 29);
+        if self.prng.chance(1, 2) {
+            self.disk.add_volume(1 << 29);
+            self.disk.change_volume(0, |it| {
+                (it.volume.id, it.volume.is_draining) = ("old".to_owned(), true);
+            });
+            self.crash_until(DiskState::Drained).await?;
+            self.env.kill().await;
+            self.disk.crash_losing_all();
+            self.disk.change_volume(0, |it| it.is_removed = true);
+        } else {
+            let file = self.disk.open(SKIPPED_RANGES, true).await.unwrap();
+            file.write_at(0, vec![list.into()]).await.unwrap();
+            file.sync().await.unwrap();
+        }
+        self.crash_until(DiskState::Online).await?;
+        for number in (0..BLOCKS).filter(|number| self.held(*number).0) {
+            let is_intact = !damaged.contains(&number);
+            let has = self.store.has(vec![cid(number)]).await.map_err(|error| error.to_string())?;
+            check(has == [is_intact], "the inventory does not match the damage")?;
+            let bytes = self.store.get(cid(number)).await.ok().flatten();
+            check(bytes == is_intact.then(|| block(number)), "a readable block was left behind")?;
+        }
+        let errors = self.store.disk_report().await.disks[0].errors;
+        check(errors == Some(DiskErrors::default()), "the new volume has the old one's errors")
+    }
+
     /// Releases every owner that a sweep finds after a restart, and checks that the space is reclaimed.
     async fn end(mut self) -> Result<(), String> {
         self.restart(true).await?;
@@ -288,6 +359,17 @@ async fn store_matches_the_model_across_crashes() {
         }
     }
     assert_eq!(failures, BTreeMap::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaving_a_damaged_volume_keeps_every_readable_block() {
+    for seed in 0..24 {
+        let mut run = Run::new(seed).await;
+        for _ in 0..20 {
+            run.step().await.unwrap();
+        }
+        assert_eq!(run.leave_damaged_volume().await, Ok(()), "seed {seed}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

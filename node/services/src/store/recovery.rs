@@ -27,6 +27,7 @@ use super::error::StoreError;
 use super::handle::Shared;
 use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
+use super::skipped::SKIPPED_RANGES;
 use super::task::{ActiveSegment, Writer, segments_range};
 use super::update::IndexUpdate;
 
@@ -69,7 +70,7 @@ impl<E: Env> Writer<E> {
             unsynced_releases: 0,
             room: None,
         };
-        let files = writer.segment_files().await?;
+        let (files, with_skipped_ranges) = writer.segment_files().await?;
         let doomed = writer.load_table().await?;
         let is_complete = writer.index_value(COMPLETE_KEY).await?.is_some();
         writer.check_rebuild(is_complete)?;
@@ -78,6 +79,13 @@ impl<E: Env> Writer<E> {
         for number in &doomed {
             let deleted = writer.delete_segment_file(*number).await;
             writer.unless_absent(*number, deleted)?;
+        }
+        for volume in with_skipped_ranges {
+            // Without the list, the first read of each block finds the damage.
+            if let Err(err) = Box::pin(writer.apply_skipped_ranges(volume)).await {
+                writer.shared.check()?;
+                tracing::warn!(%err, "cannot mark the blocks that a move could not read");
+            }
         }
         // An interrupted rebuild leaves a segment that the index knows only in part.
         let is_rebuilding = writer.shared.has_placeholder().await?;
@@ -132,11 +140,12 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Finds the segment files on the working volumes.
-    async fn segment_files(&self) -> Result<BTreeMap<u32, SegmentFile>, StoreError> {
+    /// Finds the segment files on the working volumes, and the volumes that have [`SKIPPED_RANGES`].
+    async fn segment_files(&self) -> Result<(BTreeMap<u32, SegmentFile>, Vec<usize>), StoreError> {
         let disk = self.shared.env.disk();
         let volumes = &self.shared.volumes;
         let mut files: BTreeMap<u32, SegmentFile> = BTreeMap::new();
+        let mut with_skipped_ranges = Vec::new();
         for volume in volumes.working() {
             let listed = match disk.volume(volume).list().await {
                 Ok(listed) => listed,
@@ -146,6 +155,7 @@ impl<E: Env> Writer<E> {
                 Err(error) => return Err(self.shared.disk_error(error)),
             };
             for (name, length) in listed {
+                with_skipped_ranges.extend((name == SKIPPED_RANGES).then_some(volume));
                 let Some(number) = segment::number_of(&name) else { continue };
                 let found = SegmentFile { volume, length };
                 let kept = files.entry(number).or_insert(found);
@@ -170,7 +180,7 @@ impl<E: Env> Writer<E> {
             }
         }
         files.iter().for_each(|(number, file)| volumes.set_home(*number, file.volume));
-        Ok(files)
+        Ok((files, with_skipped_ranges))
     }
 
     async fn index_value(&self, key: &'static [u8]) -> Result<Option<Bytes>, StoreError> {

@@ -49,7 +49,8 @@ pub(super) struct SegmentTable {
 /// Totals over some segments.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SegmentSum {
-    pub(super) segments: u64,
+    /// The segments that are not exhausted. A drain ends when its volume has none.
+    pub(super) unexhausted: u64,
     pub(super) indexed: u64,
     pub(super) live: u64,
 }
@@ -110,8 +111,9 @@ impl SegmentTable {
         if self.volumes.list.get(slot).is_some_and(|volume| volume.is_draining) {
             self.draining.insert(number);
         }
+        let is_unexhausted = !self.is_exhausted(number);
         let sum = &mut self.sums[slot];
-        sum.segments += 1;
+        sum.unexhausted += u64::from(is_unexhausted);
         sum.indexed += segment.indexed;
         sum.live += segment.live;
     }
@@ -126,12 +128,13 @@ impl SegmentTable {
     }
 
     fn remove_row(&mut self, number: u32) {
+        let is_unexhausted = !self.is_exhausted(number);
         let Some(segment) = self.segments.remove(&number) else { return };
         self.garbage.iter_mut().for_each(|index| index.remove(number, segment));
         self.draining.remove(&number);
         let slot = self.slot(number);
         let sum = &mut self.sums[slot];
-        sum.segments -= 1;
+        sum.unexhausted -= u64::from(is_unexhausted);
         sum.indexed -= segment.indexed;
         sum.live -= segment.live;
     }
@@ -147,8 +150,10 @@ impl SegmentTable {
 
     /// Sets whether compaction passes over a segment until its row changes.
     pub(super) fn set_exhausted(&mut self, number: u32, is_exhausted: bool) {
+        let row = self.segments.get(&number).copied();
+        self.remove_row(number);
         self.exhausted.remove(&number);
-        if let Some(segment) = self.segments.get(&number).copied() {
+        if let Some(segment) = row {
             self.exhausted.extend(is_exhausted.then_some((number, segment)));
             self.set(number, segment);
         }
