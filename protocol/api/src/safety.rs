@@ -235,6 +235,15 @@ impl Assessment<'_> {
             );
             return ("unavailable", summary);
         }
+        // Outdated metadata also lists files that were deleted since, and whose blocks were freed.
+        if health.lost_objects > 0
+            && let Some(disk) = self.disk_with_newer_names()
+        {
+            let summary = format!(
+                "The disk {disk} has newer files than the cluster, so those that look lost may be ones that were deleted; run `shoal doctor` before you restore or delete anything."
+            );
+            return ("data_lost", summary);
+        }
         if health.lost_objects > 0 {
             let summary = "Some files are lost; run `shoal fsck` to list them, then restore them from a backup.";
             return ("data_lost", summary.to_owned());
@@ -273,6 +282,14 @@ impl Assessment<'_> {
         self.tolerated > 0
             && self.facts.site_risk().is_none()
             && !self.findings().iter().any(|finding| finding.endangers_files)
+    }
+
+    fn disk_with_newer_names(&self) -> Option<String> {
+        self.status.peers.iter().find_map(|member| {
+            let details = self.status.peer_details.get(&member.peer.peer_id)?;
+            let disk = details.newer_names.keys().next()?;
+            Some(format!("{disk} in {}", member.peer.name))
+        })
     }
 
     /// Names the disks in a matching state, each with its machine.

@@ -156,6 +156,16 @@ fn a_loss_outranks_a_full_cluster() {
 }
 
 #[test]
+fn a_disk_with_newer_files_outranks_the_losses_that_it_explains() {
+    let mut three = cluster("SSS");
+    three.status.health.lost_objects = 1;
+    let details = three.status.peer_details.entry("id1".to_owned()).or_default();
+    details.newer_names.insert("/usb".to_owned(), crate::NewerNames::default());
+    let summary = three.check("data_lost", 0, "The disk /usb in a1 has newer files").summary;
+    assert!(!summary.contains("backup"), "{summary}");
+}
+
+#[test]
 fn nothing_is_safe_before_the_copies_are_counted() {
     for (layout, state) in [("SSS", "repairing"), ("SSs", "at_risk")] {
         let mut three = cluster(layout);
