@@ -44,11 +44,12 @@ command lists what it renamed or could not restore, and exits with status 1 if a
 Example:
   shoald export /mnt/disk1 /mnt/disk2 --to restored";
 
-const MOVE_BLOCKS_HELP: &str = "The segments are copied and verified before the originals are deleted. If the command is \
-interrupted, run it again.";
+const MOVE_BLOCKS_HELP: &str = "The segments are copied and verified before the originals are deleted. If parts \
+cannot be read, the rest is copied and the originals are kept. If the command is interrupted, run it again.";
 
 const REMOVE_DISK_HELP: &str = "First run the peer with --drain-dir DIR until `shoal doctor` shows the disk as \
-drained. A disk that has failed for good needs --lost instead.";
+drained. That also works for a damaged or read-only disk, whose remaining files are kept. Use --lost only for a disk \
+that cannot be mounted.";
 
 const ROTATE_KEY_HELP: &str = "Give the current key with --encryption-key-file. No data is rewritten. If the command is \
 interrupted, keep both keys and run it again.";
@@ -189,7 +190,7 @@ fn export_command() -> Command {
         path("to", "OUT").long("to").required(true).help("New or empty directory for the files");
     let from = path("from", "FILE")
         .long("from")
-        .help("Take the names from this metadata backup instead of the newest on the disks");
+        .help("Take the names from this metadata backup, or this one of the data directories, instead of the newest on the disks");
     let keys = path("key-file", "FILE")
         .long("key-file")
         .action(ArgAction::Append)
@@ -211,7 +212,7 @@ fn move_blocks_command() -> Command {
         .action(ArgAction::SetTrue)
         .help("Move the segments back into the data directory");
     let source_lost = Arg::new("source-lost").long("source-lost").action(ArgAction::SetTrue).help(
-        "Give up the segments on a failed disk. The peer copies their blocks from other replicas",
+        "Give up the segments on a disk that is gone. The peer copies their blocks from other replicas",
     );
     Command::new("move-blocks")
         .about("Move a stopped peer's segments to another directory or disk")

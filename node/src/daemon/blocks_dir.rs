@@ -30,6 +30,9 @@ pub(super) const RECORD: &str = "blocks-dir";
 /// In the blocks directory: its id.
 pub(super) const MARKER: &str = "blocks-id";
 
+/// The advice for a disk that [`check_gone`] has accepted.
+pub(super) const MOUNT_OR_GIVE_UP: &str = "Mount its disk, even if it is damaged, so that everything readable is saved. Only if that is impossible, give up its blocks for good with --lost";
+
 const GUARD_TEXT: &str = "The segments are in the directory that the file blocks-dir names.\n";
 
 /// Returns no records if the peer keeps its segments in the data directory.
@@ -168,11 +171,25 @@ pub(super) fn locate<'a>(record: &'a Record, paths: &'a [PathBuf]) -> Option<&'a
 /// Checks that `path` is the blocks directory that `record` describes.
 pub(super) fn check_paired(record: &Record, path: &Path) -> anyhow::Result<()> {
     let Some(problem) = problem(record, path) else { return Ok(()) };
+    check_gone(record, path)?;
     bail!(
-        "the blocks directory {} {problem}; the segments were last in {}. Check the path and that the disk is mounted. If the disk is lost, run `shoald move-blocks --source-lost --to DIR`",
+        "the blocks directory {} {problem}; the segments were last in {}. Check the path and that the disk is mounted. Only if it cannot be mounted, give it up with `shoald move-blocks --source-lost --to DIR`",
         path.display(),
         record.path.display()
     )
+}
+
+/// Fails if `path` has lost only its marker. Call it before advising the operator to give up a disk.
+pub(super) fn check_gone(record: &Record, path: &Path) -> anyhow::Result<()> {
+    let has_id = read_id(path).is_ok_and(|id| id.is_some_and(|id| is_id(&id)));
+    let has_segments = fs::read_dir(path.join(SEGMENTS)).is_ok_and(|mut it| it.next().is_some());
+    ensure!(
+        has_id || !has_segments,
+        "the blocks directory {} has segments, but its file {MARKER} is missing, damaged or not readable. Check its owner. If this is the right disk, write the line {} to a new file of that name",
+        path.display(),
+        record.id
+    );
+    Ok(())
 }
 
 /// Checks that `path` can become a blocks directory. It is never created, because its disk might

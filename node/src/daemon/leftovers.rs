@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use node_parsers::disk_list::{self, Record};
+use node_services::store::SKIPPED_RANGES;
 use tracing::warn;
 
 use super::blocks_dir::{self, MARKER, SEGMENTS};
@@ -101,7 +102,9 @@ fn empty(path: &Path, in_use: &[&Path]) -> io::Result<()> {
                     let copy = dir.join(SEGMENTS).join(entry.file_name()).metadata();
                     copy.is_ok_and(|copy| copy.len() >= own.len())
                 };
-                if own.is_file() && in_use.iter().any(has_copy) {
+                if entry.file_name() == SKIPPED_RANGES
+                    || (own.is_file() && in_use.iter().any(has_copy))
+                {
                     fs::remove_file(entry.path())?;
                 }
             }

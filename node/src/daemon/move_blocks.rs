@@ -2,11 +2,12 @@
 //!
 //! The segments are copied, synced and compared first. Replacing the record in the data directory then commits
 //! the move, and the originals are deleted last. A crash at any point leaves one complete set in use.
-//! The next start or move deletes the other.
+//! The next start or move deletes the other. If a range could not be read, the originals never become a leftover,
+//! so nothing deletes them.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -18,15 +19,12 @@ use node_runtime::env::Database;
 use node_services::meta::recovery;
 use protocol_base::sealing::Cipher;
 
-use super::blocks_dir::{self, RECORD, SEGMENTS};
+use super::blocks_dir::{self, MARKER, RECORD, SEGMENTS};
 use super::data_dir::DataDir;
 use super::encryption::Encryption;
 use super::leftovers::{self, ADDING, REMOVING};
 use super::rescue::{self, RESCUE, guard};
-use super::{adoption, file_system, format, print_line, random};
-
-/// Bytes of a file and its copy that are compared at a time.
-const COMPARE_BYTES: u64 = 1 << 20;
+use super::{adoption, export, file_system, format, print_line, random, segment_copy};
 
 /// The arguments of the command.
 #[derive(Debug)]
@@ -82,13 +80,21 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
         None => (dir, prepare_data_dir(dir).map(|()| None)?),
     };
     let to = target.join(SEGMENTS);
-    if let Some(from) = &from
-        && let Err(error) = copy_files(from, &to, &names)
-    {
-        leftovers::clean_up(dir, &paths)?;
-        return Err(error.context("the move failed, and the segments remain where they were"));
-    }
-    if let Some(path) = source {
+    let check_source = || match record.as_ref().zip(old_blocks_dir) {
+        Some((record, path)) => check_still_works(record, path),
+        None => Ok(()),
+    };
+    let cipher = cipher_of(config);
+    let copy = |from| segment_copy::copy_files(from, &to, &names, cipher.as_ref(), check_source);
+    let damaged_files = match from.as_deref().map_or(Ok(0), copy) {
+        Ok(count) => count,
+        Err(error) => {
+            leftovers::clean_up(dir, &paths)?;
+            return Err(error.context("the move failed, and the segments remain where they were"));
+        }
+    };
+    let old = source.clone().or_else(|| Some(record.as_ref()?.path.clone())).unwrap_or_default();
+    if let Some(path) = source.as_ref().filter(|_| damaged_files == 0) {
         let path = std::path::absolute(path)?;
         leftovers::note(dir, REMOVING, record.map(|record| Record { path, ..record }).as_ref())?;
     }
@@ -101,10 +107,20 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     leftovers::clean_up(dir, &paths)?;
 
     let done = match from {
-        Some(_) => format!("Moved {} segment files to {}.", names.len(), to.display()),
-        None => {
-            "The peer has no segments now. It will copy their blocks from other replicas.".into()
+        Some(_) if damaged_files == 0 => {
+            format!("Moved {} segment files to {}.", names.len(), to.display())
         }
+        Some(from) => format!(
+            "Copied everything readable to {}. Parts of {damaged_files} of {} segment files could not be read, so {} was kept.\n{}",
+            to.display(),
+            names.len(),
+            from.display(),
+            advice_on_losses(config, &old)
+        ),
+        None => format!(
+            "The peer has no segments now. It will copy their blocks from other replicas.\n{}",
+            advice_on_losses(config, &old)
+        ),
     };
     print_line(&format!("{done}\n{next}, then start the peer."))
 }
@@ -149,10 +165,15 @@ pub(super) fn check_originals(config: &Config, path: &Path) -> anyhow::Result<()
 /// Returns `None` if the metadata cannot be read, as without its key, which a move does not need.
 fn last_log_index(config: &Config) -> Option<u64> {
     let dir = &config.settings.data_dir;
-    let key = Encryption::check(config).ok()?.existing_data_key(dir).ok()?;
-    let cipher = key.map(|key| Cipher::new(key, random()));
-    let database = OfflineDatabase::read_only(dir, Database::Metadata, cipher).ok()?;
+    Encryption::check(config).ok()?;
+    let database = OfflineDatabase::read_only(dir, Database::Metadata, cipher_of(config)).ok()?;
     recovery::read_latest(&database, |_, last_index| last_index).ok()
+}
+
+/// Returns `None` unless the peer encrypts and its key is configured.
+fn cipher_of(config: &Config) -> Option<Cipher> {
+    let key = Encryption::check(config).ok()?.existing_data_key(&config.settings.data_dir).ok()?;
+    key.map(|key| Cipher::new(key, random()))
 }
 
 /// Returns the directory that contains `segments/`, or `None` if the operator has given it up.
@@ -208,36 +229,22 @@ fn file_names(dir: &Path) -> anyhow::Result<Vec<OsString>> {
     list().with_context(|| format!("cannot read {}", dir.display()))
 }
 
-/// Copies files durably. Within one file system they are linked, which needs no space.
-fn copy_files(from: &Path, to: &Path, names: &[OsString]) -> anyhow::Result<()> {
-    for name in names {
-        let (original, copy) = (from.join(name), to.join(name));
-        fs::hard_link(&original, &copy)
-            .or_else(|_| copy_verified(&original, &copy))
-            .and_then(|()| File::open(&copy)?.sync_all())
-            .with_context(|| format!("cannot copy {} to {}", original.display(), to.display()))?;
-    }
-    let synced = File::open(to).and_then(|directory| directory.sync_all());
-    synced.with_context(|| format!("cannot sync {}", to.display()))
+/// Fails if a blocks directory cannot be read at all, so that a loose cable does not pass for bad sectors.
+fn check_still_works(record: &Record, path: &Path) -> anyhow::Result<()> {
+    let evicted = File::open(path.join(MARKER)).and_then(|marker| file_system::evict(&marker));
+    ensure!(
+        evicted.is_ok() && blocks_dir::problem(record, path).is_none(),
+        "{} stopped responding; check its cable, mount it again and repeat the command",
+        path.display()
+    );
+    Ok(())
 }
 
-/// Copies a file, and reads both from their devices again. A bad cable can alter a read or a write
-/// without an error, and the original is about to be deleted.
-fn copy_verified(original: &Path, copy: &Path) -> io::Result<()> {
-    fs::copy(original, copy)?;
-    let (original, copy) = (File::open(original)?, File::open(copy)?);
-    file_system::evict(&original)?;
-    copy.sync_all()?;
-    file_system::evict(&copy)?;
-    loop {
-        let (mut expected, mut found) = (Vec::new(), Vec::new());
-        (&original).take(COMPARE_BYTES).read_to_end(&mut expected)?;
-        (&copy).take(COMPARE_BYTES).read_to_end(&mut found)?;
-        if found != expected {
-            return Err(io::Error::other("the copy differs; check both disks and their cables"));
-        }
-        if found.is_empty() {
-            return Ok(());
-        }
-    }
+/// Says how to find and save the files whose blocks remain only in `old`.
+pub(super) fn advice_on_losses(config: &Config, old: &Path) -> String {
+    format!(
+        "A stopped peer cannot tell how many files have no other copy. After the start, `shoal fsck` lists them.\n\
+         Keep the old disk. If it works again, stop the peer and save them with\n`{}`.",
+        export::command_line(config, Some(old), None)
+    )
 }

@@ -26,7 +26,9 @@ use super::data_dir::DataDir;
 use super::encryption::{Encryption, KeyFile};
 use super::rescue::{self, RESCUE};
 use super::startup::capacity_of;
-use super::{format, live_members, now, print_line, random, rejoin, snapshots, time_text};
+use super::{
+    format, live_members, now, print_line, random, recovery_losses, rejoin, snapshots, time_text,
+};
 
 const CONSEQUENCES: &str = "\
 Recovery makes this peer the only member and permanently locks out all others.
@@ -102,6 +104,9 @@ async fn from_survivor(
     let (cipher, key) = encryption.unlock(&data_dir)?;
     let blocks_dir = BlocksDir::take(&data_dir, config)?;
     let peer = peer_id_of(&key);
+    let data_key = cipher.as_ref().map(|cipher| cipher.data_key().clone());
+    let keys = BackupKeys { secret: None, data_key, is_required: false };
+    let losses = recovery_losses::describe(config, dir, &keys);
     let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config, cipher))
         .map_err(|error| unusable(&error))?;
     let outcome = async {
@@ -109,6 +114,7 @@ async fn from_survivor(
         live_members::check_stopped(&found.members, true).await?;
         print_line(&describe_survivor(&found, peer))?;
         warn_of_newer_names(config, "data directory", found.last_index)?;
+        print_line(&losses)?;
         if is_confirmed {
             format::record(dir, found.settings.cluster, FeatureLevel::LATEST)?;
             recovery::recover(&disk, survivor(settings, &disk, peer).await?).await?;
@@ -140,7 +146,9 @@ fn describe_read_only(
 }
 
 /// Returns the files with the newest names in these blocks directories, and their log position.
-fn newest_names<'a>(dirs: impl Iterator<Item = &'a Path>) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+pub(super) fn newest_names<'a>(
+    dirs: impl Iterator<Item = &'a Path>,
+) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let mut found = Vec::new();
     for dir in dirs {
         found.extend(rescue::names::list(&dir.join(RESCUE))?);
@@ -226,6 +234,7 @@ async fn from_backup(
     if !is_rescue_copy {
         warn_of_newer_names(config, "backup", header.index)?;
     }
+    print_line(&recovery_losses::describe(config, path, &keys))?;
     if path.parent().is_some_and(|dir| dir.ends_with(RESCUE)) && keys.data_key.is_none() {
         print_line(LOST_SECRETS)?;
     }

@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use node_api::config::Config;
 use node_parsers::disk_list::Record;
 
-use super::blocks_dir::{self, SEGMENTS};
+use super::blocks_dir::{self, MOUNT_OR_GIVE_UP, SEGMENTS};
 use super::data_dir::DataDir;
 use super::leftovers::{self, REMOVING};
-use super::{format, move_blocks, print_line};
+use super::{drained, format, move_blocks, print_line};
 
 const NEXT_STEPS: &str = "Remove it from drain-dir and blocks-dir, or mount an empty disk at its path. Then start the peer.";
 
@@ -47,25 +47,34 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
     );
     let done = if let Some(path) = blocks_dir::locate(&record, &paths) {
         let shown = path.display();
-        let files = fs::read_dir(path.join(SEGMENTS));
-        let files = files.with_context(|| format!("cannot read {shown}"))?.count();
+        let unreadable = || format!("cannot read {shown}");
+        let files = drained::files_to_drain(dir, path).with_context(unreadable)?;
         ensure!(
             files == 0,
-            "{shown} still has {files} segment files. Run the peer with --drain-dir {shown} until the disk is drained. If the disk is too damaged for that, or is drained but read-only, unmount it and use --lost"
+            "{shown} still has {files} segment files. Run the peer with --drain-dir {shown} until `shoal doctor` shows the disk as drained. That also works if the disk is damaged or read-only"
         );
         move_blocks::check_originals(config, path)?;
-        leftovers::note(dir, REMOVING, Some(&record))?;
-        format!("Removed {shown}.")
+        if fs::read_dir(path.join(SEGMENTS)).with_context(unreadable)?.next().is_none() {
+            leftovers::note(dir, REMOVING, Some(&record))?;
+            format!("Removed {shown}.")
+        } else {
+            format!(
+                "Removed {shown}. Everything readable has left it, and its remaining files were kept.\n{}",
+                move_blocks::advice_on_losses(config, path)
+            )
+        }
     } else {
-        ensure!(
-            *is_lost,
-            "{shown} is not available. Mount its disk, or give up its blocks for good with --lost"
-        );
+        if !is_lost {
+            blocks_dir::check_gone(&record, &record.path)?;
+            bail!("{shown} is not available. {MOUNT_OR_GIVE_UP}");
+        }
         format!(
-            "Gave up {shown}. The peer copies any blocks that it still lacks from other replicas."
+            "Gave up {shown}. The peer copies any blocks that it still lacks from other replicas.\n{}",
+            move_blocks::advice_on_losses(config, &record.path)
         )
     };
     blocks_dir::write_records(dir, &records)?;
+    drained::forget(dir, &record.id)?;
     leftovers::clean_up(dir, &paths)?;
     print_line(&format!("{done}\n{NEXT_STEPS}"))
 }

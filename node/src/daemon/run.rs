@@ -141,6 +141,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let outcome = wait_for_shutdown(&node, &failed, signals).await;
     let time_left = finish_requests(&api, &stop, server).await;
     rescue_copies.stop(outcome.is_ok()).await;
+    Box::pin(super::drained::update(&node.objects().store, &config)).await;
     Box::pin(stop_peer(&node, &net, &disk, time_left)).await;
     drop(data_dir);
     info!("daemon stopped");

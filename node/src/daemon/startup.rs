@@ -223,6 +223,7 @@ pub(super) fn start_maintenance(node: &Node<RealEnv>, config: &Config, blocks_di
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
     tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone(), config.memory));
     let store = node.objects().store.clone();
+    tokio::spawn(super::drained::follow(store.clone(), config.clone()));
     tokio::spawn(disk_locks::follow(store, config.blocks_dirs.clone(), blocks_dir.into_locks()));
 }
 

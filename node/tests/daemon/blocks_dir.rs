@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::damage::{check_objects, json, put_objects, stop};
+use super::damage::{check_objects, flip, json, put_objects, stop};
+use super::encryption::{WITH_KEY, workspace};
 use super::process::{Daemon, shoald};
 
 pub(super) const ON_HDD: &[&str] = &["--blocks-dir", "hdd"];
@@ -146,6 +147,23 @@ fn segments_move_out_across_disks_and_back() {
     offline(dir, &["move-blocks", "--to-data-dir"]).unwrap();
     assert!(tree(disk.path()).is_empty());
     assert_serves_objects(dir, &[]);
+}
+
+#[test]
+fn a_move_marks_the_records_that_were_corrupt_on_the_old_disk() {
+    for key in [&[][..], WITH_KEY] {
+        let (dir, disk) = (workspace(), other_disk());
+        let (dir, far) = (dir.path(), disk.path().to_str().unwrap());
+        let daemon = Daemon::start(dir, "true", &[ON_HDD, key].concat());
+        put_objects(&daemon, "box");
+        stop(daemon);
+        flip(&dir.join("hdd/segments/0000000001.segment"), 5000);
+        offline(dir, &[&["move-blocks", "--to", far], key].concat()).unwrap();
+
+        let daemon = Daemon::start(dir, "true", &[&["--blocks-dir", far], key].concat());
+        let problems = &json(&daemon.retry("GET /api/v1/fsck", ""))["problems"];
+        assert_eq!((problems[0]["key"].as_str(), problems.get(1)), (Some("medium"), None));
+    }
 }
 
 #[test]

@@ -241,8 +241,28 @@ fn a_recovery_from_the_disk_restores_the_small_blocks_that_the_old_index_lacks()
     let machine = rolled_back_peer(&[]);
     let described = offline(machine.path(), &machine.flags(&["recover"])).unwrap();
     assert!(described.contains("is newer than this data directory"), "{described}");
+    assert!(described.contains("gives up 3 files or versions"), "{described}");
     offline(machine.path(), &machine.flags(&["recover", "--from=hdd", "--yes"])).unwrap();
     assert_ended(&[machine.start(&[])]);
+}
+
+#[test]
+fn a_recovery_counts_the_files_that_it_gives_up_and_says_how_to_save_them() {
+    let machine = rolled_back_peer(WITH_KEY);
+    let recover = || offline(machine.path(), &machine.flags(&["recover", "--from=hdd"])).unwrap();
+    let described = recover();
+    assert!(described.contains("gives up no file"), "{described}");
+    let daemon = machine.start(&["--moved"]);
+    for key in ["one", "two"] {
+        daemon.retry(&format!("PUT /api/v1/objects/since/{key}"), &key.repeat(50_000));
+    }
+    stop(daemon);
+    let described = recover();
+    assert!(described.contains("gives up 2 files or versions"), "{described}");
+    let line = described.split('`').find(|text| text.starts_with("shoald export ")).unwrap();
+    offline(machine.path(), &line.split(' ').skip(1).collect::<Vec<_>>()).unwrap();
+    let saved = fs::read_to_string(machine.path().join("restored/since/two")).unwrap();
+    assert!(saved == "two".repeat(50_000));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `shoald setup --user`: creating and joining a cluster, repeated and interrupted runs, and bad input.
 
 mod administration;
+mod dying_disk;
 mod home;
 mod replace_disk;
 

@@ -203,7 +203,7 @@ impl ReplaceCommand {
                     "  sudo shoald setup --replace-disk {} --with NEW_DIR",
                     shell_word(path)
                 ));
-                self.say("If the old disk has failed or cannot be read, unmount it first. If it is only disconnected, reconnect it and mount it again instead.");
+                self.say("Leave the old disk mounted, even if it is damaged, so that everything readable is saved. If it is disconnected, first try to reconnect it and mount it again.");
             }
             Step::Wait(condition) => self.say(&format!("Waiting until {condition}.")),
             Step::Drain => self.say(&format!("Moving the data off {old}. Keep it running.")),

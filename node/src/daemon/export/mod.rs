@@ -9,7 +9,7 @@ mod names;
 mod output;
 mod sources;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
@@ -17,13 +17,14 @@ use anyhow::{anyhow, ensure};
 use node_api::config::Config;
 use node_drivers::disk::OfflineDatabase;
 use node_runtime::env::Map;
+use protocol_api::doctor::text::shell_word;
 
 use self::blocks::Blocks;
 use self::files::{Exporter, Totals};
 use self::names::Names;
 use self::output::Output;
 use super::encryption::KeyFile;
-use super::print_line;
+use super::{blocks_dir, print_line};
 
 /// Files that are written at once. Hashing then overlaps with I/O, and a hard disk seeks little.
 const WORKERS: usize = 4;
@@ -33,7 +34,7 @@ const WORKERS: usize = 4;
 pub(crate) struct Request {
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) to: PathBuf,
-    /// A backup with the names, instead of those on the disks.
+    /// A backup or a data directory with the names, instead of those on the disks.
     pub(crate) from: Option<PathBuf>,
     pub(crate) key_files: Vec<PathBuf>,
 }
@@ -86,6 +87,27 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
         "the newest names may have been unreadable, so recent files may be missing"
     );
     Ok(())
+}
+
+/// Returns the command that exports this peer's disks and `old_disk`, with the newest names or those in `names`.
+pub(super) fn command_line(
+    config: &Config,
+    old_disk: Option<&Path>,
+    names: Option<&Path>,
+) -> String {
+    let word = |path: &Path| {
+        shell_word(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).to_string_lossy())
+    };
+    let data_dir = &config.settings.data_dir;
+    let records = blocks_dir::read_records(data_dir).unwrap_or_default();
+    let own = config.blocks_dirs.iter().chain(records.iter().map(|it| &it.path)).chain([data_dir]);
+    let present = own.map(PathBuf::as_path).filter(|dir| blocks_dir::holds_a_peer(dir));
+    let mut words: Vec<String> = present.chain(old_disk).map(word).collect();
+    words.sort();
+    words.dedup();
+    words.extend(names.map(|path| format!("--from {}", word(path))));
+    words.extend(config.encryption_key_file.iter().map(|key| format!("--key-file {}", word(key))));
+    format!("shoald export {} --to restored", words.join(" "))
 }
 
 /// Runs `work` for each input on a thread of its own.

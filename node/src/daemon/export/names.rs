@@ -86,7 +86,8 @@ impl Tally {
 }
 
 impl Names {
-    /// Loads `backup`, or else the newest readable names, into a new database in `dir`.
+    /// Loads the names into a new database in `dir`. They come from `backup`, which may also be a data directory among
+    /// the sources, or else are the newest readable ones.
     pub(super) fn load(
         sources: &[SourceDir],
         backup: Option<&Path>,
@@ -94,7 +95,10 @@ impl Names {
         dir: &Path,
     ) -> anyhow::Result<Self> {
         let candidates = match backup {
-            Some(path) => vec![(0, Candidate::Backup(path.to_owned()))],
+            Some(path) => match sources.iter().find(|source| source.path == path) {
+                Some(source) => vec![(0, Candidate::Database(source))],
+                None => vec![(0, Candidate::Backup(path.to_owned()))],
+            },
             None => candidates(sources)?,
         };
         for (position, candidate) in &candidates {

@@ -14,6 +14,7 @@ mod files;
 mod install;
 pub(crate) mod installed;
 mod local_api;
+mod lost_files;
 mod machine;
 mod mounts;
 mod plan;
@@ -56,9 +57,7 @@ pub(crate) fn run(request: &SetupRequest) -> anyhow::Result<()> {
     }
     plan.apply(&machine)?;
     match request.replacement {
-        Some(_) => print_line(
-            "The peer uses the new disk. `shoal cluster status` shows when the files are safe again.",
-        ),
+        Some(_) => Ok(()),
         None => welcome::print(&machine, &plan.config),
     }
 }

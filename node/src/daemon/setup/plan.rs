@@ -11,7 +11,7 @@ use toml::Table;
 use super::machine::{Machine, output_of};
 use super::questions::Confirmation;
 use super::service::{self, Service};
-use super::{account, config_file, files, wait};
+use super::{account, config_file, files, lost_files, wait};
 use crate::daemon::print_line;
 
 pub(super) enum Step {
@@ -37,6 +37,11 @@ pub(super) enum Step {
     },
     WaitUntilReady,
     WaitUntilDrained(PathBuf),
+    /// Ends the replacement of the disk `old`.
+    ReportLostFiles {
+        old: PathBuf,
+        is_given_up: bool,
+    },
 }
 
 pub(super) struct Plan {
@@ -126,6 +131,7 @@ impl Step {
             Self::WaitUntilDrained(path) => {
                 format!("Wait until the blocks have left {}", path.display())
             }
+            Self::ReportLostFiles { .. } => "Name any files that could not be saved".to_owned(),
         }
     }
 
@@ -157,11 +163,14 @@ impl Step {
                 let mut command = machine.command_as_peer(&machine.program)?;
                 command.arg("--config").arg(&machine.config_file).args(arguments);
                 output_of(&mut command).map(drop).context(
-                    "the disk was not replaced, and the peer is stopped. If the old disk is unreadable, unmount it and add --lost. To keep it instead, run `shoald setup`",
+                    "the disk was not replaced, and the peer is stopped. To keep using the old disk, run `shoald setup`",
                 )
             }
             Self::WaitUntilReady => wait::until_ready(machine, config, service),
-            Self::WaitUntilDrained(path) => wait::until_drained(path, service),
+            Self::WaitUntilDrained(path) => wait::until_drained(path, config, service),
+            Self::ReportLostFiles { old, is_given_up } => {
+                lost_files::report(machine, config, old, *is_given_up)
+            }
         }
     }
 }

@@ -19,8 +19,8 @@ use super::machine::Machine;
 use super::plan::{Plan, Step};
 use super::questions::Confirmation;
 use super::request::{DiskReplacement, SetupRequest};
-use super::{checks, directories, mounts, service, units};
-use crate::daemon::blocks_dir::{self, SEGMENTS};
+use super::{checks, directories, lost_files, mounts, service, units};
+use crate::daemon::blocks_dir::{self, MOUNT_OR_GIVE_UP, SEGMENTS};
 use crate::daemon::leftovers;
 
 /// What remains to be done about the old directory.
@@ -55,17 +55,18 @@ pub(super) fn plan(
     let mut plan = planner.plan(&state)?;
     let old = planner.old.display();
     match state {
-        OldDisk::Missing(_) if !replacement.is_lost => {
+        OldDisk::Missing(record) if !replacement.is_lost => {
+            blocks_dir::check_gone(record, &planner.old)?;
             ensure!(
                 request.is_interactive || request.is_dry_run,
-                "{old} is not available. Mount its disk, or give up its blocks for good with --lost"
+                "{old} is not available. {MOUNT_OR_GIVE_UP}"
             );
             plan.confirmation = Some(Confirmation::GiveUpBlocks);
         }
         OldDisk::Only | OldDisk::OneOfSeveral => {
             ensure!(
                 !replacement.is_lost,
-                "the blocks are still in {old}; omit --lost, or unmount the disk if it is unreadable"
+                "the blocks are still in {old}; omit --lost, so that everything readable is saved"
             );
             plan.confirmation = request.is_interactive.then_some(Confirmation::Continue);
         }
@@ -173,6 +174,8 @@ impl<'a> Planner<'a> {
         }
         // After a disk failure, systemd may be about to restart the peer.
         plan.finish(machine, true);
+        let is_given_up = matches!(state, OldDisk::Missing(_));
+        plan.steps.push(Step::ReportLostFiles { old: self.old.clone(), is_given_up });
         Ok(plan)
     }
 
@@ -218,7 +221,8 @@ impl<'a> Planner<'a> {
                 (format!("Remove {old} from the peer"), remove_disk)
             }
             OldDisk::Missing(record) => {
-                plan.notes.push(format!("{old} is not available. The peer will copy its blocks from other peers; files with no other copy are lost"));
+                let losses = lost_files::estimate(self.machine, &self.current);
+                plan.notes.push(format!("{old} is not available, so the peer will copy its blocks from other peers. {losses}. If the disk can still be mounted, do that instead, or save its files with `shoald export`"));
                 let arguments = match self.records.len() {
                     1 => [move_blocks, vec!["--source-lost".into()]].concat(),
                     _ => vec!["remove-disk".into(), record.id.clone().into(), "--lost".into()],

@@ -13,7 +13,7 @@ use super::machine::Machine;
 use super::service::Service;
 use crate::daemon::blocks_dir::{self, SEGMENTS};
 use crate::daemon::rescue::guard;
-use crate::daemon::{format, print_line};
+use crate::daemon::{drained, format, print_line};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -23,9 +23,9 @@ const READY_TIMEOUT: Duration = Duration::from_secs(300);
 const PROGRESS_BYTES: u64 = 1 << 20;
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A drain that frees no segment for this long has stalled.
+/// A drain that changes no segment for this long has stalled.
 const DRAIN_STALL_TIMEOUT: Duration = Duration::from_secs(600);
-const DRAIN_ADVICE: &str = "the old disk cannot be emptied. Once `shoal doctor` shows it as drained or failed, unmount it and add --lost";
+const DRAIN_ADVICE: &str = "the drain cannot finish. Run `shoal doctor`, and check that the old disk is mounted and that the others have room";
 
 pub(super) fn until_ready(
     machine: &Machine,
@@ -86,25 +86,29 @@ fn file_bytes(dir: &Path) -> u64 {
 }
 
 /// Watches the segment files, because only the founding peer has a token with which to ask the daemon.
-pub(super) fn until_drained(path: &Path, service: &mut Service<'_>) -> anyhow::Result<()> {
-    let mut fewest = usize::MAX;
+/// `config` lists only the disks that stay.
+pub(super) fn until_drained(
+    path: &Path,
+    config: &Config,
+    service: &mut Service<'_>,
+) -> anyhow::Result<()> {
+    let mut seen = None;
     let mut last_progress = Instant::now();
     let mut last_report = Instant::now();
     loop {
-        let remaining = fs::read_dir(path.join(SEGMENTS)).context(DRAIN_ADVICE)?.count();
+        let remaining =
+            drained::files_to_drain(&config.settings.data_dir, path).context(DRAIN_ADVICE)?;
         if remaining == 0 {
             return Ok(());
         }
         service.check_alive()?;
-        ensure!(blocks_dir::write_problem(path).is_none(), "{DRAIN_ADVICE}. It is read-only");
-        if remaining < fewest {
-            fewest = remaining;
+        // A read-only disk keeps its files, so only the other disks show progress.
+        let copied: u64 =
+            config.blocks_dirs.iter().map(|dir| file_bytes(&dir.join(SEGMENTS))).sum();
+        if seen.replace((remaining, copied)) != Some((remaining, copied)) {
             last_progress = Instant::now();
         }
-        ensure!(
-            last_progress.elapsed() < DRAIN_STALL_TIMEOUT,
-            "{DRAIN_ADVICE}. If it is still draining, check that the other disks have room"
-        );
+        ensure!(last_progress.elapsed() < DRAIN_STALL_TIMEOUT, DRAIN_ADVICE);
         if last_report.elapsed() >= REPORT_INTERVAL {
             print_line(&format!("Segment files left in {}: {remaining}", path.display()))?;
             last_report = Instant::now();

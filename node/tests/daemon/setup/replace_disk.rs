@@ -116,6 +116,26 @@ fn a_failed_disk_is_given_up_only_with_confirmation() {
 }
 
 #[test]
+fn giving_up_a_disk_names_the_files_that_only_it_had() {
+    let lost = [REPLACE, &["--lost"]].concat();
+    let (stopped, running) = (peer_with_object("--blocks-dir=old"), peer_with_two_disks());
+    for (home, estimate) in [(stopped, "cannot tell how many files"), (running, "without it: 1")] {
+        home.kill();
+        fs::rename(home.path("old/blocks-id"), home.path("marker")).unwrap();
+        home.assert_refused(REPLACE, "has segments, but its file blocks-id is missing");
+        fs::rename(home.path("old"), home.path("unmounted")).unwrap();
+        // Only a peer with another disk can run without this one.
+        if home.path("other").exists() {
+            home.set_up(&[]);
+        }
+        let printed = home.set_up(&lost);
+        for expected in [estimate, "  lost: \"files/letter\"", "`shoald export "] {
+            assert!(printed.contains(expected), "{printed}");
+        }
+    }
+}
+
+#[test]
 fn reinstalled_machines_are_set_up_with_their_old_disks() {
     let reinstall = |old: Home| {
         let pid = old.pid().unwrap();
