@@ -61,7 +61,10 @@ export function plainError(status, detail) {
   if (known) return known[1];
   if (!STORAGE_TERMS.test(detail)) return detail;
   if (status === 403) return "You do not have permission to do this. Ask the folder's owner.";
-  if (status === 507) return "The storage is full. Tell your administrator.";
+  if (status === 507) {
+    const disk = /the (system disk of .+?) is full/.exec(detail)?.[1];
+    return `The ${disk ?? "storage"} is full. Tell your administrator.`;
+  }
   if (status < 500) return detail;
   return "The storage is not available right now. Try again, and tell your administrator if this continues.";
 }

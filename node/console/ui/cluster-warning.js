@@ -65,7 +65,13 @@ function warningOf({ health, capacity, safety, findings }) {
     };
   }
   if (capacity?.state === "full") {
-    const remedy = "Uploads fail until files are removed or storage is added.";
+    // A finding names its disk as the subject only if removing files would not help.
+    const disk = findings?.find(
+      ({ check, severity, subject }) => check === "disk-space" && severity === "failure" && subject,
+    );
+    const remedy = disk
+      ? `Uploads fail because ${disk.message}. Removing files here does not help.`
+      : "Uploads fail until files are removed or storage is added.";
     return { tone: "bad", title: "The cluster is full.", detail: remedy };
   }
   if (capacity?.state === "reduced") {

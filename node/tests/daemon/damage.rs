@@ -137,6 +137,20 @@ fn corruption_found_after_opening_restarts_the_peer() {
 }
 
 #[test]
+fn missing_segment_files_count_against_their_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let daemon = start(dir.path());
+    put_objects(&daemon, "box");
+    daemon.wait_until("the saved disks", || dir.path().join("data/disk-errors.json").exists());
+    stop(daemon);
+    fs::remove_file(dir.path().join("data/segments/0000000001.segment")).unwrap();
+    let daemon = start(dir.path());
+    daemon.wait_until("the error count", || {
+        daemon.retry("GET /api/v1/status", "").contains(r#""lost_writes":1}"#)
+    });
+}
+
+#[test]
 fn an_interrupted_rebuild_continues() {
     let dir = populated(true);
     fs::rename(dir.path().join("data/index"), dir.path().join("data/index.salvaging")).unwrap();

@@ -54,7 +54,7 @@ fn a_failing_disk_is_reported_until_it_is_acknowledged_or_replaced() {
     let daemon = Daemon::start(dir, "true", &["--blocks-dir", "hdd"]);
     logged_in(&daemon).retry(&daemon, &commands(&daemon, "disk-errors")[0]);
     assert_eq!(remedy(&daemon, "disk-errors"), None);
-    daemon.wait_until("the saved reset", || !has_count("corrupt_blocks"));
+    daemon.wait_until("the saved reset", || !has_count(r#""corrupt_blocks":3"#));
     stop(daemon);
 
     fs::write(&counts, saved).unwrap();

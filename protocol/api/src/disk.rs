@@ -1,4 +1,4 @@
-//! HTTP API types for the disks that hold a peer's blocks.
+//! HTTP API types for a peer's disks.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -51,7 +51,37 @@ impl DiskState {
     }
 }
 
-/// One of the directories that hold a peer's segment files.
+/// Why a file system can lose acknowledged writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Weakness {
+    Memory,
+    Fuse,
+    Network,
+    NoJournal,
+    /// A newer version reported a reason that this one lacks.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Weakness {
+    /// Returns the reason as a clause.
+    #[must_use]
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::Memory => "it is in memory, so a reboot erases it",
+            Self::Fuse => {
+                "FUSE can ignore syncs; instead of pooling disks, list each in blocks-dir"
+            }
+            Self::Network => "its syncs and locks depend on a server",
+            Self::NoJournal => "it has no journal, so a power cut can corrupt it",
+            Self::Unknown => "that machine's log says why",
+        }
+    }
+}
+
+/// One of the directories that hold a peer's segment files, or its data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
@@ -72,9 +102,22 @@ pub struct DiskStatus {
     pub id: Option<String>,
     /// Null from older peers, which do not count errors.
     pub errors: Option<DiskErrors>,
+    /// The device number of its file system, which the peer's directories on that file system share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub device: Option<u64>,
+    /// Why its file system can lose acknowledged writes. Omitted if no reason is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weakness: Option<Weakness>,
 }
 
-/// The bad blocks of a disk since it was added or its counts were acknowledged. Each block is in one count, once.
+impl DiskStatus {
+    /// Returns whether another directory of the same peer is on this one's file system.
+    pub(crate) fn shares_file_system(&self, other: &Self) -> bool {
+        self.path == other.path || (self.device.is_some() && self.device == other.device)
+    }
+}
+
+/// The errors of a disk since it was added or its counts were acknowledged. Each bad block is in one count, once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 #[non_exhaustive]
@@ -83,4 +126,24 @@ pub struct DiskErrors {
     pub read_errors: u64,
     /// Blocks that were read with the wrong content.
     pub corrupt_blocks: u64,
+    /// Times that the running peer had to stop using the disk. Omitted if 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub dropouts: u64,
+    /// Synced blocks that were cut from their file. The files that are missing at one start count once. Omitted if 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub lost_writes: u64,
+}
+
+impl DiskErrors {
+    /// Adds the counts of `other`.
+    pub const fn merge(&mut self, other: Self) {
+        self.read_errors = self.read_errors.saturating_add(other.read_errors);
+        self.corrupt_blocks = self.corrupt_blocks.saturating_add(other.corrupt_blocks);
+        self.dropouts = self.dropouts.saturating_add(other.dropouts);
+        self.lost_writes = self.lost_writes.saturating_add(other.lost_writes);
+    }
+}
+
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

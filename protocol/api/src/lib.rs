@@ -92,7 +92,7 @@ pub use contents::{
 };
 pub use copies::{CopyCount, CopyReport, UploadMargin};
 pub use digest::{DigestAlgorithm, DigestError, parse_digests};
-pub use disk::{DiskErrors, DiskState, DiskStatus};
+pub use disk::{DiskErrors, DiskState, DiskStatus, Weakness};
 pub use encryption::{ClusterEncryption, MemberEncryption, SetEncryption};
 pub use endpoints::{
     CertificateStatus, Endpoints, LocalNames, PeerEndpoint, RootCertificate,

@@ -49,6 +49,9 @@ pub struct PeerDetails {
     pub newer_names: BTreeMap<String, NewerNames>,
     /// The paths of the disks whose rescue copy it has yet to compare with that history.
     pub uncompared_disks: BTreeSet<String>,
+    /// Its data directory, which is `failed` if the metadata is corrupt. Older members omit it. Segment files
+    /// there have a row in `disks`, which then has the errors.
+    pub data_dir: Option<crate::DiskStatus>,
     /// The errors of its data directory, unless that is one of its `disks`.
     pub data_dir_errors: Option<crate::DiskErrors>,
     /// Why it cannot send alerts, by the id of the receiver.

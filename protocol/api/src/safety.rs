@@ -262,8 +262,12 @@ impl Assessment<'_> {
         };
         let worst = self.findings().first();
         let failure = worst.filter(|finding| finding.severity == Severity::Failure);
+        // The findings are sorted by severity first, but a warning can be the greater danger to files.
+        let danger = self.findings().iter().find(|finding| finding.endangers_files);
+        let stoppage = failure.filter(|finding| finding.rank == Rank::Urgent);
+        let danger = danger.filter(|it| it.severity == Severity::Failure || stoppage.is_none());
         let margin = self.margin();
-        let summary = match failure.or(urgent).or(worst.filter(|_| !is_repairing)) {
+        let summary = match danger.or(failure).or(urgent).or(worst.filter(|_| !is_repairing)) {
             Some(finding) => format!("{margin}; {}.", finding.advice()),
             None if self.is_copying => {
                 format!("{margin}; keep all machines on until Shoal has finished copying.")

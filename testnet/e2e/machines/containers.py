@@ -20,6 +20,8 @@ SUBNET = "192.168.77"
 PACKAGE = "/media/shoal.deb"
 # The unit's sandbox mounts a new /proc, which shows the shared kernel's boot id. Peers with one id are one machine.
 OWN_BOOT_ID = "[Service]\nBindReadOnlyPaths=/etc/boot-id:/proc/sys/kernel/random/boot_id\n"
+# The disks that `add_disk` mounts are in memory, but outlast the reboots of their container.
+DURABLE_DISKS = "[Service]\nEnvironment=SHOALD_TEST_DURABLE_DIR=/mnt\n"
 
 
 class Lan:
@@ -98,6 +100,7 @@ class Container:
         drop_ins = self.root / "usr/lib/systemd/system/shoald.service.d"
         drop_ins.mkdir()
         (drop_ins / "boot-id.conf").write_text(OWN_BOOT_ID)
+        (drop_ins / "disks.conf").write_text(DURABLE_DISKS)
         self.suite.stack.callback(self.save_journal)
         self.boot()
         self.run("ldconfig")

@@ -6,6 +6,7 @@ The piped output is a stable format, so a change in expected/piped.txt can break
 
 import argparse
 import difflib
+import os
 import re
 import time
 from collections.abc import Iterator
@@ -64,6 +65,8 @@ class Home(Cluster):
 
 def prepare(scope: Scope) -> dict[str, str]:
     """Creates the clusters and the local files, and returns the environment of the commands."""
+    # The suite may run in memory, which `doctor` would report.
+    os.environ["SHOALD_TEST_DURABLE_DIR"] = str(scope.directory)
     home, cabin = Home(scope, "home", "study"), Home(scope, "cabin", "loft")
     ann_token = home.add_restricted_user("ann")
     while int(home.api("PUT", "objects/padding/file", b"")["version"]) < FIRST_ID:

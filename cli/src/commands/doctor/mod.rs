@@ -9,7 +9,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
 use futures::future::join_all;
-use protocol_api::doctor::{Check, Finding, Severity};
+use protocol_api::doctor::{Check, Finding, SEE_DOCTOR, Severity};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
 use unicode_width::UnicodeWidthStr;
@@ -117,7 +117,8 @@ fn check_version(Snapshot { endpoint, status, is_legacy }: &Snapshot) -> Vec<Fin
 fn render(summary: &str, findings: &[Finding]) -> String {
     const INDENT: usize = 23;
     let width = prose_width();
-    let mut text = wrap(summary, width).join("\n") + "\n\n";
+    let summary = summary.replace(SEE_DOCTOR, "");
+    let mut text = wrap(&summary, width).join("\n") + "\n\n";
     for Finding { check, severity, message, remedy, .. } in findings {
         let label = match severity {
             Severity::Ok => "ok",

@@ -50,7 +50,7 @@ async fn unless_disk_is_full<T>(
         biased; // a commit beats the diagnosis
         outcome = commit => outcome,
         () = until_full => {
-            let detail = "not enough space: this peer's disk is full; free some space or use another peer";
+            let detail = "not enough space: this peer's system disk is full; free space on it or use another peer";
             Err(Fault::new(Kind::Full, detail))
         }
     }

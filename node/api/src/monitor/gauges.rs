@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use node_runtime::env::{Disk, Env};
+use node_runtime::env::Env;
 use node_services::store::DiskReport;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
@@ -19,11 +19,10 @@ impl Monitor {
     pub(crate) async fn scrape(&self) -> Registry {
         let node = &self.node;
         let env = self.node.env();
-        let (process, cluster, disks, metadata_space, repair) = tokio::join!(
+        let (process, cluster, disks, repair) = tokio::join!(
             env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
             env.in_time(LOCAL_TIMEOUT, cluster(node)),
             node.objects().store.disk_report(),
-            env.within(LOCAL_TIMEOUT, env.disk().metadata_space()),
             env.in_time(LOCAL_TIMEOUT, node.repair_status()),
         );
         let mut registry = Registry::default();
@@ -46,12 +45,6 @@ impl Monitor {
         }
         certificates::register(shoal, &node.peers().stats().details());
         register_disks(shoal, &disks);
-        if let Some(Ok(space)) = metadata_space {
-            let help = "Free space on the data directory's file system";
-            gauge(shoal, "data_dir_free_bytes", help, space.free_bytes);
-            let help = "Size of the data directory's file system";
-            gauge(shoal, "data_dir_total_bytes", help, space.total_bytes);
-        }
         if let Ok(repair) = repair {
             register_repair(shoal, &repair);
         }
@@ -82,6 +75,15 @@ fn register_disks(registry: &mut Registry, report: &DiskReport) {
     if let Some(space) = report.space {
         gauge(registry, "disk_free_bytes", "Free space on the blocks' disks", space.free_bytes);
         gauge(registry, "disk_total_bytes", "Size of the blocks' disks", space.total_bytes);
+    }
+    if let Some((free, total)) = report.data_dir.free_bytes.zip(report.data_dir.total_bytes) {
+        gauge(
+            registry,
+            "data_dir_free_bytes",
+            "Free space on the data directory's file system",
+            free,
+        );
+        gauge(registry, "data_dir_total_bytes", "Size of the data directory's file system", total);
     }
     for (name, help, bytes) in [
         ("store_logical_bytes", "Length of all blocks before compression", report.logical_bytes),

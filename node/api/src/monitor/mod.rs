@@ -6,6 +6,7 @@ pub(crate) mod alerts;
 mod certificates;
 mod classes;
 mod disk_errors;
+mod disks;
 mod findings;
 mod gauges;
 mod index;

@@ -5,10 +5,11 @@ use std::collections::VecDeque;
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
 use node_runtime::env::Env;
-use protocol_api::{Moved, PeerDetails, PeerReport, PeerStats};
+use protocol_api::{DiskStatus, Moved, PeerDetails, PeerReport, PeerStats};
 use protocol_base::{Cid, Codec, Instant};
 use protocol_metadata::metadata::FeatureLevel;
 
+use super::disks::DiskReporter;
 use super::process::ProcessUsage;
 use super::{INTERVAL, LOCAL_TIMEOUT, RequestMetrics};
 
@@ -53,6 +54,7 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
     let machine = machine_id(&node);
     node.peers().stats().update_details(|details| details.machine = Some(machine));
     let mut samples = VecDeque::from([CounterSample::take(&node, &http); SAMPLES_MAX]);
+    let mut disks = DiskReporter::default();
     while !is_stopping() {
         tokio::select! {
             biased; // requests must not starve sampling
@@ -63,8 +65,8 @@ pub(super) async fn run(node: Node<RealEnv>, http: RequestMetrics, is_stopping: 
             Some(request) = requests.recv() => {
                 // A requester that has timed out needs no measurement.
                 if !request.is_closed() {
-                    let stats = measure(&node, samples[0], CounterSample::take(&node, &http)).await;
-                    request.send(PeerReport { stats, details: details(&node) }).ok();
+                    let new = CounterSample::take(&node, &http);
+                    request.send(measure(&node, &mut disks, samples[0], new).await).ok();
                 }
             }
         }
@@ -79,10 +81,11 @@ fn machine_id(node: &Node<RealEnv>) -> String {
     Cid::of(Codec::Raw, format!("{} {id}", node.cluster()).as_bytes()).to_string()
 }
 
-fn details(node: &Node<RealEnv>) -> PeerDetails {
+fn details(node: &Node<RealEnv>, data_dir: DiskStatus) -> PeerDetails {
     let mut details = node.peers().stats().details();
     details.verified_stamp = node.verified_stamp();
-    details.data_dir_errors = node.objects().store.data_dir_errors();
+    details.data_dir_errors = data_dir.errors;
+    details.data_dir = Some(data_dir);
     details.copy_report = Some(node.copy_report());
     details.supported_level = Some(FeatureLevel::LATEST.0);
     if let Some(extractor) = node.env().extractor() {
@@ -92,11 +95,16 @@ fn details(node: &Node<RealEnv>) -> PeerDetails {
     details
 }
 
-async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -> PeerStats {
+async fn measure(
+    node: &Node<RealEnv>,
+    disks: &mut DiskReporter,
+    old: CounterSample,
+    new: CounterSample,
+) -> PeerReport {
     let env = node.env();
     let (process, report, queue) = tokio::join!(
         env.within(LOCAL_TIMEOUT, env.compute(ProcessUsage::read)),
-        node.objects().store.disk_report(),
+        disks.report(node),
         env.in_time(LOCAL_TIMEOUT, node.queue()),
     );
     let process = process.unwrap_or_default();
@@ -113,7 +121,7 @@ async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -
     let misses = cache.misses.get();
     let view = node.peers().view();
     let unreachable = view.peers().keys().filter(|peer| !view.is_online(**peer));
-    PeerStats {
+    let stats = PeerStats {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         time_ms: env.wall().as_unix_millis(),
         uptime_s: new.at.as_nanos() / 1_000_000_000,
@@ -142,5 +150,6 @@ async fn measure(node: &Node<RealEnv>, old: CounterSample, new: CounterSample) -
         memory_bytes: process.resident_bytes,
         links: env.net().member_links().into_iter().take(LINKS_MAX).collect(),
         unreachable_peers: unreachable.take(UNREACHABLE_MAX).map(ToString::to_string).collect(),
-    }
+    };
+    PeerReport { stats, details: details(node, report.data_dir) }
 }

@@ -9,6 +9,7 @@ use node_peer::node::Node;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::{View, fetch_stats};
+use protocol_api::doctor::FullDisks;
 use protocol_api::{
     Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus, SafetyFacts, Status,
 };
@@ -58,7 +59,16 @@ pub(super) async fn take(
             node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
     let capacity = Capacity::assess(&peers, copies);
-    let capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
+    let mut capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
+    if let Some(capacity) = &mut capacity {
+        for PeerStatus { peer, stats, .. } in &peers {
+            let stats = stats.as_ref().filter(|_| capacity.limited_by.contains(&peer.name));
+            let details = peer_details.get(&peer.peer_id);
+            if let Some(full) = stats.and_then(|stats| FullDisks::of(&peer.name, stats, details)) {
+                capacity.summary += &format!(" {}", full.sentence());
+            }
+        }
+    }
     let read = move |state: &dyn Source| {
         let mut facts = SafetyFacts::new(copies);
         facts.degraded_writes = query::allows_degraded_writes(state)?;

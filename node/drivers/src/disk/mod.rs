@@ -10,6 +10,7 @@
 mod direct;
 mod driver;
 mod file;
+mod file_system;
 #[cfg(test)]
 mod file_test;
 mod index;
@@ -29,6 +30,7 @@ mod writer;
 
 pub use driver::RealDisk;
 pub use file::RealFile;
+pub use file_system::{renumbers_inodes, weakness};
 pub use index::TABLE_FILES_MAX;
 pub use offline::OfflineDatabase;
 pub use options::{DiskOptions, VolumeOptions};

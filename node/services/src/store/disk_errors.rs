@@ -1,4 +1,4 @@
-//! Counts the read errors and corrupt blocks of each disk, so that a failing one can be named.
+//! Counts the errors of each disk, so that a failing one can be named.
 //!
 //! The counts are in memory. The daemon saves them outside the index, because corruption causes that to be rebuilt.
 
@@ -19,7 +19,11 @@ const REMEMBERED_MAX: usize = 256;
 /// The volume id of the data directory.
 const DATA_DIR: &str = "";
 
-/// The errors of each disk, by volume id. A new disk has a new id, so it starts at zero.
+/// Stands for the disk of a segment file that recovery did not find, until the saved counts are restored.
+const UNKNOWN_DISK: &str = "?";
+
+/// The errors of each disk, by volume id. A new disk has a new id, so it starts at zero. A saved ledger also shows
+/// which disks the peer had.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorLedger(BTreeMap<String, DiskRecord>);
 
@@ -54,6 +58,10 @@ impl ErrorLedger {
         *count = count.saturating_add(1);
     }
 
+    pub(super) fn counts_mut(&mut self, disk: &str) -> &mut DiskErrors {
+        &mut self.0.entry(disk.to_owned()).or_default().counts
+    }
+
     pub(super) fn counts(&self, disk: &str) -> DiskErrors {
         self.0.get(disk).map(|record| record.counts).unwrap_or_default()
     }
@@ -62,6 +70,19 @@ impl ErrorLedger {
 impl<E: Env> Shared<E> {
     pub(super) fn error_ledger(&self) -> MutexGuard<'_, ErrorLedger> {
         self.errors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the errors of the data directory, unless it is a volume and so has them in its report.
+    pub(super) fn data_dir_errors(&self) -> Option<DiskErrors> {
+        let is_volume = self.volumes.list.iter().any(|volume| volume.id == DATA_DIR);
+        (!is_volume).then(|| self.error_ledger().counts(DATA_DIR))
+    }
+
+    /// Counts synced blocks that a segment's file no longer has.
+    pub(super) fn count_lost_writes(&self, segment: u32, blocks: u64) {
+        let volume = self.volumes.home(segment).map(|volume| &self.volumes.list[volume]);
+        let disk = volume.map_or(UNKNOWN_DISK, |volume| &volume.id);
+        self.error_ledger().counts_mut(disk).lost_writes += blocks;
     }
 
     /// Counts a failed read, unless the index no longer has the block there: it has then moved, was freed, or is
@@ -93,13 +114,6 @@ impl<E: Env> Store<E> {
         self.shared.error_ledger().count(disk, record, failure);
     }
 
-    /// Returns the errors of the data directory, unless it is a volume and so has them in its report.
-    #[doc(hidden)]
-    pub fn data_dir_errors(&self) -> Option<DiskErrors> {
-        let is_volume = self.shared.volumes.list.iter().any(|volume| volume.id == DATA_DIR);
-        (!is_volume).then(|| self.shared.error_ledger().counts(DATA_DIR))
-    }
-
     /// Resets the counts of the volume at `path`, or of the data directory if `path` is empty.
     #[doc(hidden)]
     pub fn reset_disk_errors(&self, path: &str) -> Result<(), Fault> {
@@ -114,7 +128,7 @@ impl<E: Env> Store<E> {
                 return Err(Fault::new(Kind::NotFound, detail));
             }
         };
-        self.shared.error_ledger().0.remove(disk);
+        self.shared.error_ledger().0.insert(disk.to_owned(), DiskRecord::default());
         Ok(())
     }
 
@@ -129,10 +143,21 @@ impl<E: Env> Store<E> {
         let volumes = &self.shared.volumes.list;
         let is_kept = |id: &str| id == DATA_DIR || volumes.iter().any(|volume| volume.id == id);
         let mut ledger = self.shared.error_ledger();
+        // Files are also missing after a disk was given up, and the index does not say which disk had them. So
+        // they count only against a single disk that was the only one in the earlier run too.
+        if ledger.0.remove(UNKNOWN_DISK).is_some()
+            && let [only] = volumes.as_slice()
+            && saved.0.contains_key(&only.id)
+            && saved.0.keys().all(|id| is_kept(id))
+        {
+            ledger.counts_mut(&only.id).lost_writes += 1;
+        }
+        for volume in volumes {
+            ledger.counts_mut(&volume.id);
+        }
         for (id, old) in saved.0.into_iter().filter(|(id, _)| is_kept(id)) {
             let DiskRecord { counts, counted } = ledger.0.entry(id).or_default();
-            counts.read_errors = counts.read_errors.saturating_add(old.counts.read_errors);
-            counts.corrupt_blocks = counts.corrupt_blocks.saturating_add(old.counts.corrupt_blocks);
+            counts.merge(old.counts);
             counted.extend(old.counted);
             counted.truncate(REMEMBERED_MAX);
         }

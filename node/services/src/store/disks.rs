@@ -25,6 +25,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub struct DiskReport {
     pub disks: Vec<DiskStatus>,
+    /// The disk of the databases, without its path. It has errors only if it is not one of `disks`.
+    pub data_dir: DiskStatus,
     /// The sum over the volumes that responded, or `None` if none did.
     pub space: Option<Space>,
     /// How many more bytes the store accepts.
@@ -124,6 +126,22 @@ impl<E: Env> Store<E> {
         let figures = self.shared.figures();
         let usage = self.usage();
         let room_on = |space: Space| space.free_bytes.saturating_sub(settings.reserve_on(space));
+        let data_space = match database.and_then(Result::ok) {
+            // The databases are on the only volume.
+            Some(None) if !volumes.are_several() => {
+                spaces[0].as_ref().and_then(|space| *space.as_ref().ok()?)
+            }
+            separate => separate.flatten(),
+        };
+        let mut data_dir = DiskStatus::default();
+        data_dir.state = match data_space.map(room_on) {
+            None => DiskState::Unknown,
+            Some(0) => DiskState::Full,
+            Some(_) => DiskState::Online,
+        };
+        data_dir.free_bytes = data_space.map(|space| space.free_bytes);
+        data_dir.total_bytes = data_space.map(|space| space.total_bytes);
+        data_dir.errors = self.shared.data_dir_errors();
         let mut disks = Vec::new();
         let mut sum = None;
         let mut room = 0;
@@ -158,11 +176,12 @@ impl<E: Env> Store<E> {
             sum.total_bytes += space.total_bytes;
             room += if volumes.is_writable(index) { room_on(space) } else { 0 };
         }
-        if database.and_then(Result::ok).flatten().is_some_and(|space| room_on(space) == 0) {
+        if data_dir.state == DiskState::Full {
             room = 0;
         }
         DiskReport {
             disks,
+            data_dir,
             space: sum,
             free_bytes: sum
                 .map(|_| usage.capacity_bytes.saturating_sub(usage.used_bytes).min(room)),

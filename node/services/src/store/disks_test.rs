@@ -166,6 +166,25 @@ async fn a_read_error_isolates_a_volume_but_the_last_one_stops_the_store() {
 }
 
 #[tokio::test]
+async fn each_dropout_counts_but_a_late_mount_does_not() {
+    let fixture = Fixture::new(&[MIB; 2]);
+    (0..2).for_each(|it| fixture.disk.change_volume(it, |disk| disk.volume.id = format!("{it}")));
+    put_all(&fixture.restart().await, 0..8, A).await;
+    fixture.set_missing(0, true);
+    let store = fixture.restart().await;
+    for dropouts in 0..4 {
+        fixture.set_missing(0, false);
+        assert!(store.reattach_disk(0).await.unwrap());
+        let disks = store.disk_report().await.disks;
+        let counts: Vec<_> = disks.iter().map(|disk| disk.errors.unwrap().dropouts).collect();
+        assert_eq!(counts, [dropouts, 0]);
+        fixture.disk.change_volume(0, |it| it.is_broken = true);
+        store.check_disks().await.unwrap();
+        store.check_disks().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn puts_avoid_full_volumes_until_all_are_full() {
     let fixture = Fixture::new(&[4 * MIB, 4 * MIB, 4 * MIB]);
     let store = fixture.restart().await;

@@ -353,6 +353,7 @@ impl<E: Env> Writer<E> {
             }
         }
         self.shared.metrics.corrupt_blocks.inc_by(blocks);
+        self.shared.count_lost_writes(number, blocks);
         tracing::error!(
             number,
             blocks,

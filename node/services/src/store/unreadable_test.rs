@@ -252,7 +252,7 @@ async fn each_bad_block_counts_once_against_its_disk() {
             store.restore_disk_errors(saved);
             assert_eq!(counts(&store).await, expected);
         }
-        assert_eq!(store.data_dir_errors(), Some(Default::default()));
+        assert_eq!(store.disk_report().await.data_dir.errors, Some(Default::default()));
 
         // A block that stays unreadable does not undo an acknowledgement.
         let saved = store.disk_errors();
@@ -267,6 +267,6 @@ async fn each_bad_block_counts_once_against_its_disk() {
         fixture.disk.change_volume(0, |it| it.volume.id = "new".into());
         let store = fixture.restart().await;
         store.restore_disk_errors(saved);
-        assert_eq!(store.disk_errors(), Default::default());
+        assert_eq!(counts(&store).await, (0, 0));
     }
 }

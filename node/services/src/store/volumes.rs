@@ -256,6 +256,7 @@ impl<E: Env> Shared<E> {
             Arc::make_mut(&mut absent.0).extend(lost.map(|(number, _)| *number));
             absent.clone()
         };
+        self.error_ledger().counts_mut(&self.volumes.list[volume].id).dropouts += 1;
         self.changes.touch_all();
         for number in absent.0.iter() {
             self.open_files().pop(number);

@@ -306,7 +306,15 @@ fn is_observable(topic: &Topic, status: &Status, findings: &[Finding]) -> bool {
     };
     let has_reported = |member: &PeerStatus| {
         let stats = member.stats.as_ref();
-        stats.is_some_and(|stats| stats.disks.iter().all(|disk| disk.state != DiskState::Unknown))
+        let details = status.peer_details.get(&member.peer.peer_id);
+        let data_dir = details.and_then(|details| details.data_dir.as_ref());
+        // The errors of a disk are not reported while it is out of use.
+        let is_hidden = |disk: &crate::DiskStatus| {
+            disk.state == DiskState::Unknown
+                || (disk.state.is_absent()
+                    && topic.source() == Some(("disk-errors", disk.path.as_str())))
+        };
+        stats.is_some_and(|stats| !stats.disks.iter().chain(data_dir).any(is_hidden))
     };
     let is_unknown = |finding: &Finding| {
         topic.source().is_some_and(|(check, subject)| {

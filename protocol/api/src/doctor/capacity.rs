@@ -3,7 +3,7 @@
 use protocol_base::byte_count::format as bytes;
 
 use super::Severity::{Failure, Warning};
-use super::{Check, Concern, Facts, Finding, Rank, Reclaimable, reclaimable};
+use super::{Cause, Check, Concern, Facts, Finding, Rank, Reclaimable, reclaimable, space};
 use crate::{CapacityState, Status};
 
 /// Percentage of the usable space that may be in use without a warning.
@@ -36,6 +36,12 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
         );
         let advice = "one small machine limits the space, so run `shoal doctor`";
         check.report(Warning, message, &remedy).advise(Rank::Layout, advice);
+    }
+    if let Some(finding) = check.findings.last_mut()
+        && finding.rank != Rank::Layout
+        && space::needs_cleanup(status, capacity)
+    {
+        finding.follows_from(Cause::FullDisk);
     }
     check.or_pass(&capacity.summary);
 }

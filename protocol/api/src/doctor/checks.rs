@@ -6,7 +6,7 @@ use protocol_base::WallTime;
 
 use super::Severity::{Failure, Unknown, Warning};
 use super::text::{name, peer_argument};
-use super::{Check, Concern, Facts, Rank};
+use super::{Cause, Check, Concern, Facts, Rank};
 use crate::{Health, HealthState, Peer, PeerStatus, Status, clock_error, health};
 
 pub(super) fn paused_gc(check: &mut Check, status: &Status, facts: &Facts) {
@@ -41,8 +41,9 @@ pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
         );
         check.report(Failure, format!("no quorum ({count})"), &remedy).alert_as(Concern::Quorum);
     } else if online <= voters / 2 + 1 {
-        check.report(Warning, format!("{count}; losing one stops the cluster"), &remedy).rank =
-            Rank::Layout;
+        let cause = if online < voters { Cause::OfflineMachine } else { Cause::FewMachines };
+        let message = format!("{count}; losing one stops the cluster");
+        check.report(Warning, message, &remedy).follows_from(cause).rank = Rank::Layout;
     }
     check.or_pass(count);
 }
@@ -68,6 +69,7 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
         );
         let finding = check.report(Failure, format!("no response from {}", name(peer)), &remedy);
         finding.on(peer).advise(Rank::Urgent, &advice).alert_as(Concern::Machine);
+        finding.causes(Cause::OfflineMachine);
     }
     for member in &status.peers {
         let Some(stats) = &member.stats else { continue };
@@ -119,7 +121,8 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
         if storing == 2 {
             remedy += " To stay with two, run `shoal cluster config --replicas 2`.";
         }
-        check.report(Warning, message, &remedy).rank = Rank::Layout;
+        check.report(Warning, message, &remedy).follows_from(Cause::FewMachines).rank =
+            Rank::Layout;
     }
     if status.health.lost_objects > 0 {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
@@ -147,7 +150,8 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
         } else {
             "Start the offline peers, and follow `shoal repair status`."
         };
-        check.report(Unknown, "the count of under-replicated blocks is incomplete", remedy);
+        let message = "the count of under-replicated blocks is incomplete";
+        check.report(Unknown, message, remedy).follows_from(Cause::OfflineMachine);
     }
     check.or_pass("no under-replicated blocks");
 }

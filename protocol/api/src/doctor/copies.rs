@@ -2,7 +2,7 @@
 
 use super::Severity::Warning;
 use super::checks::storage_peers;
-use super::{Check, Facts, Rank, has_single_copies};
+use super::{Cause, Check, Facts, Rank, has_single_copies};
 use crate::{Peer, Status};
 
 pub(super) fn margin(check: &mut Check, status: &Status, facts: &Facts) {
@@ -10,13 +10,14 @@ pub(super) fn margin(check: &mut Check, status: &Status, facts: &Facts) {
     let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
     if safety.has_unreadable() {
         let remedy = "Start any offline machine and reconnect any missing disk. `shoal fsck` lists the files.";
-        check.report(Warning, "some files cannot be read right now", remedy);
+        check.report(Warning, "some files cannot be read right now", remedy).rank = Rank::Exposed;
     }
     if let Some(risk) = safety.site_risk() {
         let remedy = "Keep the machines of every site on until Shoal has finished copying.";
-        check.report(Warning, risk.replacen("Some", "some", 1), remedy);
+        check.report(Warning, risk.replacen("Some", "some", 1), remedy).rank = Rank::Exposed;
     }
-    let (message, remedy, advice) = if storage_peers(status).count() == 1 {
+    let is_alone = storage_peers(status).count() == 1;
+    let (message, remedy, advice) = if is_alone {
         (
             "only one machine stores files",
             "Run `shoal cluster invite`, and set up a second machine with its ticket.",
@@ -37,7 +38,10 @@ pub(super) fn margin(check: &mut Check, status: &Status, facts: &Facts) {
     } else {
         return;
     };
-    check.report(Warning, message, remedy).advise(Rank::Layout, advice);
+    let finding = check.report(Warning, message, remedy).advise(Rank::Exposed, advice);
+    if is_alone {
+        finding.causes(Cause::FewMachines);
+    }
 }
 
 pub(super) fn two_machines(check: &mut Check, status: &Status, facts: &Facts) {
@@ -48,7 +52,10 @@ pub(super) fn two_machines(check: &mut Check, status: &Status, facts: &Facts) {
         let remedy = "Run `shoal cluster invite`, and add a small third machine with `sudo shoald setup --witness --join` and that ticket. Then run `shoal cluster config --degraded-writes true`.";
         let advice = "to keep working while one is off, add a third machine or a witness";
         let message = "two machines cannot take over from each other";
-        check.report(Warning, message, remedy).advise(Rank::Layout, advice);
+        check
+            .report(Warning, message, remedy)
+            .advise(Rank::Layout, advice)
+            .causes(Cause::FewMachines);
     } else if status.replicas > 1 && facts.degraded_writes == Some(false) {
         let remedy = "Add a storage peer, or accept one copy during an outage with `shoal cluster config --degraded-writes true`.";
         let advice =
@@ -62,6 +69,6 @@ pub(super) fn single_copies(check: &mut Check, status: &Status, facts: &Facts) {
     if has_single_copies(status, facts) {
         let message = "files that were written while a storage peer was offline may have one copy";
         let remedy = "Start any offline peer. Do not stop, upgrade or remove a storage peer until repair has finished.";
-        check.report(Warning, message, remedy);
+        check.report(Warning, message, remedy).rank = Rank::Exposed;
     }
 }

@@ -58,11 +58,25 @@ pub enum Severity {
 pub(crate) enum Rank {
     /// Repair alone will not restore every copy.
     Urgent,
+    /// One failure could lose files.
+    Exposed,
     #[default]
     Normal,
     /// The owner may have chosen this layout, so it must not hide a fault.
     Layout,
 }
+
+/// A fact that several checks notice. Only the check that owns it reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    FewMachines,
+    OfflineMachine,
+    /// A disk is short of space, and deleting the cluster's files would not help.
+    FullDisk,
+}
+
+/// How a clause of the status sentence ends if it has no remedy of its own.
+pub const SEE_DOCTOR: &str = ", so run `shoal doctor`";
 
 /// The result of a health check for one subject.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -88,6 +102,10 @@ pub struct Finding {
     pub(crate) endangers_files: bool,
     #[serde(skip)]
     concern: Option<Concern>,
+    #[serde(skip)]
+    pub(super) cause: Option<Cause>,
+    #[serde(skip)]
+    pub(super) effect_of: Option<Cause>,
     /// A user who may read a private finding.
     #[serde(skip)]
     pub(super) owner: Option<String>,
@@ -117,6 +135,18 @@ impl Finding {
         self
     }
 
+    /// Makes this finding stand for those that [follow from](Self::follows_from) `cause`.
+    pub(super) const fn causes(&mut self, cause: Cause) -> &mut Self {
+        self.cause = Some(cause);
+        self
+    }
+
+    /// Omits this finding if another one reports `cause`.
+    pub(super) const fn follows_from(&mut self, cause: Cause) -> &mut Self {
+        self.effect_of = Some(cause);
+        self
+    }
+
     /// Raises an alert under a topic that released peers share, whatever the severity is.
     pub(super) const fn alert_as(&mut self, concern: Concern) -> &mut Self {
         self.concern = Some(concern);
@@ -136,8 +166,8 @@ impl Finding {
     pub(crate) fn advice(&self) -> String {
         match (&self.advice, self.severity) {
             (Some(advice), _) => advice.clone(),
-            (None, Severity::Unknown) => "a check could not finish, so run `shoal doctor`".into(),
-            (None, _) => format!("{}, so run `shoal doctor`", self.problem()),
+            (None, Severity::Unknown) => format!("a check could not finish{SEE_DOCTOR}"),
+            (None, _) => format!("{}{SEE_DOCTOR}", self.problem()),
         }
     }
 
@@ -184,6 +214,8 @@ impl Check {
             advice: None,
             endangers_files: false,
             concern: None,
+            cause: None,
+            effect_of: None,
             owner: None,
         });
         &mut self.findings[index]

@@ -1,20 +1,18 @@
-//! Checks each machine: its programs, clock, space, limits and version.
+//! Checks each machine: its programs, clock, limits and version.
 
 use std::collections::BTreeMap;
 
-use protocol_base::byte_count::format as bytes;
 use protocol_metadata::metadata::FeatureLevel;
 
 use super::Severity::{self, Failure, Unknown, Warning};
-use super::checks::{has_unset_clock, names, storage_peers};
+use super::checks::{has_unset_clock, names};
 use super::https::reports;
 use super::text::name;
-use super::{Check, Facts, capacity, reclaimable};
+use super::{Cause, Check, Facts};
 use crate::{Peer, PeerStatus, Status};
 
 /// Thresholds for a warning and for a failure.
 const SKEW_MS: [u64; 2] = [2_000, 60_000];
-const DISK_PERCENT: [u64; 2] = [85, 95];
 const OPEN_FILES_PERCENT: [u64; 2] = [80, 95];
 /// Lower limits leave few descriptors for connections.
 const FILE_LIMIT_MIN: u64 = 4096;
@@ -80,32 +78,6 @@ pub(super) fn clock_skew(check: &mut Check, status: &Status, _: &Facts) {
     check.or_pass(format!("clocks agree within {} s", SKEW_MS[0] / 1000));
 }
 
-pub(super) fn disk_space(check: &mut Check, status: &Status, facts: &Facts) {
-    let disks = measure(check, status, |member| {
-        member.stats.as_ref().and_then(|stats| stats.disk_free_bytes.zip(stats.disk_total_bytes))
-    });
-    let free_space = reclaimable::advice(facts);
-    for (peer, (free, total)) in disks {
-        let used = percent(total.saturating_sub(free), total);
-        if let Some(severity) = grade(used, DISK_PERCENT) {
-            let message =
-                format!("the file system of {} is {used}% full ({} free)", name(peer), bytes(free));
-            let remedy = format!("Enlarge it, add a peer, or {free_space}.");
-            capacity::mark_shortage(check.report(severity, message, &remedy), facts).on(peer);
-        }
-    }
-    for peer in storage_peers(status) {
-        let used = percent(peer.used, peer.capacity);
-        if let Some(severity) = grade(used, DISK_PERCENT) {
-            let message =
-                format!("{} uses {used}% of its capacity of {}", name(peer), bytes(peer.capacity));
-            let remedy = format!("Raise its `capacity` setting, add a peer, or {free_space}.");
-            capacity::mark_shortage(check.report(severity, message, &remedy), facts).on(peer);
-        }
-    }
-    check.or_pass(format!("every peer is less than {}% full", DISK_PERCENT[0]));
-}
-
 pub(super) fn file_limits(check: &mut Check, status: &Status, _: &Facts) {
     let usage = measure(check, status, |member| {
         let stats = member.stats.as_ref()?;
@@ -158,25 +130,25 @@ pub(super) fn versions(check: &mut Check, status: &Status, _: &Facts) {
 }
 
 /// Returns a measurement for each peer that has it, and reports the rest as unknown.
-fn measure<'a, T>(
+pub(super) fn measure<'a, T>(
     check: &mut Check,
     status: &'a Status,
     read: fn(&PeerStatus) -> Option<T>,
 ) -> Vec<(&'a Peer, T)> {
     if let Some(missing) = names(status, |member| read(member).is_none()) {
-        check.report(
-            Unknown,
-            format!("no data for {missing}"),
-            "Start offline peers and upgrade older ones.",
-        );
+        let remedy = "Start offline peers and upgrade older ones.";
+        let finding = check.report(Unknown, format!("no data for {missing}"), remedy);
+        if status.peers.iter().all(|member| read(member).is_some() || !member.reachable) {
+            finding.follows_from(Cause::OfflineMachine);
+        }
     }
     status.peers.iter().filter_map(|member| Some((&member.peer, read(member)?))).collect()
 }
 
-fn percent(part: u64, whole: u64) -> u64 {
+pub(super) fn percent(part: u64, whole: u64) -> u64 {
     part.saturating_mul(100).checked_div(whole).unwrap_or(0)
 }
 
-fn grade(value: u64, [warning, failure]: [u64; 2]) -> Option<Severity> {
+pub(super) fn grade(value: u64, [warning, failure]: [u64; 2]) -> Option<Severity> {
     (value >= warning).then_some(if value >= failure { Failure } else { Warning })
 }

@@ -9,6 +9,8 @@ mod checks;
 mod classes;
 mod copies;
 mod disks;
+#[cfg(test)]
+mod disks_test;
 mod features;
 mod finding;
 mod follows;
@@ -19,6 +21,7 @@ mod newer_names;
 mod reclaimable;
 mod relays;
 mod rules;
+mod space;
 #[cfg(test)]
 mod table_test;
 #[cfg(test)]
@@ -35,12 +38,14 @@ use crate::{
 };
 
 pub use features::revocation_advice;
+use finding::Cause;
 pub(crate) use finding::Rank;
-pub use finding::{Check, Concern, Finding, Severity, Topic};
+pub use finding::{Check, Concern, Finding, SEE_DOCTOR, Severity, Topic};
 pub use reclaimable::{Reclaimable, lacks_space};
 pub use relays::RelayFacts;
 pub(crate) use rules::REBOOT_TIME;
 pub use rules::{Alerts, RULES, Rule};
+pub use space::FullDisks;
 
 /// The cluster as one endpoint sees it.
 #[derive(Clone, Debug, Default)]
@@ -102,11 +107,14 @@ pub fn assess(status: &mut Status, facts: &Facts) {
         }
         results.extend(check.findings);
     }
+    let causes: Vec<Cause> = results.iter().filter_map(|finding| finding.cause).collect();
+    results.retain(|finding| finding.effect_of.is_none_or(|cause| !causes.contains(&cause)));
     let (notes, mut findings): (_, Vec<_>) =
         results.into_iter().partition(|finding| finding.severity == Severity::Ok);
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.rank));
     // Released clients know no findings, and show the health instead.
     if let Some(finding) = findings.iter().find(|finding| finding.endangers_files)
+        && finding.severity == Severity::Failure
         && status.health.state == HealthState::Healthy
     {
         status.health.state = HealthState::Degraded;

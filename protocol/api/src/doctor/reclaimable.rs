@@ -14,6 +14,9 @@ const WORTHWHILE_BYTES_MIN: u64 = 1 << 20;
 /// A longer wait for space deserves the way to shorten it.
 const GRACE_MS_MAX: u64 = 60_000;
 
+/// The advice unless the trash is known to hold enough already.
+const DELETE_FILES: &str = "delete files, and then remove those from the trash";
+
 /// The space that the cluster's history takes.
 #[derive(Clone, Debug, Default)]
 pub struct Reclaimable {
@@ -21,11 +24,12 @@ pub struct Reclaimable {
     pub grace_ms: u64,
 }
 
-/// Returns whether an assessed status has a finding about a shortage of space.
+/// Returns whether an assessed status has a shortage of space that deleting files would ease. The finding for any
+/// other shortage has its disk as the subject.
 #[must_use]
 pub fn lacks_space(status: &Status) -> bool {
     let topics = status.findings.iter().flatten().filter_map(Finding::topic);
-    topics.into_iter().any(|topic| topic.concern == Concern::Space)
+    topics.into_iter().any(|topic| topic.concern == Concern::Space && topic.item.is_empty())
 }
 
 /// Returns each kind of history that is worth deleting, with its size, and the command that deletes it.
@@ -64,7 +68,7 @@ impl Reclaimable {
         let wait =
             format!("space returns after the grace period of {}", duration_text(self.grace_ms));
         let Some(deletion) = self.deletion() else {
-            return format!("delete files and empty the trash; {wait}");
+            return format!("{DELETE_FILES}; {wait}");
         };
         let partial = if self.count.is_complete() { "" } else { ", and more may be found" };
         format!("{deletion} (`shoal doctor` shows an administrator the buckets{partial}); {wait}")
@@ -73,7 +77,7 @@ impl Reclaimable {
 
 /// Returns the last step of a remedy for a shortage of space.
 pub(super) fn advice(facts: &Facts) -> String {
-    Reclaimable::of(facts).map_or("delete files and empty the trash".into(), Reclaimable::advice)
+    Reclaimable::of(facts).map_or(DELETE_FILES.into(), Reclaimable::advice)
 }
 
 /// Names the buckets whose history takes the most space.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Severity::{self, Failure, Warning};
 use super::{
     Check, Facts, alert_path, capacity, checks, classes, copies, disks, features, follows, https,
-    links, machines, newer_names, reclaimable, timeouts,
+    links, machines, newer_names, reclaimable, space, timeouts,
 };
 use crate::Status;
 
@@ -85,8 +85,11 @@ pub const RULES: &[Rule] = &[
     Rule::new("links", links::check, "a link is slow").never_alerts("it only informs"),
     Rule::new("disks", disks::check, "a disk needs attention").disruptive(),
     Rule::new("disk-errors", disks::errors, "a disk keeps failing").disruptive(),
+    Rule::new("file-systems", disks::file_systems, "a file system can lose files")
+        .never_alerts(CHOSEN)
+        .disruptive(),
     Rule::new("capacity", capacity::check, "space is running out"),
-    Rule::new("disk-space", machines::disk_space, "space is running out"),
+    Rule::new("disk-space", space::check, "space is running out"),
     Rule::new("trash", reclaimable::check, "the trash and old versions take up space")
         .never_alerts("the shortage of space raises its own alert")
         .private(),

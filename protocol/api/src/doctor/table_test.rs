@@ -4,13 +4,15 @@ use protocol_metadata::metadata::BucketName;
 use serde_json::{from_value, json};
 
 use super::Severity::{self, Failure, Warning};
+use super::disks_test::{GIB, MIB, blocks_disk, data_dir};
 use super::tests::stats;
 use super::{Alerts, Facts, RULES, Receivers, Reclaimable, redact};
 use crate::alerts::tests::World;
 use crate::{
     AdminTokenFile, Capacity, CapacityState, CertificateStatus, CodedClass, Connectivity,
     DiskErrors, DiskState, DiskStatus, FollowInfo, FollowState, FriendInfo, FriendList,
-    HealthState, Link, MemberEncryption, PeerDetails, Reach, Status, WebhookInfo, WebhookStatus,
+    HealthState, Link, MemberEncryption, PeerDetails, Reach, Status, Weakness, WebhookInfo,
+    WebhookStatus,
 };
 
 /// Text that only administrators may read.
@@ -58,16 +60,44 @@ const ROWS: &[Row] = &[
         "/usb on b has had 1 read error and 2 corrupt blocks",
         ALERTS,
         |s, _| {
-            let errors = Some(DiskErrors { read_errors: 1, corrupt_blocks: 2 });
+            let errors =
+                Some(DiskErrors { read_errors: 1, corrupt_blocks: 2, ..DiskErrors::default() });
             let (path, id, state) = ("/usb".into(), Some("1".into()), DiskState::Online);
             stats(s).disks.push(DiskStatus { path, id, state, errors, ..DiskStatus::default() });
         },
     ),
     ("disk-errors", Failure, "the data directory on b has had 3 read errors", ALERTS, |s, _| {
-        details(s).data_dir_errors = Some(DiskErrors { read_errors: 3, corrupt_blocks: 0 });
+        details(s).data_dir_errors = Some(DiskErrors { read_errors: 3, ..DiskErrors::default() });
     }),
     ("disk-errors", Severity::Unknown, "no error counts for the disks of b", SILENT, |s, _| {
         stats(s).disks.push(DiskStatus { state: DiskState::Online, ..DiskStatus::default() });
+    }),
+    ("disks", Failure, "the metadata on the system disk of b is corrupt", ALERTS, |s, _| {
+        data_dir(s, 1, GIB).state = DiskState::Failed;
+    }),
+    ("disk-errors", Failure, "/usb on b has had 4 dropouts", ALERTS, |s, _| {
+        blocks_disk(s, 1, "/usb", GIB).errors =
+            Some(DiskErrors { dropouts: 4, ..DiskErrors::default() });
+    }),
+    ("disk-errors", Failure, "/usb on b has had 3 lost writes", ALERTS, |s, _| {
+        blocks_disk(s, 1, "/usb", GIB).errors =
+            Some(DiskErrors { lost_writes: 3, ..DiskErrors::default() });
+    }),
+    ("file-systems", Warning, "/ram on b can lose files", SILENT, |s, _| {
+        blocks_disk(s, 1, "/ram", GIB).weakness = Some(Weakness::Memory);
+    }),
+    ("file-systems", Warning, "the system disk of b can lose files", SILENT, |s, _| {
+        data_dir(s, 1, GIB).weakness = Some(Weakness::Network);
+    }),
+    ("disk-space", Warning, "the system disk of b is 87% full", ALERTS, |s, _| {
+        data_dir(s, 1, 512 * MIB);
+    }),
+    ("disk-space", Failure, "the system disk of b is full", ALERTS, |s, _| {
+        data_dir(s, 1, 25 * MIB).state = DiskState::Full;
+    }),
+    ("disk-space", Warning, "/usb on b is 87% full", SILENT, |s, _| {
+        blocks_disk(s, 1, "/usb", 512 * MIB);
+        blocks_disk(s, 1, "/hdd", 4 * GIB);
     }),
     ("trash", Warning, "private-name holds up to 2", SILENT, |_, f| {
         let mut held = Reclaimable::default();

@@ -136,7 +136,7 @@ fn each_of_several_disks_is_checked() {
         let disk = |path: &str, state| {
             let mut disk = DiskStatus::default();
             (disk.path, disk.state, disk.error) = (path.into(), state, Some("I/O error".into()));
-            disk.errors = Some(DiskErrors::default());
+            (disk.id, disk.errors) = (Some(path.into()), Some(DiskErrors::default()));
             disk
         };
         stats(status).disks = vec![disk("/one", DiskState::Online), disk("/two", state)];
@@ -282,7 +282,7 @@ fn two_peers_with(details: &PeerDetails) -> Status {
 #[test]
 fn one_bad_block_is_only_a_note() {
     let mut status = healthy();
-    let errors = Some(DiskErrors { read_errors: 0, corrupt_blocks: 1 });
+    let errors = Some(DiskErrors { corrupt_blocks: 1, ..DiskErrors::default() });
     stats(&mut status).disks.push(DiskStatus { errors, ..DiskStatus::default() });
     let [note] = &results("disk-errors", status)[..] else { panic!("expected one result") };
     assert_eq!(note.severity, Severity::Ok);

@@ -1,9 +1,12 @@
 //! Explains a missed write quorum in terms of peers: which are full or offline, and what would help.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use futures::future::join_all;
 use node_runtime::env::Env;
-use node_services::peers::View;
+use node_services::peers::{View, fetch_stats};
+use protocol_api::doctor::FullDisks;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Fault, Kind, PeerId};
 
@@ -13,35 +16,37 @@ use crate::objects::ObjectContext;
 /// Peer names listed in one message.
 const NAMES_MAX: usize = 5;
 
+/// How long a refused upload waits to learn which of a peer's disks is full.
+const STATS_TIMEOUT: Duration = Duration::from_secs(2);
+
 impl<E: Env> UploadTask<E> {
-    /// Rewrites the state machine's error if full or offline peers explain it.
+    /// Rewrites the state machine's error if offline peers explain it.
     pub(super) fn diagnose(&self, fault: Fault) -> Fault {
         let view = self.context.peers.view();
-        let offline = self.touched.iter().copied().filter(|peer| !view.is_online(*peer)).collect();
-        let needed = requirement(self.replicas);
-        let detail = match (describe(&view, &self.full), describe(&view, &offline)) {
-            (Some(full), Some(offline)) if fault.kind == Kind::Full => format!(
-                "not enough space: {needed}, but {full} full and {offline} offline; start the \
-                 offline peers or add capacity"
-            ),
-            (Some(full), None) if fault.kind == Kind::Full => {
-                format!("not enough space: {needed}, but {full} full; add capacity")
-            }
-            (_, Some(offline)) if fault.kind == Kind::Unavailable => format!(
-                "no write quorum: {needed}, but {offline} offline; start the offline peers{}; \
-                 nothing was acknowledged",
-                self.alternatives(&view)
-            ),
-            _ => return fault,
+        let Some(offline) = self.offline(&view).filter(|_| fault.kind == Kind::Unavailable) else {
+            return fault;
         };
+        let detail = format!(
+            "no write quorum: {}, but {offline} offline; start the offline peers{}; nothing was \
+             acknowledged",
+            requirement(self.replicas),
+            self.alternatives(&view)
+        );
         Fault { detail, ..fault }
+    }
+
+    fn offline(&self, view: &View) -> Option<String> {
+        describe(view, &self.touched.iter().copied().filter(|it| !view.is_online(*it)).collect())
     }
 
     /// Takes the error that has ended the upload. If full peers caused it, it says how to free space.
     pub(super) async fn take_failure(&mut self) -> Option<Fault> {
         let mut fault = self.failed.take()?;
-        if std::mem::take(&mut self.lacks_space) {
-            fault.detail += &Box::pin(space_advice(&self.context)).await;
+        if std::mem::take(&mut self.lacks_space) && !self.full.is_empty() {
+            let offline = self.offline(&self.context.peers.view());
+            let shortage = Box::pin(explain_shortage(&self.context, &self.full, offline)).await;
+            fault.detail =
+                format!("not enough space: {}, but {shortage}", requirement(self.replicas));
         }
         Some(fault)
     }
@@ -68,11 +73,43 @@ impl<E: Env> UploadTask<E> {
     }
 }
 
-async fn space_advice<E: Env>(context: &ObjectContext<E>) -> String {
-    match context.reclaimable().await {
-        Ok(reclaimable) => format!(", or {}", reclaimable.advice()),
-        Err(_) => ", or run `shoal doctor` to see what can be freed".to_owned(),
+/// Names the full disks or peers, and says what would help.
+async fn explain_shortage<E: Env>(
+    context: &ObjectContext<E>,
+    full: &BTreeSet<PeerId>,
+    offline: Option<String>,
+) -> String {
+    let view = context.peers.view();
+    // A peer that does not measure itself, as in a simulation, does not ask the others either.
+    let own = context.env.within(STATS_TIMEOUT, context.peers.stats().local()).await.flatten();
+    let (view, own) = (&view, own.as_ref());
+    let disks_of = |peer: PeerId| async move {
+        let report = match own? {
+            own if peer == view.own() => own.clone(),
+            _ => fetch_stats(&context.rpc, peer, STATS_TIMEOUT).await.ok().flatten()?,
+        };
+        let name = view.peers().get(&peer)?.name.to_string();
+        Some((peer, FullDisks::of(&name, &report.stats, Some(&report.details))?))
+    };
+    let disks = join_all(full.iter().copied().take(NAMES_MAX).map(disks_of)).await;
+    let (mut causes, mut others, mut deletion_helps) = (Vec::new(), full.clone(), false);
+    for (peer, disks) in disks.into_iter().flatten() {
+        others.remove(&peer);
+        deletion_helps |= disks.deletion_helps;
+        causes.push(disks.description);
     }
+    causes.extend(describe(view, &others).map(|peers| format!("{peers} full")));
+    let start = if offline.is_some() { "start the offline peers or " } else { "" };
+    causes.extend(offline.map(|peers| format!("{peers} offline")));
+    let remedy = if others.is_empty() && !deletion_helps {
+        "remove other programs' files there, because deleting files in Shoal frees little"
+            .to_owned()
+    } else if let Ok(reclaimable) = context.reclaimable().await {
+        format!("add capacity, or {}", reclaimable.advice())
+    } else {
+        "add capacity, or run `shoal doctor` to see what can be freed".to_owned()
+    };
+    format!("{}; {start}{remedy}", causes.join(" and "))
 }
 
 fn requirement(replicas: ReplicaCount) -> String {
