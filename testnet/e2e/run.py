@@ -26,6 +26,7 @@ SUITES = {
     "idle-traffic": "measure.idle_traffic",
     "mount-speed": "measure.mount_speed",
     "oidc-leaver": "measure.oidc_leaver",
+    "silent-socket": "measure.silent_socket",
     "sync-speed": "measure.sync_speed",
     "text-recall": "measure.text_recall",
     "thumbnail-memory": "measure.thumbnail_memory",

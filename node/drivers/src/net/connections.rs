@@ -11,6 +11,7 @@ use libp2p::{Multiaddr, PeerId};
 use node_runtime::env::Route;
 use protocol_api::Link;
 use protocol_base::address::is_public_ip;
+use tokio::sync::Notify;
 
 use super::addresses::{ip_of, is_quic, peer_of};
 use super::identity::peer_from_libp2p;
@@ -36,6 +37,8 @@ const UNPUNCHED_MAX: usize = 256;
 pub(super) struct Activity {
     read: Mutex<Option<Instant>>,
     transferred: Mutex<Option<Instant>>,
+    /// Ends the pause before the connection's next ping.
+    pub(super) ping_wanted: Notify,
 }
 
 impl Activity {
@@ -288,6 +291,18 @@ impl Connections {
         worse.map(|(id, _)| *id).collect()
     }
 
+    /// Returns the shortest round trip of the pings to `peer` that were sent after `time`. If there
+    /// is none yet, its connections ping at once.
+    pub(super) fn rtt_since(&self, peer: PeerId, time: Instant) -> Option<Duration> {
+        let table = self.lock();
+        let of_peer = || table.values().filter(|c| c.peer == peer);
+        let rtt = of_peer().filter_map(|c| c.rtt.filter(|rtt| c.worked >= time + *rtt)).min();
+        if rtt.is_none() {
+            of_peer().for_each(|c| c.activity.ping_wanted.notify_one());
+        }
+        rtt
+    }
+
     /// Records a failed ping, and returns the connections to close.
     ///
     /// On a slow link, pings time out behind queued blocks. A connection therefore stays open while
@@ -416,6 +431,18 @@ mod tests {
         assert_eq!(connections.idle_duplicates(old, idle, now), []);
         assert_eq!(connections.idle_duplicates(old, idle, now + 2 * idle), [new]);
         assert_eq!(connections.idle_duplicates(new, idle, now + 2 * idle), []);
+    }
+
+    #[test]
+    fn only_a_ping_that_was_sent_later_shows_that_a_peer_is_reachable() {
+        let (connections, [id, _]) = pair(Duration::ZERO);
+        let (peer, stalled) = (connections.lock()[&id].peer, Instant::now());
+        connections.record_ping(id, RTT, stalled + RTT / 2);
+        assert_eq!(connections.rtt_since(peer, stalled), None);
+        let activity = connections.activity(id);
+        assert!(futures::FutureExt::now_or_never(activity.ping_wanted.notified()).is_some());
+        connections.record_ping(id, RTT, stalled + RTT);
+        assert_eq!(connections.rtt_since(peer, stalled), Some(RTT));
     }
 
     #[test]

@@ -30,6 +30,7 @@ mod pings;
 mod real;
 mod sessions;
 mod settings;
+mod silence;
 mod stream_tasks;
 mod streams;
 mod swarm;

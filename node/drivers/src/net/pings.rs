@@ -8,10 +8,11 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
+use std::pin::pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, select};
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, FutureExt as _};
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
@@ -61,8 +62,9 @@ impl Pings {
         Self { members, connections, events: VecDeque::new() }
     }
 
-    fn handler(&self, peer: PeerId, address: &Multiaddr) -> PingHandler {
+    fn handler(&self, connection: ConnectionId, peer: PeerId, address: &Multiaddr) -> PingHandler {
         let pace = Pace {
+            connection,
             peer,
             is_quic: is_quic(address) && !is_relayed(address),
             members: self.members.clone(),
@@ -78,23 +80,23 @@ impl NetworkBehaviour for Pings {
 
     fn handle_established_inbound_connection(
         &mut self,
-        _: ConnectionId,
+        id: ConnectionId,
         peer: PeerId,
         local: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<PingHandler, ConnectionDenied> {
-        Ok(self.handler(peer, local))
+        Ok(self.handler(id, peer, local))
     }
 
     fn handle_established_outbound_connection(
         &mut self,
-        _: ConnectionId,
+        id: ConnectionId,
         peer: PeerId,
         address: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<PingHandler, ConnectionDenied> {
-        Ok(self.handler(peer, address))
+        Ok(self.handler(id, peer, address))
     }
 
     fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}
@@ -110,6 +112,7 @@ impl NetworkBehaviour for Pings {
 
 #[derive(Clone)]
 struct Pace {
+    connection: ConnectionId,
     peer: PeerId,
     is_quic: bool,
     members: MemberSet,
@@ -203,7 +206,8 @@ impl ConnectionHandler for PingHandler {
                         self.has_failed = false;
                         let pace = self.pace.clone();
                         self.outbound = Outbound::Pinging(Box::pin(async move {
-                            pace.wait().await;
+                            let activity = pace.connections.activity(pace.connection);
+                            select(pin!(pace.wait()), pin!(activity.ping_wanted.notified())).await;
                             ping(stream).await
                         }));
                         return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(Ok(rtt)));

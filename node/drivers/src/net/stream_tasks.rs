@@ -15,19 +15,20 @@ use libp2p::{PeerId, Stream};
 use node_runtime::env::Inbound;
 use protocol_base::limits::OUTBOX_FRAMES_MAX;
 use protocol_base::wire::{Class, FrameError};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::AbortHandle;
 use tokio_util::compat::{FuturesAsyncReadCompatExt as _, TokioAsyncReadCompatExt as _};
-use tokio_util::io::InspectReader;
+use tokio_util::io::{InspectReader, InspectWriter};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::connections::Activity;
+use super::connections::{Activity, Connections};
 use super::identity::peer_from_libp2p;
 use super::metrics::NetMetrics;
 use super::outboxes::{Outboxes, PerClass};
+use super::silence::until_silent;
 use super::streams::{ReadEnd, SocketWriter, read_frames, write_frames};
-use super::transport::BlockSocket;
+use super::transport::{BlockSocket, Encrypted};
 
 /// Capacity of the report channel. A task blocks while it is full.
 const FAILURES_MAX: usize = 64;
@@ -45,6 +46,8 @@ pub(super) enum StreamFailure {
     WriteFailed { peer: PeerId, class: Class },
     /// A block socket has closed, and frames on it may be lost.
     SocketClosed { peer: PeerId, class: Class },
+    /// The packets of a block socket are being dropped.
+    SocketSilent { peer: PeerId, class: Class },
     /// The peer sent an invalid frame header.
     Malformed { peer: PeerId, class: Class, err: FrameError },
 }
@@ -161,8 +164,9 @@ impl StreamTasks {
         &self,
         socket: BlockSocket,
         activity: Arc<Activity>,
+        connections: Connections,
     ) -> Option<CancellationToken> {
-        let (peer, class) = (socket.peer, socket.class);
+        let (peer, class, ends) = (socket.peer, socket.class, socket.ends);
         let name = peer_from_libp2p(&peer)?;
         let sockets = self.writers.get(&peer)?.get(class).sockets.clone();
         let inbox = self.inboxes.get(class).clone();
@@ -173,8 +177,12 @@ impl StreamTasks {
         let closed = token.clone();
         tokio::spawn(async move {
             let mut counted = 0;
+            let written = Arc::new(Notify::new());
             let read = async {
-                let (reader, half) = socket.confirm().await.ok()?.split();
+                let written = Arc::clone(&written);
+                let note = move |_: &[u8]| written.notify_one();
+                let socket = InspectWriter::new(socket.confirm().await.ok()?.compat(), note);
+                let (reader, half) = (Box::new(socket.compat()) as Box<dyn Encrypted>).split();
                 sockets.send(SocketWriter { half, closed: closed.clone() }).await.ok()?;
                 counted = 1;
                 open.inc();
@@ -183,9 +191,17 @@ impl StreamTasks {
                 let reader = InspectReader::new(reader.compat(), note).compat();
                 Some(read_frames(reader, name, inbox, counters).await)
             };
+            let watch = async {
+                match until_silent(peer, ends, &written, &connections).await {
+                    Ok(()) => _ = failures.send(StreamFailure::SocketSilent { peer, class }).await,
+                    Err(err) => debug!(%peer, %err, "cannot watch a block socket for silence"),
+                }
+                std::future::pending().await
+            };
             let end = tokio::select! {
                 biased; // A removed member's frames must not be read.
                 () = closed.cancelled() => None,
+                end = watch => end,
                 end = read => end,
             };
             closed.cancel();

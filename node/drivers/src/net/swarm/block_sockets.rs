@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tracing::debug;
+use tracing::{debug, info};
 
 use super::SwarmTask;
 use crate::net::transport::{BlockSocket, HANDSHAKE_TIMEOUT, SocketPort};
@@ -127,7 +127,16 @@ impl SwarmTask {
             None => {}
         }
         let activity = self.parts.connections.activity(route.connection);
-        route.socket = self.stream_tasks.attach(socket, activity);
+        route.socket = self.stream_tasks.attach(socket, activity, self.parts.connections.clone());
+    }
+
+    /// Closes the connection that a silent socket accompanies, which moves its classes on both
+    /// sides. The peer would not notice the end of the socket alone, and would respond on it.
+    pub(super) fn on_socket_silent(&mut self, peer: PeerId, class: Class) {
+        let Some(route) = self.block_sockets.routes.get(&(peer, class)) else { return };
+        if route.socket.is_some() && self.swarm.close_connection(route.connection) {
+            info!(%peer, class = class.name(), "replacing a block socket whose packets are dropped");
+        }
     }
 
     /// Reports that frames may have been lost with a socket, and replaces the socket if it failed.

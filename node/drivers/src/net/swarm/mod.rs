@@ -481,6 +481,7 @@ impl SwarmTask {
                 self.swarm.behaviour_mut().sessions.reopen(peer, class);
             }
             StreamFailure::SocketClosed { peer, class } => self.on_socket_closed(peer, class),
+            StreamFailure::SocketSilent { peer, class } => self.on_socket_silent(peer, class),
             StreamFailure::Malformed { peer, class, err } => {
                 self.parts.metrics.malformed_frame();
                 if let Some(name) = peer_from_libp2p(&peer)

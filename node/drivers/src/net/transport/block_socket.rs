@@ -7,6 +7,7 @@
 
 use std::future::{Ready, ready};
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -24,6 +25,8 @@ use tokio::sync::mpsc;
 use super::muxer::{Muxer, YamuxUpgrade};
 use super::security::Security;
 use super::stack::with_linear_retransmission;
+use super::tcp_state::TcpEnds;
+use crate::net::addresses::ip_of;
 use crate::net::members::MemberSet;
 
 const PROTOCOLS: [(Class, &str); 2] =
@@ -31,6 +34,7 @@ const PROTOCOLS: [(Class, &str); 2] =
 
 /// A socket carries no pings. Keep-alives hold its place in routers, some of which forget a flow
 /// after 30 s, and it fails when the peer has acknowledged nothing for [`SILENCE_MAX`].
+/// `net::silence` notices much sooner if only the socket has failed.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -45,6 +49,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin> Encrypted for C {}
 pub(in crate::net) struct BlockSocket {
     pub(in crate::net) peer: PeerId,
     pub(in crate::net) class: Class,
+    pub(in crate::net) ends: TcpEnds,
     is_inbound: bool,
     socket: Box<dyn Encrypted>,
 }
@@ -77,6 +82,7 @@ impl SocketPort {
         address: &Multiaddr,
     ) -> io::Result<()> {
         let stream = connect(address).await?;
+        let ends = TcpEnds { local: stream.0.local_addr()?, remote: stream.0.peer_addr()? };
         let handshakes: Vec<_> = self.security.protocol_info().map(StreamProtocol::new).collect();
         let (chosen, stream) = dialer_select_proto(stream, handshakes, Version::V1).await?;
         let (remote, secured) = self.security.connect(stream, chosen.as_ref()).await?;
@@ -92,7 +98,7 @@ impl SocketPort {
             negotiated => negotiated?,
         };
         socket.read_exact(&mut [0]).await?;
-        let socket = BlockSocket { peer, class, is_inbound: false, socket: Box::new(socket) };
+        let socket = BlockSocket { peer, class, ends, is_inbound: false, socket: Box::new(socket) };
         self.opened.send(socket).await.map_err(|_| io::Error::other("the network has stopped"))
     }
 }
@@ -121,7 +127,7 @@ async fn connect(address: &Multiaddr) -> io::Result<tcp::tokio::TcpStream> {
 pub(super) struct YamuxOrSocket {
     yamux: YamuxUpgrade,
     peer: PeerId,
-    opened: Option<mpsc::Sender<BlockSocket>>,
+    opened: Option<(mpsc::Sender<BlockSocket>, TcpEnds)>,
 }
 
 impl YamuxOrSocket {
@@ -131,9 +137,23 @@ impl YamuxOrSocket {
         peer: PeerId,
         endpoint: &ConnectedPoint,
     ) -> Self {
-        let port = port.filter(|port| endpoint.is_listener() && port.members.contains(&peer));
-        Self { yamux, peer, opened: port.map(|port| port.opened.clone()) }
+        let port = port.filter(|port| port.members.contains(&peer));
+        Self {
+            yamux,
+            peer,
+            opened: port.map(|port| port.opened.clone()).zip(inbound_ends(endpoint)),
+        }
     }
+}
+
+/// Returns `None` for a connection that this peer dialled.
+fn inbound_ends(endpoint: &ConnectedPoint) -> Option<TcpEnds> {
+    let ConnectedPoint::Listener { local_addr, send_back_addr } = endpoint else { return None };
+    let end = |address: &Multiaddr| {
+        let Protocol::Tcp(port) = address.iter().nth(1)? else { return None };
+        Some(SocketAddr::new(ip_of(address)?, port))
+    };
+    Some(TcpEnds { local: end(local_addr)?, remote: end(send_back_addr)? })
 }
 
 impl UpgradeInfo for YamuxOrSocket {
@@ -154,11 +174,16 @@ impl<C: Encrypted + 'static> InboundConnectionUpgrade<C> for YamuxOrSocket {
     /// The swarm has no other way to give up a connection than an error.
     fn upgrade_inbound(self, socket: C, name: &'static str) -> Self::Future {
         let class = PROTOCOLS.iter().find(|(_, own)| *own == name).map(|(class, _)| *class);
-        let (Some(class), Some(opened)) = (class, self.opened) else {
+        let (Some(class), Some((opened, ends))) = (class, self.opened) else {
             return ready(Ok(self.yamux.start(socket, yamux::Mode::Server)));
         };
-        let socket =
-            BlockSocket { peer: self.peer, class, is_inbound: true, socket: Box::new(socket) };
+        let socket = BlockSocket {
+            peer: self.peer,
+            class,
+            ends,
+            is_inbound: true,
+            socket: Box::new(socket),
+        };
         let reason = opened.try_send(socket).map_or("too many block sockets", |()| HANDED_OVER);
         ready(Err(io::Error::other(reason)))
     }

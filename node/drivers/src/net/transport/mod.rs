@@ -14,6 +14,7 @@ mod punch_port;
 mod read_ahead;
 mod security;
 mod stack;
+mod tcp_state;
 mod tls;
 
 pub(super) use block_socket::{BlockSocket, Encrypted, SocketPort, is_block_socket};
@@ -26,3 +27,4 @@ pub(super) use stack::{
     HANDSHAKE_TIMEOUT, TransportOptions, check_is_free, is_absent_ipv6, is_wrong_peer, socket_port,
     with_punch_port, with_relay,
 };
+pub(super) use tcp_state::TcpEnds;
