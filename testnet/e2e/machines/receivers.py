@@ -26,6 +26,9 @@ class Inbox(socketserver.ThreadingTCPServer):
         self.heartbeats = 0
         # The greetings and mailboxes that the mail server refuses.
         self.refused = {"[127.0.0.1]"}
+        # The mailboxes that it defers once, and those that it has accepted.
+        self.deferred: set[str] = set()
+        self.recipients: list[str] = []
         self.bodies_by_path: dict[str, str] = {}
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.root = certificates.create(f"root-{self.server_address[1]}")
@@ -75,8 +78,17 @@ class Smtp(socketserver.StreamRequestHandler):
     def converse(self) -> None:
         self.reply("220 ready")
         while words := self.rfile.readline().decode().split():
-            if words[-1].removeprefix("TO:").strip("<>") in self.server.refused:
+            argument = words[-1].removeprefix("TO:").strip("<>")
+            if argument in self.server.refused:
                 self.reply("550 not welcome here")
+            elif argument in self.server.deferred:
+                self.server.deferred.remove(argument)
+                self.reply("451 try again later")
+            elif words[0] == "RCPT":
+                self.server.recipients.append(argument)
+                self.reply("250 ok")
+            elif words[0] == "EHLO" and not {".", "["} & set(argument):
+                self.reply("504 need a fully qualified name")
             elif words[0] == "EHLO":
                 self.reply("250-hello")
                 self.reply("250 AUTH PLAIN" if isinstance(self.request, ssl.SSLSocket) else "250 STARTTLS")

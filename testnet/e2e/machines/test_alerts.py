@@ -48,6 +48,19 @@ def test_alert_delivery(suite: Suite) -> None:
     wait_until(repr(text), lambda: starttls.count(text) and smtps.count(text) and web.count(text) >= 3)
 
 
+def test_deferred_recipient(suite: Suite) -> None:
+    """Only the recipient whom the mail server deferred gets the alert again."""
+    os.environ["SHOALD_TEST_ALERT_SPEEDUP"] = "30"
+    cluster = Cluster(suite, size=3)
+    mail = Inbox("127.0.0.1", Smtp)
+    mail.deferred.add("bob@example.com")
+    mail.start()
+    cluster.shoal("alert", "add", f"smtp://{mail.authority}?to=ann@example.com,bob@example.com")
+    cluster.peers[2].daemon.kill()
+    wait_until("both recipients", lambda: mail.count("is offline") >= 2)
+    assert mail.recipients[:2] == ["ann@example.com", "bob@example.com"], mail.recipients
+
+
 def test_alerts_arrive(suite: Suite) -> None:
     check_alerts(suite, speedup=3)
 

@@ -192,14 +192,14 @@ def copy_is_over_its_limit(home):
 
 
 def one_machine_cannot_send(home):
-    home.mail.refused.add(home.last.name)
+    home.mail.refused.add(f"{home.last.name}.localdomain")
     output = home.shoal("alert", "test", status=6)
     assert f"(from {home.last.name})" in output and "not welcome here" in output, output
     assert "not welcome" not in home.shoal("alert", "ls") + home.shoal("doctor")
     home.last.daemon.stop()
     home.last.start()
     finding = yield "alerts", f"{home.last.name} cannot send", "Resolved on"
-    home.mail.refused.remove(home.last.name)
+    home.mail.refused.remove(f"{home.last.name}.localdomain")
     home.follow_advice(finding, "alert test")
 
 

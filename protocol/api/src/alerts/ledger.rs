@@ -19,6 +19,20 @@ const FURTHER_LOSS_PAUSE_MS: u64 = 3_600_000;
 /// The most incidents that are kept, because a ledger is part of every statistics response.
 pub(super) const INCIDENTS_MAX: usize = 64;
 
+/// The bits of an id in [`Incident::delivered`] that name the receiver, which is a log index.
+const RECEIVER_BITS: u32 = 48;
+
+/// Returns the id under which the ledger tracks a receiver, or one of its recipients. Earlier
+/// releases ignore a recipient's id, as they do a removed receiver's.
+pub(super) fn delivery_id(receiver: u64, recipient: Option<usize>) -> u64 {
+    receiver | (recipient.map_or(0, |index| index as u64 + 1) << RECEIVER_BITS)
+}
+
+/// The inverse of [`delivery_id`].
+pub(super) fn split_id(id: u64) -> (u64, Option<usize>) {
+    (id % (1 << RECEIVER_BITS), ((id >> RECEIVER_BITS) as usize).checked_sub(1))
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stage {
@@ -48,6 +62,7 @@ pub(super) struct Incident {
     /// The finding and its remedy.
     pub(super) details: String,
     /// What each receiver has accepted. One that was added after the problem ended has no entry.
+    /// A recipient of e-mail has an entry of its own once it has missed a message that others got.
     pub(super) delivered: BTreeMap<u64, Stage>,
 }
 
@@ -71,6 +86,27 @@ impl Incident {
         topic.concern == Concern::LostFiles
             && status.health.lost_objects > self.lost_files
             && status.time_ms.saturating_sub(self.since_ms) >= FURTHER_LOSS_PAUSE_MS
+    }
+
+    /// Records that the current stage was sent to `id`, and which of its recipients missed it.
+    pub(super) fn note_delivery(&mut self, id: u64, missed: &[usize]) {
+        let before = self.delivered.insert(id, self.stage).unwrap_or_default();
+        for index in missed {
+            self.delivered.entry(delivery_id(id, Some(*index))).or_insert(before);
+        }
+        for (other, stage) in &mut self.delivered {
+            if matches!(split_id(*other), (of, Some(index)) if of == id && !missed.contains(&index))
+            {
+                *stage = self.stage;
+            }
+        }
+    }
+
+    /// Returns whether `id` needs a message. A recipient waits while its whole receiver needs one.
+    pub(super) fn is_owed_to(&self, id: u64) -> bool {
+        let lags = |id| self.delivered.get(&id).is_some_and(|stage| *stage < self.stage);
+        let (receiver, recipient) = split_id(id);
+        lags(id) && (recipient.is_none() || !lags(receiver))
     }
 
     fn is_finished(&self) -> bool {
@@ -103,7 +139,7 @@ impl Ledger {
     pub(super) fn trim(&mut self, receivers: &[u64]) {
         let mut rows: Vec<_> = std::mem::take(&mut self.0).into_iter().collect();
         for (_, incident) in &mut rows {
-            incident.delivered.retain(|id, _| receivers.contains(id));
+            incident.delivered.retain(|id, _| receivers.contains(&split_id(*id).0));
             if incident.is_finished() {
                 incident.details.clear();
             }

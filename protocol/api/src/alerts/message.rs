@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::LONE_MACHINE;
-use super::ledger::{Incident, Stage};
+use super::ledger::{Incident, Stage, split_id};
 use crate::Status;
 use crate::doctor::text::{duration_text, name};
 use crate::doctor::{Concern, Finding, Rule, Topic};
@@ -21,6 +21,8 @@ const PART_BYTES_MAX: usize = 600;
 pub struct Message {
     pub subject: String,
     pub body: String,
+    /// The index of the only recipient to send to, if the others have had this news.
+    pub recipient: Option<usize>,
     pub(super) topics: Vec<Topic>,
 }
 
@@ -35,13 +37,13 @@ impl Message {
             _ => "something needs your attention. Each machine sends its own test.".to_owned(),
         };
         let body = format!("This is a test from {sender}. Shoal will tell you here when {scope}");
-        Self { subject: subject(status, "Test message"), body, topics: Vec::new() }
+        Self { subject: subject(status, "Test message"), body, ..Self::default() }
     }
 
     /// Returns one message for all incidents, or `None` if there are none.
     pub(super) fn about(
         mut news: Vec<(&Topic, &Incident)>,
-        receiver: u64,
+        delivery_id: u64,
         status: &Status,
     ) -> Option<Self> {
         news.sort_by_key(|(_, incident)| incident.stage == Stage::Over);
@@ -53,7 +55,7 @@ impl Message {
         };
         let paragraphs = news.iter().zip(&headlines).map(|((_, incident), headline)| {
             let age = duration_text(status.time_ms.saturating_sub(incident.since_ms));
-            let is_known = incident.delivered.get(&receiver) != Some(&Stage::None);
+            let is_known = incident.delivered.get(&delivery_id) != Some(&Stage::None);
             let details = match (incident.stage == Stage::Over, is_known) {
                 (false, _) => incident.details.clone(),
                 (true, true) => "It is over.".to_owned(),
@@ -72,7 +74,8 @@ impl Message {
             body = clip(&summary, BODY_BYTES_MAX) + "\n\nRun `shoal doctor` for the rest.";
         }
         let topics = news.into_iter().map(|(topic, _)| topic.clone()).collect();
-        Some(Self { subject: subject(status, &title), body, topics })
+        let (_, recipient) = split_id(delivery_id);
+        Some(Self { subject: subject(status, &title), body, recipient, topics })
     }
 
     /// Returns the subject as the value of an HTTP header, in RFC 2047's encoding unless it is ASCII.

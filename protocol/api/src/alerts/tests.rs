@@ -25,6 +25,8 @@ pub(crate) struct World {
     cuts: Vec<(usize, usize)>,
     /// Whether the receiver of messages refuses them, while the heartbeat's works.
     refuses_messages: bool,
+    /// Whether the receiver's second recipient refuses messages.
+    refuses_second: bool,
     defect: Option<fn(&mut Status)>,
     /// A defect that is applied last, and can also change the facts.
     pub(crate) fault: Option<fn(&mut Status, &mut Facts)>,
@@ -75,11 +77,18 @@ impl World {
             let now = Instant::from_millis(self.now_ms);
             let receivers = Receivers { messages: vec![RECEIVER], heartbeats: vec![HEARTBEAT] };
             for (id, message) in tracker.observe(now, &status, &receivers) {
-                if self.cannot_send[own] || (self.refuses_messages && id == RECEIVER) {
+                let is_refused =
+                    self.refuses_messages || (self.refuses_second && message.recipient == Some(1));
+                if self.cannot_send[own] || (is_refused && id == RECEIVER) {
                     tracker.record(id, &message, &Sent::Failed("refused".into()));
                     continue;
                 }
-                tracker.record(id, &message, &Sent::Accepted);
+                let sent = if self.refuses_second && id == RECEIVER {
+                    Sent::Partly("1 of 2".into(), vec![1])
+                } else {
+                    Sent::Accepted
+                };
+                tracker.record(id, &message, &sent);
                 self.heartbeats += u64::from(id == HEARTBEAT);
                 inbox.extend((id == RECEIVER).then_some(message));
             }
@@ -146,6 +155,36 @@ fn a_message_waits_until_any_peer_reaches_the_receiver() {
     assert_eq!(world.trackers[0].problems(), [("7".into(), "refused".into())].into());
     world.trackers[0].record(RECEIVER, &Message::default(), &Sent::Accepted);
     assert!(world.trackers[0].problems().is_empty());
+}
+
+#[test]
+fn only_the_recipient_who_missed_a_message_gets_it_again() {
+    let recipients = |inbox: Vec<Message>| Vec::from_iter(inbox.iter().map(|it| it.recipient));
+    let mut world = World { refuses_second: true, ..World::default() };
+    world.is_off[2] = true;
+    assert_eq!(recipients(world.run(20)), [None]);
+    assert_eq!(world.trackers[0].problems()["7"], "1 of 2");
+    world.trackers = world.trackers.map(|tracker| Tracker::restore(&tracker.saved()));
+    world.refuses_second = false;
+    let inbox = world.run(20);
+    assert!(inbox[0].body.contains("Machine c is offline"), "{inbox:?}");
+    assert_eq!(recipients(inbox), [Some(1)]);
+    assert!(world.trackers[0].problems().is_empty());
+    world.is_off[2] = false;
+    assert_eq!(recipients(world.run(20)), [None]);
+}
+
+#[test]
+fn a_recipient_who_keeps_refusing_delays_nobody_else() {
+    let mut world = World { refuses_second: true, ..World::default() };
+    world.is_off[2] = true;
+    world.expect(30, &["c is offline"]);
+    (world.is_off[2], world.heartbeats) = (false, 0);
+    world.expect(2, &["c is no longer missing"]);
+    world.expect(10, &[]);
+    assert!(world.heartbeats > 0);
+    world.refuses_second = false;
+    world.expect(20, &["It ended before this message could be sent"]);
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Decides when a problem has begun or ended, and when this peer sends a message about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use protocol_base::Instant;
 use serde_json::json;
 
-use super::ledger::{Incident, Ledger, Stage};
+use super::ledger::{Incident, Ledger, Stage, delivery_id, split_id};
 use super::message::{Message, details, machine_name, plain};
 use crate::doctor::{Alerts, Concern, Finding, REBOOT_TIME, Receivers, Severity, Topic};
 use crate::{DiskState, PeerStatus, Status};
@@ -39,7 +39,7 @@ pub struct Tracker {
     has_had_quorum: bool,
 }
 
-/// The attempts to reach one receiver.
+/// The attempts to reach one receiver, or one recipient who missed a message.
 #[derive(Debug, Default)]
 struct Delivery {
     /// The time since this peer had nothing to send, or since its last attempt.
@@ -52,8 +52,8 @@ struct Delivery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sent {
     Accepted,
-    /// Some recipients got the message, so it is not repeated.
-    Partly(String),
+    /// Some recipients got the message, so it is repeated only to those with these indexes.
+    Partly(String, Vec<usize>),
     Failed(String),
 }
 
@@ -119,7 +119,9 @@ impl Tracker {
 
         let mut due = BTreeMap::new();
         let mut deliveries = std::mem::take(&mut self.deliveries);
-        for id in receivers.iter().chain(heartbeats) {
+        let known = self.ledger.0.values().flat_map(|incident| incident.delivered.keys());
+        // A receiver sorts before its recipients, and gets one message at a time.
+        for id in receivers.iter().chain(heartbeats).chain(known).collect::<BTreeSet<_>>() {
             let (message, wait) = if heartbeats.contains(id) {
                 (self.sends_heartbeat(*id, status).then(Message::default), HEARTBEAT_INTERVAL)
             } else {
@@ -130,7 +132,7 @@ impl Tracker {
             delivery.waited += step;
             let is_withheld = heartbeats.contains(id) && self.has_unheard_news();
             if delivery.waited >= delivery.pause.unwrap_or(wait) && !is_withheld {
-                due.insert(*id, message);
+                due.entry(split_id(*id).0).or_insert(message);
             }
             self.deliveries.insert(*id, delivery);
         }
@@ -139,22 +141,29 @@ impl Tracker {
 
     /// Records the result of sending a message or a test.
     pub fn record(&mut self, receiver: u64, message: &Message, result: &Sent) {
+        let id = delivery_id(receiver, message.recipient);
+        let previous = self.deliveries.remove(&id).and_then(|delivery| delivery.pause);
+        let is_retry = message.recipient.is_some();
         match result {
-            Sent::Accepted => self.failures.remove(&receiver),
-            Sent::Partly(reason) | Sent::Failed(reason) => {
-                self.failures.insert(receiver, plain(reason))
+            // Another recipient is still waiting.
+            Sent::Accepted
+                if is_retry && self.deliveries.keys().any(|it| split_id(*it).0 == receiver) => {}
+            Sent::Accepted => _ = self.failures.remove(&receiver),
+            // The first failure says how many recipients are affected.
+            Sent::Failed(_) if is_retry && self.failures.contains_key(&receiver) => {}
+            Sent::Partly(reason, _) | Sent::Failed(reason) => {
+                self.failures.insert(receiver, plain(reason));
             }
-        };
-        let previous = self.deliveries.remove(&receiver).and_then(|delivery| delivery.pause);
+        }
         if matches!(result, Sent::Failed(_)) {
             let pause = previous.map_or(CHECK_INTERVAL, |pause| RETRY_PAUSE_MAX.min(pause * 2));
-            self.deliveries
-                .insert(receiver, Delivery { waited: Duration::ZERO, pause: Some(pause) });
+            self.deliveries.insert(id, Delivery { waited: Duration::ZERO, pause: Some(pause) });
             return;
         }
+        let missed = if let Sent::Partly(_, missed) = result { &missed[..] } else { &[] };
         for topic in &message.topics {
             if let Some(incident) = self.ledger.0.get_mut(topic) {
-                incident.delivered.insert(receiver, incident.stage);
+                incident.note_delivery(id, missed);
             }
         }
     }
@@ -250,12 +259,11 @@ impl Tracker {
     }
 
     /// Leaves out a problem that seems to have ended. The message that it is over then describes it.
-    fn undelivered(&self, receiver: u64, status: &Status) -> Option<Message> {
+    fn undelivered(&self, id: u64, status: &Status) -> Option<Message> {
         let news = self.ledger.0.iter().filter(|(topic, incident)| {
-            incident.delivered.get(&receiver).is_some_and(|stage| *stage < incident.stage)
-                && !self.absent.contains_key(topic)
+            incident.is_owed_to(id) && !self.absent.contains_key(topic)
         });
-        Message::about(news.collect(), receiver, status)
+        Message::about(news.collect(), id, status)
     }
 
     /// Returns whether there is news that none of the receivers of messages has accepted.

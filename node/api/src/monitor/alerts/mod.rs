@@ -156,7 +156,9 @@ async fn check_and_send(assessor: &Assessor, now: Instant, must_check: bool) -> 
         match &sent {
             Sent::Accepted if ids.heartbeats.contains(&id) => {}
             Sent::Accepted => info!(receiver = id, subject = message.subject, "sent an alert"),
-            Sent::Partly(reason) => warn!(receiver = id, reason, "an alert missed some recipients"),
+            Sent::Partly(reason, _) => {
+                warn!(receiver = id, reason, "an alert missed some recipients; will retry");
+            }
             Sent::Failed(reason) => {
                 warn!(receiver = id, reason, "cannot reach a receiver of alerts; will retry");
             }

@@ -2,6 +2,7 @@
 //!
 //! The server's response could repeat a secret, so only an administrator's test shows it.
 
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use lettre::address::Envelope;
@@ -21,6 +22,9 @@ use protocol_metadata::metadata::https::SecretBytes;
 use reqwest::{Client, RequestBuilder};
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long the search for the local address may delay a message.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Validates a receiver's settings, without contacting it.
 pub(crate) fn new_receiver(new: NewAlertReceiver) -> Result<Receiver, String> {
@@ -65,9 +69,14 @@ async fn deliver(
     let Destination { format, encryption, .. } = alert_url::parse(url, Some(&receiver.format))?;
     // Loading the system's roots reads files.
     let ca_cert = receiver.ca_cert.clone();
-    if let Format::Email(mail) = format {
+    if let Format::Email(mut mail) = format {
+        if let Some(index) = message.recipient {
+            mail.to = mail.to.into_iter().skip(index).take(1).collect();
+        }
         let email = compose(&mail, message)?;
-        let transport = env.compute(move || transport(mail, encryption, ca_cert)).await;
+        let local = env.within(LOOKUP_TIMEOUT, local_address(&mail)).await.flatten();
+        let hello = greeting(&rustix::system::uname().nodename().to_string_lossy(), local);
+        let transport = env.compute(move || transport(mail, encryption, ca_cert, hello)).await;
         return send_mail(env, &transport.map_err(|it| explain(&it))?, &email, responses).await;
     }
     let client = match encryption {
@@ -106,16 +115,19 @@ async fn send_mail(
                 let response =
                     std::error::Error::source(&error).filter(|_| error.status().is_some());
                 responses.extend(response.map(|text| format!("for {recipient} it said: {text}")));
-                failures.push(explain(&error));
+                failures.push((index, explain(&error)));
             }
-            None => failures.push(timed_out()),
+            None => failures.push((index, timed_out())),
         }
     }
     let (failed, all) = (failures.len(), shared.to().len());
-    Ok(match failures.into_iter().next() {
+    let (missed, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
+    Ok(match reasons.into_iter().next() {
         None => Sent::Accepted,
         Some(reason) if failed == all => Sent::Failed(reason),
-        Some(reason) => Sent::Partly(format!("{failed} of {all} recipients got nothing: {reason}")),
+        Some(reason) => {
+            Sent::Partly(format!("{failed} of {all} recipients got nothing: {reason}"), missed)
+        }
     })
 }
 
@@ -157,6 +169,7 @@ fn transport(
     mail: Mail,
     encryption: Encryption,
     ca_cert: Option<String>,
+    hello: ClientId,
 ) -> Result<AsyncSmtpTransport<Tokio1Executor>, SmtpError> {
     let mut trust = TlsParameters::builder(mail.host.clone());
     if let Some(pem) = ca_cert {
@@ -170,18 +183,37 @@ fn transport(
     };
     let mut builder =
         AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(mail.host).port(mail.port).tls(tls);
-    builder = builder.hello_name(ClientId::Domain(host_name()));
+    builder = builder.hello_name(hello);
     if let Some((user, password)) = mail.login {
         builder = builder.credentials(Credentials::new(user, password));
     }
     Ok(builder.build())
 }
 
-/// Some relays refuse the default greeting, which names the loopback address.
-fn host_name() -> String {
-    let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
-    if is_valid && !name.is_empty() && name != "localhost" { name } else { "shoal".to_owned() }
+/// Returns the address from which this machine reaches the server. Connecting over UDP sends nothing.
+async fn local_address(mail: &Mail) -> Option<IpAddr> {
+    tokio::net::lookup_host((&*mail.host, mail.port)).await.ok()?.find_map(|server| {
+        let any = if server.is_ipv4() { IpAddr::from([0_u8; 4]) } else { IpAddr::from([0_u8; 16]) };
+        let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
+        socket.connect(server).ok()?;
+        Some(socket.local_addr().ok()?.ip())
+    })
+}
+
+/// Servers may require a fully qualified name or else an address (RFC 5321, section 4.1.4). Some
+/// also refuse `localhost` and the loopback address.
+fn greeting(host_name: &str, local: Option<IpAddr>) -> ClientId {
+    let is_label = |label: &str| {
+        !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+    };
+    let is_valid = host_name.split('.').all(|label| is_label(label) && label != "localhost");
+    let name = if is_valid { host_name } else { "shoal" };
+    match local.filter(|ip| !ip.is_loopback()) {
+        _ if name.contains('.') => ClientId::Domain(name.to_owned()),
+        Some(IpAddr::V4(ip)) => ClientId::Ipv4(ip),
+        Some(IpAddr::V6(ip)) => ClientId::Ipv6(ip),
+        None => ClientId::Domain(format!("{name}.localdomain")),
+    }
 }
 
 fn explain(error: &SmtpError) -> String {
@@ -201,6 +233,24 @@ fn explain(error: &SmtpError) -> String {
         }
         None => {
             std::error::Error::source(error).map_or_else(|| error.to_string(), ToString::to_string)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_greeting_is_a_qualified_name_or_the_local_address() {
+        for (host_name, local, expected) in [
+            ("attic.example.net", "192.168.1.5", "attic.example.net"),
+            ("attic", "192.168.1.5", "[192.168.1.5]"),
+            ("attic", "2001:db8::5", "[IPv6:2001:db8::5]"),
+            ("localhost.localdomain", "192.168.1.5", "[192.168.1.5]"),
+            ("my_nas.lan", "192.168.1.5", "[192.168.1.5]"),
+            ("attic", "127.0.0.1", "attic.localdomain"),
+            ("", "unknown", "shoal.localdomain"),
+        ] {
+            assert_eq!(super::greeting(host_name, local.parse().ok()).to_string(), expected);
         }
     }
 }

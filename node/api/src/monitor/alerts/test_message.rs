@@ -80,7 +80,7 @@ async fn send_own(assessor: &Assessor, id: u64) -> Result<Option<String>, Fault>
     });
     let Attempt { sent, responses } = send(node.env(), &receiver, &message).await;
     record(assessor, id, &message, &sent).await;
-    let (Sent::Partly(reason) | Sent::Failed(reason)) = sent else { return Ok(None) };
+    let (Sent::Partly(reason, _) | Sent::Failed(reason)) = sent else { return Ok(None) };
     let responses = responses.iter().flat_map(|response| "; ".chars().chain(response.chars()));
     Ok(Some(reason + &responses.take(RESPONSE_CHARS_MAX).collect::<String>()))
 }
