@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol_base::topology::ReplicaCount;
+use protocol_metadata::metadata::Op;
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::cluster::Cluster;
 use testnet_sim::scenario::host::Host;
 use testnet_sim::scenario::operator;
 use testnet_sim::scenario::plan::Plan;
+use testnet_sim::scenario::requests::actor;
 
 use super::helpers::{on_cluster, store};
 
@@ -90,6 +92,60 @@ fn failed_repairs_resume_when_a_full_peer_has_space() {
         let hosts = cluster.hosts();
         let device = hosts[4].machine.device();
         device.set_capacity(1 << 40);
+        wait_for_failed_jobs(cluster, |copies| copies == 0).await;
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn a_drain_resumes_when_a_peer_that_it_needs_has_space() {
+    let two_replicas = |plan: &mut Plan| plan.replicas = ReplicaCount::new(2).unwrap();
+    on_cluster(5, 3, two_replicas, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        let device = hosts[2].machine.device();
+        let space = device.space();
+        device.set_capacity(space.total_bytes - space.free_bytes + (1 << 20));
+        store(&hosts[0].node().expect("the peer is running"), OBJECT_BYTES).await;
+        let drains_within = async |time: Duration| {
+            let end = u128::from(clock.nanos()) + time.as_nanos();
+            while u128::from(clock.nanos()) < end {
+                if operator::drain(&hosts[0], &hosts[1]).await {
+                    return true;
+                }
+                clock.sleep(Duration::from_secs(1)).await;
+            }
+            false
+        };
+        assert!(!drains_within(TIMEOUT).await);
+        device.set_capacity(1 << 40);
+        assert!(drains_within(FREE_SPACE_TIMEOUT).await);
+        assert!(hosts[2].node().expect("the peer is running").usage().blocks > LEAVES);
+        wait_for_failed_jobs(cluster, |copies| copies == 0).await;
+    });
+}
+
+/// No repair finds the blocks of a deleted file missing, so none takes up their failed jobs.
+#[test]
+#[ignore = "long"]
+fn failed_repairs_end_when_their_file_is_deleted_to_make_room() {
+    let three_replicas = |plan: &mut Plan| plan.replicas = ReplicaCount::new(3).unwrap();
+    on_cluster(5, 3, three_replicas, async |cluster| {
+        let (clock, hosts) = (cluster.world.clock(), cluster.hosts());
+        // The rounds that follow a start retry every failed job.
+        clock.sleep(TIMEOUT).await;
+        let device = hosts[2].machine.device();
+        let space = device.space();
+        device.set_capacity(space.total_bytes - space.free_bytes + (1 << 20));
+        let node = hosts[0].node().expect("the peer is running");
+        let root = store(&node, OBJECT_BYTES).await;
+        wait_for_failed_jobs(cluster, |copies| copies > 0).await;
+        clock.sleep(cluster.plan.heal.interval + TIMEOUT).await;
+        wait_for_failed_jobs(cluster, |copies| copies > 0).await;
+
+        node.meta()
+            .propose(Op::Unpin { root }, actor(), TIMEOUT)
+            .await
+            .expect("the unpin succeeds");
         wait_for_failed_jobs(cluster, |copies| copies == 0).await;
     });
 }

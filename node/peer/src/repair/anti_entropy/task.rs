@@ -20,7 +20,7 @@ use protocol_blocks::repair::{
     Meter, Plan, PlanUpdate, Repair, RepairId, RepairStatus, ReplicaAssignment, Restore, RoundEnd,
     Rounds, Scope, SurveyPosition, status_without,
 };
-use protocol_blocks::work::JobKind;
+use protocol_blocks::work::{DeadLetter, JobKind};
 use tracing::{debug, info};
 
 use super::evict::EvictionContext;
@@ -30,7 +30,7 @@ use super::round::{RoundParams, RoundReport, round};
 use super::server::ResponseGate;
 use super::{HealInbox, HealMetrics, HealSettings, server, single_copies};
 use crate::repair::RepairContext;
-use crate::repair::jobs::reserve_for_target;
+use crate::repair::jobs::{NO_ROOM, reserve_for_target};
 
 /// How often peer liveness is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -304,13 +304,21 @@ impl<E: Env> AntiEntropyTask<E> {
         self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
         self.needs_verification |= is_cut;
         if is_complete {
-            self.review_dead_letters(assignment, verified);
+            self.review_dead_letters(assignment, verified, is_lacking);
         }
     }
 
     /// Discards dead-letter copy jobs that another peer now coordinates. Retries the others once per
     /// `verified` stamp, because a peer that restarted may have brought back a disk.
-    fn review_dead_letters(&mut self, assignment: Arc<ReplicaAssignment>, verified: Option<u64>) {
+    ///
+    /// A round submits the copies that it finds lacking again. Once it finds none, it retries those
+    /// that lacked space: their file may have been deleted to make room, or another job made the copy.
+    fn review_dead_letters(
+        &mut self,
+        assignment: Arc<ReplicaAssignment>,
+        verified: Option<u64>,
+        is_lacking: bool,
+    ) {
         let retries = verified.is_some_and(|stamp| self.retried_stamp.replace(stamp) != verified);
         let work = self.context.work.clone();
         let own = self.context.peers.view().own();
@@ -318,13 +326,15 @@ impl<E: Env> AntiEntropyTask<E> {
         self.context.env.spawn("heal.letters", async move {
             // The peer may be shutting down.
             let Ok((_, failed_jobs)) = work.inspect().await else { return };
-            for job in failed_jobs.iter().map(|failed| &failed.job) {
+            for DeadLetter { job, reason } in &failed_jobs {
                 if Restore::of(&job.spec).is_none_or(|(cid, _)| cid.class() != class) {
                     continue;
                 }
                 let action = match Restore::is_left_to_another(&job.spec, &assignment, own) {
                     true => FailedJobAction::Forget,
-                    false if retries => FailedJobAction::Retry,
+                    false if retries || (!is_lacking && reason.contains(NO_ROOM)) => {
+                        FailedJobAction::Retry
+                    }
                     false => continue,
                 };
                 // The job may already have been retried or discarded.

@@ -32,7 +32,7 @@ use crate::objects::source_in_zone;
 pub(crate) use executor::run_executor;
 pub(crate) use pull::PullState;
 pub(super) use pull::reserve_for_target;
-pub(super) use restore::{RestoreOutcome, restore};
+pub(super) use restore::{NO_ROOM, RestoreOutcome, restore};
 pub(crate) use source::read_block;
 
 /// Concurrent foreground jobs. They are I/O-bound and hold one block each.

@@ -15,6 +15,10 @@ use super::source::block_for;
 use crate::objects::{ClaimOutcome, ReplicaWrite, replica};
 use crate::repair::{RepairContext, gc};
 
+/// Marks a copy that failed for lack of space. A dead letter stores only the text of its error, so
+/// these words must not change.
+pub(crate) const NO_ROOM: &str = "has no room for a replica";
+
 /// The result of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RestoreOutcome {
@@ -101,7 +105,7 @@ pub(crate) async fn restore<E: Env>(
     }
     Err(Fault::new(
         Kind::Full,
-        format!("peer {target} has no room for a replica of block {cid}; free space or add a peer"),
+        format!("peer {target} {NO_ROOM} of block {cid}; free space or add a peer"),
     ))
 }
 
