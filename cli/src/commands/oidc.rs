@@ -9,7 +9,7 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::{ApiRequest, millis};
 use protocol_api::SecretText;
-use protocol_api::oidc::{OidcLink, OidcSettings, RelinkOidc, SetOidcProvider};
+use protocol_api::oidc::{DISABLED_SUBJECT, OidcLink, OidcSettings, RelinkOidc, SetOidcProvider};
 use protocol_base::{Fault, Kind, duration};
 use reqwest::Method;
 use serde_json::json;
@@ -162,9 +162,12 @@ fn show(settings: OidcSettings, json: bool) -> Result<(), Failure> {
             .last_refusal
             .map(|it| ("last refusal", format!("{} {}", output::time_text(&it.time), it.detail))),
     );
-    for (user, links) in settings.warnings.iter().flat_map(|warning| &warning.accounts) {
-        let note = if links.is_empty() { "" } else { ", with live links " };
-        fields.push(("unconfirmed", format!("{user}{note}{}", links.join(", "))));
+    for warning in &settings.warnings {
+        let label = if warning.subject == DISABLED_SUBJECT { "disabled" } else { "unconfirmed" };
+        for (user, links) in &warning.accounts {
+            let note = if links.is_empty() { "" } else { ", with live links " };
+            fields.push((label, format!("{user}{note}{}", links.join(", "))));
+        }
     }
     output::fields(&fields)?;
     for warning in settings.warnings {

@@ -126,6 +126,29 @@ async fn an_outage_disables_nobody_and_the_finding_lasts_as_long_as_a_link() {
 }
 
 #[tokio::test]
+async fn a_user_whom_the_provider_disabled_is_a_finding_until_a_sign_in_or_a_confirmation() {
+    let office = Office::renewing().await;
+    office.sign_in_and_share().await;
+    let refuse = async || {
+        office.provider.state().refresh_error = REFUSAL;
+        office.renew_until("users/ann", r#""disabled_by":"provider""#).await;
+        office.findings(&["disabled"]).await.remove(0)
+    };
+    let message = "ann: disabled by the provider, so their devices and links do not work";
+    assert_eq!(refuse().await["message"], message);
+    let shown = office.run("shoal oidc show").await;
+    assert!(shown.lines().any(|it| it.starts_with("disabled") && it.ends_with(" ann")), "{shown}");
+
+    office.provider.state().refresh_error = None;
+    office.finish(&office.attempt().await, 200).await;
+    office.findings(&[]).await;
+    office.renew().await;
+
+    office.follow(&refuse().await, "shoal user disable").await;
+    office.findings(&[]).await;
+}
+
+#[tokio::test]
 async fn renewals_without_a_profile_are_a_finding_and_losing_it_disables() {
     let office = Office::renewing().await;
     let described = std::mem::replace(&mut office.provider.state().user_info, json!({"sub": "1"}));

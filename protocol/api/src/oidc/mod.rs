@@ -17,8 +17,9 @@ pub use discovery::{Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, may_need_consent};
 pub use flow::{FLOW_LIFETIME_MS, Prompt, SignInFlow, redirect_uri};
 pub use token::{ProviderTokens, TokenError, TokenRequest};
 pub use types::{
-    FinishOidc, OidcGroupMapping, OidcIdentity, OidcLink, OidcOffer, OidcProviderInfo,
-    OidcRedirect, OidcRefusal, OidcSettings, OidcWarning, RelinkOidc, SetOidcProvider, StartOidc,
+    DISABLED_SUBJECT, FinishOidc, OidcGroupMapping, OidcIdentity, OidcLink, OidcOffer,
+    OidcProviderInfo, OidcRedirect, OidcRefusal, OidcSettings, OidcWarning, RelinkOidc,
+    SetOidcProvider, StartOidc,
 };
 
 /// The largest response of a provider. It fits an ID token with a few thousand groups.

@@ -158,13 +158,16 @@ pub struct OidcRefusal {
     pub detail: String,
 }
 
+/// The subject of the warning about the users whom the provider has disabled.
+pub const DISABLED_SUBJECT: &str = "disabled";
+
 /// A problem with single sign-on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OidcWarning {
     /// The kind of problem, which stays the same while it lasts. Empty from an older peer.
     #[serde(default)]
     pub subject: String,
-    /// The users who may have left unnoticed, each with the ids of up to ten of their live links.
+    /// The users whom it concerns, each with the ids of up to ten of their live links.
     #[serde(default)]
     pub accounts: BTreeMap<String, Vec<String>>,
     /// What is wrong, and for whom.

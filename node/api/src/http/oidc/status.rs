@@ -9,7 +9,7 @@ use protocol_base::WallTime;
 use protocol_metadata::metadata::accounts::oidc::{
     self, GroupMapping, OidcProvider, ProfileHistory,
 };
-use protocol_metadata::metadata::accounts::{self, AccountState};
+use protocol_metadata::metadata::accounts::{self, AccountState, DisabledBy};
 use protocol_metadata::metadata::share::query::{Index, shares};
 use protocol_metadata::metadata::{Source, SourceError, UserName};
 
@@ -41,8 +41,11 @@ pub(super) fn document(
             continue;
         }
         survey.gets_groups |= provider.mappings.is_empty() || !account.groups.is_empty();
-        if stored.can_renew
-            && accounts::query::state(state, &user)? == AccountState::Active
+        let account_state = accounts::query::state(state, &user)?;
+        if account_state == AccountState::Disabled(DisabledBy::Provider) {
+            survey.disabled.push(user.to_string());
+        } else if stored.can_renew
+            && account_state == AccountState::Active
             && let Some(gap) = gap(state, provider, &user, &mut survey.last_error)?
         {
             // Links outlive the credentials of their creator.

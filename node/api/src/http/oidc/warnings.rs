@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use protocol_api::doctor::text::shell_word;
-use protocol_api::oidc::{Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcWarning, may_need_consent};
+use protocol_api::oidc::{
+    DISABLED_SUBJECT, Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcWarning, may_need_consent,
+};
 use protocol_metadata::metadata::accounts::oidc::OidcProvider;
 
 use super::StoredSettings;
@@ -36,6 +38,8 @@ pub(super) struct Survey {
     /// The error of one of the failing renewals.
     pub(super) last_error: String,
     pub(super) gets_groups: bool,
+    /// The users whom the provider has disabled, and no administrator has.
+    pub(super) disabled: Vec<String>,
 }
 
 pub(super) fn of_provider(
@@ -86,7 +90,30 @@ pub(super) fn of_provider(
         };
         of_accounts(subject, problem, remedy, accounts)
     };
-    scopes.clone().into_iter().chain(survey.gaps.into_iter().map(of_gap)).collect()
+    let gaps = survey.gaps.into_iter().map(of_gap);
+    scopes.clone().into_iter().chain(gaps).chain(of_disabled(survey.disabled)).collect()
+}
+
+/// A provider that ends refresh tokens at a fixed age refuses them as it does a leaver's, so only
+/// an administrator can tell the two apart.
+fn of_disabled(mut users: Vec<String>) -> Option<OidcWarning> {
+    users.sort();
+    let first = shell_word(users.first()?);
+    let mut remedy = format!(
+        "Have anyone who has not left sign in again. If this recurs, raise the lifetime of refresh tokens at the provider. Confirm each departure with `shoal user disable {first}`."
+    );
+    if users.len() > NAMES_MAX {
+        remedy += " `shoal oidc show` lists all the accounts.";
+    }
+    Some(OidcWarning {
+        subject: DISABLED_SUBJECT.to_owned(),
+        message: format!(
+            "{}: disabled by the provider, so their devices and links do not work",
+            names(&users)
+        ),
+        accounts: users.into_iter().map(|user| (user, Vec::new())).collect(),
+        remedy,
+    })
 }
 
 /// Advises the advertised scopes that would help. Only an administrator knows if the client may use them.
