@@ -47,14 +47,20 @@ async fn quorum_error(node: &Node<RealEnv>) -> Option<String> {
     }
     let cluster = node.env().in_time(LOCAL_TIMEOUT, cluster(node)).await.ok()?;
     let reason = api::quorum_error(&cluster.peers, node.meta().check_quorum_contact().is_ok())?;
-    Some(with_remedy(&reason, node.env().wall()))
+    Some(with_remedy(&reason, &cluster.peers, node.env().wall()))
 }
 
-/// A wrong clock makes healthy voters look offline, and recovery would then do harm.
-fn with_remedy(reason: &str, now: WallTime) -> String {
+/// Recovery does harm while a majority of voters is running: when the leader merely stalls, or a
+/// wrong clock makes healthy voters look offline.
+fn with_remedy(reason: &str, peers: &[api::Peer], now: WallTime) -> String {
+    let voters = || peers.iter().filter(|peer| peer.is_voter());
+    let online = voters().filter(|peer| peer.is_online()).count();
     match api::clock_error(now) {
         Some(clock) => format!("no quorum: {clock}"),
-        None => format!("{reason}; {LOST_MAJORITY}"),
+        None if api::doctor::lacks_majority(online as u64, voters().count() as u64) => {
+            format!("{reason}; {LOST_MAJORITY}")
+        }
+        None => format!("{reason}; try again shortly"),
     }
 }
 
@@ -85,12 +91,34 @@ pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> b
 
 #[cfg(test)]
 mod tests {
-    use super::{WallTime, with_remedy};
+    use super::{WallTime, api, with_remedy};
+
+    const NOW_MS: u64 = 1_800_000_000_000;
+
+    /// One letter per peer: `v` is a voter, `l` a learner; upper case is online.
+    fn error(layout: &str, now_ms: u64) -> String {
+        let peer = |letter: char| api::Peer {
+            state: if letter.is_uppercase() { "alive" } else { "dead" }.to_owned(),
+            raft: if "vV".contains(letter) { "voter" } else { "learner" }.to_owned(),
+            ..api::Peer::default()
+        };
+        let peers: Vec<_> = layout.chars().map(peer).collect();
+        with_remedy("no quorum", &peers, WallTime::from_unix_millis(now_ms))
+    }
+
+    #[test]
+    fn recovery_is_suggested_only_while_no_majority_responds() {
+        for layout in ["V", "VVV", "VVv", "VVvlll", "L"] {
+            assert_eq!(error(layout, NOW_MS), "no quorum; try again shortly", "{layout}");
+        }
+        for layout in ["vL", "Vv", "Vvv", "VvvLL"] {
+            assert!(error(layout, NOW_MS).contains("shoald recover"), "{layout}");
+        }
+    }
 
     #[test]
     fn recovery_is_not_suggested_to_a_peer_with_an_unset_clock() {
-        let error = |now_ms| with_remedy("no quorum", WallTime::from_unix_millis(now_ms));
-        assert!(error(60_000).contains("clock says 1970") && !error(60_000).contains("recover"));
-        assert!(error(1_800_000_000_000).contains("shoald recover"));
+        let error = error("Vvv", 60_000);
+        assert!(error.contains("clock says 1970") && !error.contains("recover"));
     }
 }

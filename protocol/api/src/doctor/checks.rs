@@ -17,6 +17,13 @@ pub(super) fn paused_gc(check: &mut Check, status: &Status, facts: &Facts) {
     }
 }
 
+/// Returns whether too few voters respond to elect a leader. Only then may a message suggest
+/// recovery, which would split a cluster that is merely slow. A joining peer knows no voters yet.
+#[must_use]
+pub const fn lacks_majority(online: u64, voters: u64) -> bool {
+    voters > 0 && online <= voters / 2
+}
+
 pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
     let (online, voters) = (status.health.voters_online, status.health.voters);
     let count = format!("{online} of {voters} voters online");
@@ -36,9 +43,13 @@ pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
             .report(Failure, format!("no quorum ({count})"), "Set this peer's clock first.")
             .alert_as(Concern::Quorum);
     } else if !status.health.quorum {
-        let remedy = format!(
-            "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
-        );
+        let remedy = if lacks_majority(online, voters) {
+            format!(
+                "{remedy} Meanwhile, `shoald --stale-reads true` serves reads. If a majority is lost for good, see `shoald recover --help`."
+            )
+        } else {
+            format!("Try again shortly. {remedy}")
+        };
         check.report(Failure, format!("no quorum ({count})"), &remedy).alert_as(Concern::Quorum);
     } else if online <= voters / 2 + 1 {
         let cause = if online < voters { Cause::OfflineMachine } else { Cause::FewMachines };
@@ -132,8 +143,7 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
     if repair.copies_given_up > 0 {
         let message =
             format!("replicas or fragments that could not be repaired: {}", repair.copies_given_up);
-        let remedy =
-            "Start any offline peers, then run `shoal queue retry --all` against each peer.";
+        let remedy = "Start any offline peers, then run `shoal queue retry --all` against each peer. Copies that lacked space resume by themselves once there is room.";
         let advice = "some copies could not be repaired, so run `shoal doctor`";
         check.report(Failure, message, remedy).about("repair").advise(Rank::Urgent, advice);
     }

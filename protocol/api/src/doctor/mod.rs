@@ -37,6 +37,7 @@ use crate::{
     Status, WebhookInfo,
 };
 
+pub use checks::lacks_majority;
 pub use features::revocation_advice;
 use finding::Cause;
 pub(crate) use finding::Rank;
