@@ -26,7 +26,7 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
                 left => format!("{} is left to refill", bytes(left)),
             };
             let remedy = format!(
-                "Reconnect the disk and mount it again; restart the peer if it does not notice. If the disk is lost for good, run `shoal cluster replace {} --disk {directory}`",
+                "Reconnect the disk and mount it again; restart the peer if it does not notice. Only if it cannot be mounted, run `shoal cluster replace {} --disk {directory}`",
                 peer_argument(status, peer)
             );
             let command = match stats.disks.len() {
@@ -212,7 +212,7 @@ fn report_errors(
     let arguments = peer_argument(status, peer) + &option.unwrap_or_default();
     let replaced = if blocks_dir.is_some() { "the disk" } else { "the machine" };
     let remedy = format!(
-        "Check the cable and the power supply. If they were at fault, reset the counts with `shoal scrub acknowledge {arguments}`. Otherwise replace {replaced} with `shoal cluster replace {arguments}`."
+        "Check the cable and the power supply. If they were at fault, reset the counts with `shoal scrub acknowledge {arguments}`. Otherwise replace {replaced} with `shoal cluster replace {arguments}`. Leave it connected meanwhile, so that everything readable is saved."
     );
     check
         .report(Failure, format!("{message}, so the disk or its cable is failing"), &remedy)
@@ -225,6 +225,10 @@ fn report_errors(
 /// Reports the disks that could not restore recent files if their peer lost its data directory.
 pub(super) fn rescue_copies(check: &mut Check, status: &Status, _: &Facts) {
     for (peer, details) in reports(status) {
+        // Corrupt metadata cannot be copied, and has a finding of its own.
+        if details.data_dir.as_ref().is_some_and(|disk| disk.state == DiskState::Failed) {
+            continue;
+        }
         for (path, problem) in &details.rescue_problems {
             let message =
                 format!("{path} on {} lacks recent small files or names: {problem}", name(peer));
