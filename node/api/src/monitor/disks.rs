@@ -27,8 +27,10 @@ impl DiskReporter {
         let mut report = node.objects().store.disk_report().await;
         report.data_dir.path = node.env().disk().data_dir().display().to_string();
         if let Some(detail) = node.meta().corruption() {
-            (report.data_dir.state, report.data_dir.error) =
-                (DiskState::Failed, Some(detail.to_owned()));
+            // The driver ends its errors with a remedy that assumes other members. The finding has its own.
+            let reason = detail.split_once("; ").map_or(detail, |(reason, _)| reason);
+            report.data_dir.state = DiskState::Failed;
+            report.data_dir.error = Some(reason.to_owned());
         }
         let mut rows = Vec::new();
         for disk in report.disks.iter_mut().chain([&mut report.data_dir]) {

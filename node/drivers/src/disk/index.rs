@@ -26,7 +26,7 @@ const CHANGE_OVERHEAD_BYTES: usize = 64;
 pub const TABLE_FILES_MAX: usize = 256;
 
 /// The remedy for corrupt metadata.
-const REPLACE_PEER: &str = "get a ticket with `shoal cluster invite` and start this peer with --rejoin TICKET, which keeps its blocks";
+const REPLACE_PEER: &str = "get a ticket with `shoal cluster invite` and start this peer with --rejoin TICKET, which keeps its blocks; a cluster's only peer needs `shoald recover --from` with a snapshot or a blocks disk instead";
 
 /// A key and its stored value.
 type RawEntry = (Box<[u8]>, Box<[u8]>);
