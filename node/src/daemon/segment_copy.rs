@@ -49,7 +49,7 @@ pub(super) fn copy_files(
     let (mut deadline, mut skipped) = (None, Vec::new());
     for piece_bytes in PIECE_BYTES {
         for (name, ranges) in &mut pending {
-            let (original, copy) = (from.join(&name), to.join(&name));
+            let (original, copy) = (from.join(*name), to.join(*name));
             *ranges = copy_ranges(&original, &copy, ranges, piece_bytes, deadline).with_context(
                 || format!("cannot copy {} to {}", original.display(), to.display()),
             )?;
