@@ -114,7 +114,7 @@ impl View {
     ///
     /// `tracked` has the files of the [`Self::checkouts`], and `stored_at` returns when the bucket
     /// last changed a path.
-    pub fn hold_bursts(
+    pub(super) fn hold_bursts(
         &mut self,
         ledger: &Ledger,
         tracked: &BTreeSet<String>,

@@ -137,7 +137,7 @@ impl RoundPlan {
 impl View {
     /// Finds the folders that were renamed in the bucket. Their objects move one by one, so this
     /// returns the paths of the renames that may not have ended.
-    pub fn find_directory_moves(&mut self, ledger: &Ledger) -> Vec<String> {
+    pub(super) fn find_directory_moves(&mut self, ledger: &Ledger) -> Vec<String> {
         // A new folder may have reused every old name, so replaced objects are a second choice.
         let old_names = [false, true].map(|is_replaced| -> Renames<'_> {
             let leaving = self.files.iter().filter(|(_, it)| {

@@ -31,7 +31,7 @@ impl FileState {
 
 impl View {
     /// Pairs each late edit with its object, if one of the two has been renamed.
-    pub fn follow_files(&mut self, open: &BTreeSet<String>) {
+    pub(super) fn follow_files(&mut self, open: &BTreeSet<String>) {
         let mut paired = BTreeSet::new();
         for (path, edit) in self.late_edits.clone() {
             let Some(key) = edit.current_path.filter(|key| *key != path) else { continue };
@@ -99,7 +99,7 @@ impl View {
 
     /// Takes the remaining remote changes in each locally renamed directory along: new files, and
     /// whole groups.
-    pub fn follow_directories(&mut self, ledger: &Ledger, is_listed: impl Fn(&str) -> bool) {
+    pub(super) fn follow_directories(&mut self, ledger: &Ledger, is_listed: impl Fn(&str) -> bool) {
         let renamed = self.renamed_directories();
         let new_name = |path: &str| {
             let (old, new) = parents(path).filter_map(|it| renamed.get_key_value(it)).last()?;

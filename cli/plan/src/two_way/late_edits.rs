@@ -157,9 +157,15 @@ impl View {
         Some(Origin::new(path, file.local_cid?, None))
     }
 
+    /// Leaves a late edit that the cluster has refused to judge for a later round.
+    pub fn postpone_edit(&mut self, path: &str, origin: Origin) {
+        self.pause(path);
+        self.records.push(Record::Origin(path.to_owned(), Some(origin)));
+    }
+
     /// Records the origins of the late edits, and forgets the others. `is_listed` says that the round
     /// has looked at a path, and `is_seen` that it would also have found any new name of it.
-    pub fn record_origins(
+    pub(super) fn record_origins(
         &mut self,
         ledger: &Ledger,
         is_listed: impl Fn(&str) -> bool,
@@ -181,7 +187,7 @@ impl View {
     }
 
     /// Holds the late edits that would gain readers, and guards the others.
-    pub fn hold_late_edits(&mut self) {
+    pub(super) fn hold_late_edits(&mut self) {
         let mut held = Vec::new();
         let synced_folders = self.synced_folders();
         let new_names = BTreeMap::from_iter(self.followed.iter().map(|(from, (to, _))| (to, from)));

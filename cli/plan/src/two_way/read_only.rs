@@ -6,7 +6,7 @@ use super::{FileTask, FolderAction, RoundPlan, Target, View};
 impl View {
     /// Makes the plan download what was deleted locally. A deletion that stayed pending would remove
     /// the owner's file as soon as the user got write access.
-    pub fn forget_local_deletions(&mut self) {
+    pub(super) fn forget_local_deletions(&mut self) {
         for (path, file) in &mut self.files {
             if file.local.is_none() && file.remote.is_some() && file.base.take().is_some() {
                 self.records.push(Record::File(path.clone(), None));

@@ -21,7 +21,7 @@ pub(super) fn is_backup_name(old: &str, new: &str) -> bool {
 }
 
 impl View {
-    pub fn separate_reused_names(&mut self) {
+    pub(super) fn separate_reused_names(&mut self) {
         let mut hidden = BTreeSet::new();
         self.separate_folders(&mut hidden);
         self.separate_files(&mut hidden);

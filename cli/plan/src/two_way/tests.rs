@@ -8,9 +8,7 @@ use protocol_base::{Cid, Codec};
 use super::base::{Base, LocalFile, RemoteObject};
 use super::groups::Group;
 use super::ledger::{Ledger, Record};
-use super::{
-    FileAction, FileState, FolderAction, FolderState, Reason, Target, View, plan as planned,
-};
+use super::{FileAction, FileState, FolderAction, FolderState, Reason, Target, View};
 
 /// Describes a file by its local, base and remote content. `-` means that there is none.
 fn file(contents: [&str; 3]) -> FileState {
@@ -55,7 +53,7 @@ fn view(files: &[(&str, [&str; 3])]) -> View {
 }
 
 fn actions(view: &View) -> Vec<FileAction> {
-    planned(view).files.into_iter().map(|task| task.action).collect()
+    view.choose_actions().files.into_iter().map(|task| task.action).collect()
 }
 
 #[test]
@@ -117,7 +115,11 @@ fn names_that_the_file_system_confuses_are_never_written_over_each_other() {
     let folding = Folding { case: true, unicode: true };
     let new = ["-", "-", "x"];
     let files = view(&[("A", new), ("a", new), ("docs/b", new), ("e\u{301}", new)]);
-    let plan = planned(&View { folding, spellings: vec!["Docs".into(), "\u{e9}".into()], ..files });
+    let plan = View::choose_actions(&View {
+        folding,
+        spellings: vec!["Docs".into(), "\u{e9}".into()],
+        ..files
+    });
     assert_eq!(plan.files.iter().map(|task| &task.path).collect::<Vec<_>>(), ["A"]);
     assert_eq!(plan.collisions.len(), 3);
 
@@ -131,7 +133,7 @@ fn names_that_the_file_system_confuses_are_never_written_over_each_other() {
         [FileAction::Delete(Target::Local)],
         "the old spelling goes first"
     );
-    assert!(planned(&renamed).collisions.is_empty());
+    assert!(View::choose_actions(&renamed).collisions.is_empty());
 }
 
 #[test]
@@ -139,7 +141,7 @@ fn a_folder_that_changes_only_its_case_is_renamed_whole() {
     let old =
         FolderState { is_local: true, has_base: true, is_pinned: true, ..FolderState::default() };
     let new = FolderState { is_remote: true, ..FolderState::default() };
-    let plan = planned(&View {
+    let plan = View::choose_actions(&View {
         folding: Folding { case: true, unicode: false },
         spellings: vec!["d".into(), "d/f".into()],
         folders: [("d".into(), old), ("D".into(), new)].into(),

@@ -65,7 +65,7 @@ impl View {
         self.revisited.insert(path.to_owned());
     }
 
-    pub fn pause_subtree(&mut self, path: &str) {
+    pub(super) fn pause_subtree(&mut self, path: &str) {
         self.pause(path);
         self.files.range_mut(below(path)).for_each(|(_, file)| file.is_paused = true);
         self.folders.range_mut(below(path)).for_each(|(_, folder)| folder.is_paused = true);
@@ -78,7 +78,7 @@ impl View {
     }
 
     /// Holds the open files that the round would replace, move or delete.
-    pub fn hold_open_files<'a>(&mut self, open: impl IntoIterator<Item = &'a String>) {
+    pub(super) fn hold_open_files<'a>(&mut self, open: impl IntoIterator<Item = &'a String>) {
         for path in open {
             let action = self.files.get(path).and_then(|file| file.wanted(self.bugs));
             let is_relabel = action == Some(FileAction::Relabel(Target::Local));
@@ -92,7 +92,7 @@ impl View {
 
     /// Holds the local files that may not be uploaded without consent. Forgets a withheld path that
     /// has none, if `is_seen` says that the round has listed all of it.
-    pub fn hold_withheld(&mut self, ledger: &Ledger, is_seen: impl Fn(&str) -> bool) {
+    pub(super) fn hold_withheld(&mut self, ledger: &Ledger, is_seen: impl Fn(&str) -> bool) {
         for (root, why) in &ledger.withheld {
             let (reason, content) = match *why {
                 Withheld::Unignored => (Reason::Unignored, None),

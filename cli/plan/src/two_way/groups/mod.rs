@@ -184,7 +184,7 @@ impl View {
     }
 
     /// Decides for each group which side's set both sides get.
-    pub fn resolve_groups(&mut self, ledger: &Ledger) {
+    pub(super) fn resolve_groups(&mut self, ledger: &Ledger) {
         self.pause_whole_groups();
         let mut groups = std::mem::take(&mut self.groups);
         for (root, group) in &mut groups {
@@ -199,6 +199,16 @@ impl View {
             }
         }
         self.groups = groups;
+    }
+
+    /// Forgets the claims on the roots that are no longer groups.
+    pub(super) fn end_claims(&mut self, ledger: &Ledger, is_listed: impl Fn(&str) -> bool) {
+        let ended = ledger.claims.keys().filter(|root| {
+            !self.groups.contains_key(*root)
+                && is_listed(root)
+                && !ledger.remote_intents.contains_key(*root)
+        });
+        self.records.extend(ended.map(|root| Record::Claims(root.clone(), None)));
     }
 
     /// Whether the bucket has a set that was complete, less only files that it can do without.

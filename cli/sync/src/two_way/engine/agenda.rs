@@ -166,10 +166,16 @@ impl Agenda {
     }
 
     /// Returns whether this many related changes should wait, because their number is still growing.
-    pub(super) fn gathers(&mut self, count: usize, now: Instant) -> bool {
-        let since = self.gathered.filter(|(known, _)| count <= *known).map_or(now, |(_, at)| at);
-        self.gathered = (count > 0).then_some((count, since));
-        now < since + GATHER_TIME
+    pub(super) fn awaits_more(&self, count: usize, now: Instant) -> bool {
+        now < self.last_growth(count, now) + GATHER_TIME
+    }
+
+    pub(super) fn note_related(&mut self, count: usize, now: Instant) {
+        self.gathered = (count > 0).then_some((count, self.last_growth(count, now)));
+    }
+
+    fn last_growth(&self, count: usize, now: Instant) -> Instant {
+        self.gathered.filter(|(known, _)| count <= *known).map_or(now, |(_, at)| at)
     }
 
     /// Makes the next round look at a path, even if the current one has yet to narrow the scope.

@@ -2,7 +2,6 @@
 
 use cli_plan::two_way::View;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
-use cli_plan::two_way::ledger::Record;
 use futures::stream::{self, StreamExt};
 use protocol_base::{Fault, Kind};
 
@@ -36,8 +35,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                     return Err(fault);
                 }
                 Err(fault) => {
-                    view.pause(path);
-                    view.records.push(Record::Origin(path.clone(), origins.get(path).cloned()));
+                    view.postpone_edit(path, origins[path].clone());
                     self.agenda.borrow_mut().failures.insert(path.clone(), fault);
                 }
             }

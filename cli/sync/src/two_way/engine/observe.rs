@@ -9,7 +9,8 @@ use cli_plan::two_way::base::Base;
 use cli_plan::two_way::ignore::{is_disposable, is_ignore_file};
 use cli_plan::two_way::ledger::{Flag, Record};
 use cli_plan::two_way::{
-    FileAction, FileState, FolderState, Reason, RoundPlan, Target, View, plan, subtree,
+    Context, FileAction, FileState, FolderState, Planned, Reason, RoundPlan, Target, View, plan,
+    subtree,
 };
 use cli_transfer::scope::Scope;
 use protocol_base::Fault;
@@ -61,16 +62,14 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         self.find_restored(&mut view).await?;
         Box::pin(self.read_checkouts(&view)).await?;
         let deleted_at = Box::pin(self.deletion_times(&view)).await?;
-        self.adjust(&mut view, scope, &open, &deleted_at);
-        let mut plan = plan(&view);
-        let records = std::mem::take(&mut view.records);
-        if view.bursts.is_empty() && records.iter().all(|it| matches!(it, Record::Burst(..))) {
+        let mut planned = self.plan(view, scope, &open, &deleted_at);
+        let records = std::mem::take(&mut planned.records);
+        if planned.bursts.is_empty() && records.iter().all(|it| matches!(it, Record::Burst(..))) {
             self.unsaved.replace(records);
         } else {
             self.commit(records)?;
         }
-        self.report(view, &mut plan);
-        Ok(plan)
+        Ok(self.report(planned, is_preliminary))
     }
 
     /// Lists the directory, and returns the scope that the listing covers.
@@ -108,70 +107,48 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         Err(changed("an ignore file"))
     }
 
-    /// Applies the rules that concern several paths at once.
-    fn adjust(
+    fn plan(
         &self,
-        view: &mut View,
+        view: View,
         scope: Option<&Scope>,
         open: &BTreeSet<String>,
         deleted_at: &BTreeMap<String, i64>,
-    ) {
-        let ledger = self.ledger.borrow();
+    ) -> Planned {
         let mut agenda = self.agenda.borrow_mut();
         let is_preliminary = view.is_preliminary;
-        let is_listed =
-            |path: &str| !is_preliminary && scope.is_none_or(|scope| scope.contains(path));
-        let is_read_only = self.remote.is_read_only();
-        let was_read_only = self.has_flag(Flag::ReadOnly);
-        if is_read_only || was_read_only {
-            view.forget_local_deletions();
-        }
-        if is_read_only != was_read_only && (is_read_only || scope.is_none()) {
-            view.records.push(Record::Flag(Flag::ReadOnly, is_read_only));
-        }
-        let is_seen = |path: &str| {
-            let above = parents(path).filter_map(|it| agenda.omissions.get_key_value(it));
-            scope.is_none() && above.chain(subtree(&agenda.omissions, path)).next().is_none()
-        };
-        view.hold_withheld(&ledger, is_seen);
-        view.record_origins(&ledger, is_listed, is_seen);
-        if !is_read_only && !self.bugs.has(Bug::TrustFolderName) {
-            view.separate_reused_names();
-        }
-        view.hold_open_files(open);
-        if !is_read_only && !is_preliminary {
-            view.follow_files(open);
-            view.follow_directories(&ledger, is_listed);
-        }
-        let mut related = view.find_directory_moves(&ledger);
-        view.hold_late_edits();
-        view.resolve_groups(&ledger);
-        let ended = ledger.claims.keys().filter(|root| {
-            !view.groups.contains_key(*root)
-                && is_listed(root)
-                && !ledger.remote_intents.contains_key(*root)
-        });
-        view.records.extend(ended.map(|root| Record::Claims(root.clone(), None)));
-        let stored_at = |path: &str| {
-            let written = self.remote.listing().get(path).map(|object| object.written);
-            written.or(deleted_at.get(path).copied())
-        };
-        related.extend(view.hold_bursts(&ledger, &self.checkouts.borrow().tracked, &stored_at));
-        view.pause_whole_groups();
         // A single run sees no further changes, so only a watch waits for them.
         let now =
             self.local.now().filter(|_| self.settings.round_bytes_max.is_some() && !is_preliminary);
-        if now.is_some_and(|now| agenda.gathers(related.len(), now)) {
-            for path in related {
-                view.pause_subtree(&path);
-                agenda.unsettled += usize::from(agenda.postponed.insert(path));
-            }
-            view.pause_whole_groups();
+        let context = Context {
+            ledger: &self.ledger.borrow(),
+            is_full_scan: scope.is_none(),
+            is_listed: &|path| !is_preliminary && scope.is_none_or(|scope| scope.contains(path)),
+            is_seen: &|path| {
+                let above = parents(path).filter_map(|it| agenda.omissions.get_key_value(it));
+                scope.is_none() && above.chain(subtree(&agenda.omissions, path)).next().is_none()
+            },
+            open,
+            is_read_only: self.remote.is_read_only(),
+            tracked: &self.checkouts.borrow().tracked,
+            stored_at: &|path| {
+                let written = self.remote.listing().get(path).map(|object| object.written);
+                written.or(deleted_at.get(path).copied())
+            },
+            awaits_more: &|count| now.is_some_and(|now| agenda.awaits_more(count, now)),
+        };
+        let planned = plan(view, &context);
+        if let Some(now) = now {
+            agenda.note_related(planned.related.len(), now);
         }
+        for path in planned.related.iter().filter(|_| planned.is_gathering) {
+            agenda.unsettled += usize::from(agenda.postponed.insert(path.clone()));
+        }
+        planned
     }
 
     /// Puts what the user must know about a plan on the agenda.
-    fn report(&self, mut view: View, plan: &mut RoundPlan) {
+    fn report(&self, planned: Planned, is_preliminary: bool) -> RoundPlan {
+        let Planned { mut plan, mut files, mut groups, held, mut bursts, .. } = planned;
         let mut agenda = self.agenda.borrow_mut();
         if self.remote.is_read_only() {
             let withheld = plan.withhold_remote_changes().into_iter();
@@ -181,35 +158,35 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             file.local.is_some()
                 && matches!(file.wanted(self.bugs), None | Some(FileAction::Record))
         };
-        agenda.unchanged += view.files.values().map(Box::as_ref).filter(is_equal).count() as u64;
+        agenda.unchanged += files.values().map(Box::as_ref).filter(is_equal).count() as u64;
         for (path, other) in &plan.collisions {
             let reason = format!("this file system cannot tell it from {other}");
             agenda.omissions.insert(path.clone(), Omission::Unwritable(reason));
         }
-        if view.is_preliminary {
+        if is_preliminary {
             // An ignore file with an error must not be sent, or it would stop the other computers too.
             plan.files.retain(|task| {
                 task.action.target() == Some(Target::Local) && is_ignore_file(&task.path)
             });
-            *plan = RoundPlan { files: std::mem::take(&mut plan.files), ..RoundPlan::default() };
-            return;
+            return RoundPlan { files: plan.files, ..RoundPlan::default() };
         }
-        view.bursts.retain(|reason, _| view.held.values().any(|held| held == reason));
-        if !view.bursts.is_empty() && view.bursts != agenda.bursts {
+        bursts.retain(|reason, _| held.values().any(|it| it == reason));
+        if !bursts.is_empty() && bursts != agenda.bursts {
             // The burst's first files may still be queued.
             agenda.drop_backlog();
         }
-        view.groups.retain(|_, group| {
-            group.members.iter().any(|it| view.held.get(it) == Some(&Reason::Incomplete))
+        groups.retain(|_, group| {
+            group.members.iter().any(|it| held.get(it) == Some(&Reason::Incomplete))
         });
-        agenda.bursts = view.bursts;
-        agenda.incomplete = view.groups;
+        agenda.bursts = bursts;
+        agenda.incomplete = groups;
         agenda.kept_folders = std::mem::take(&mut plan.kept_folders);
         agenda.held.clear();
-        for (path, reason) in view.held {
-            let file = view.files.remove(&path).unwrap_or_default();
+        for (path, reason) in held {
+            let file = files.remove(&path).unwrap_or_default();
             agenda.held.insert(path, (reason, file));
         }
+        plan
     }
 
     /// Returns each folder that this computer may have changed, and the record of its base.
@@ -316,14 +293,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
         }
         let is_opaque = |path: &str| parents(path).chain([path]).any(|it| opaque.contains(it));
-        let mut view = View {
-            folding: *folding,
-            spellings: spellings.clone(),
-            synced_files: ledger.files.values().filter(|base| !base.was_ignored).count(),
-            max_delete: self.settings.max_delete,
-            bugs: self.bugs,
-            ..View::default()
-        };
+        let mut view = View::default();
+        view.folding = *folding;
+        view.spellings.clone_from(spellings);
+        view.synced_files = ledger.files.values().filter(|base| !base.was_ignored).count();
+        view.max_delete = self.settings.max_delete;
+        view.bugs = self.bugs;
         let mut ignored = Vec::new();
         for path in folders {
             let key = format!("{path}/");
