@@ -89,6 +89,9 @@ pub struct ShareNotices {
 pub struct RenamedFolder {
     /// The folder's probable new prefix; null if it still exists or none is known.
     pub to: Option<String>,
+    /// With `member`, the folder's present prefix according to the recorded renames.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded: Option<String>,
 }
 
 /// What a new drop box accepts over its lifetime.

@@ -28,7 +28,7 @@ impl FeatureLevel {
     /// Adds fixed links, adopted copies and the records that judge late edits, among others.
     pub const EVIDENCE: Self = Self(6);
     /// The highest level that this build supports.
-    pub const LATEST: Self = Self::EVIDENCE;
+    pub const LATEST: Self = Self(7);
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///
@@ -114,6 +114,9 @@ pub mod feature {
     pub const OIDC_CONSENT: FeatureLevel = FeatureLevel(6);
     /// Accounts that survive an outage of single sign-on.
     pub const OIDC_OUTAGES: FeatureLevel = FeatureLevel(6);
+
+    /// The records of renamed folders.
+    pub const FOLDER_RENAMES: FeatureLevel = FeatureLevel(7);
 }
 
 impl fmt::Display for FeatureLevel {

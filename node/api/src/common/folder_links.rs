@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
+use protocol_base::level::feature;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::files::sharing::{self, Shared, Sharing};
 use protocol_metadata::metadata::path_grant::{self, PathGrantOp};
 use protocol_metadata::metadata::share::query::{self, Index};
 use protocol_metadata::metadata::share::{Scope, ShareOp};
+use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
     self, BucketName, ObjectKey, ObjectName, Op, Source, SourceError, trash,
 };
@@ -28,7 +30,8 @@ pub(crate) struct BucketShares<'a> {
 }
 
 impl BucketShares<'_> {
-    /// Moves the shares at or below the prefix `from`. `to` is `None` if the folder left the bucket.
+    /// Moves the shares at or below the prefix `from`, and reports the rename. `to` is `None` if the
+    /// folder left the bucket.
     pub(crate) async fn follow(&self, from: &str, to: Option<&str>) -> Result<Vec<String>, Fault> {
         let mut shares = self.read(sharing::in_bucket).await?;
         shares.retain(|share| share.key.starts_with(from));
@@ -42,6 +45,13 @@ impl BucketShares<'_> {
                 let ObjectName { bucket, key: from } = self.name(key)?;
                 self.send(ShareOp::Grant(PathGrantOp::Follow { bucket, from, to })).await?;
             }
+        }
+        if let Some(to) = to.filter(|to| !to.is_empty())
+            && self.read(|state, _| metadata::query::level(state)).await? >= feature::FOLDER_RENAMES
+        {
+            let (bucket, from, to) =
+                (self.bucket.clone(), self.name(from)?.key, self.name(to)?.key);
+            self.propose(Op::Trash(TrashOp::ReportRename { bucket, from, to })).await?;
         }
         self.notices(&shares, "did not follow the move").await
     }
@@ -137,9 +147,13 @@ impl BucketShares<'_> {
     }
 
     async fn send(&self, op: ShareOp) -> Result<(), Fault> {
+        self.propose(Op::Share(op)).await
+    }
+
+    async fn propose(&self, op: Op) -> Result<(), Fault> {
         let meta = self.caller.meta(self.api);
         let request = new_request(self.api.node.env());
-        match propose(&meta, request, Op::Share(op), self.caller.actor()).await {
+        match propose(&meta, request, op, self.caller.actor()).await {
             // The share has just been revoked, or is of a subfolder that the caller cannot move.
             Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => Ok(()),
             result => result.map(drop),

@@ -11,7 +11,8 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_metadata::metadata::files::sharing;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
-use protocol_metadata::metadata::trash::lineage;
+use protocol_metadata::metadata::trash::late_edit::EditBase;
+use protocol_metadata::metadata::trash::{lineage, renamed_folder};
 use protocol_metadata::metadata::{Access, BucketName, ObjectKey, Source};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -67,6 +68,7 @@ const MOVE_ACTIONS: &[Action] = &[Action::DeleteObject, Action::GetObject];
 ///
 /// Send this after moving all of the folder's files. Requires permission to read and delete them.
 /// With `Prefer: return=representation`, the response names those that did not follow.
+/// From feature level 7, the cluster also records a rename that its own records of moves confirm.
 #[utoipa::path(post, path = "/api/v1/shares/follow", request_body = api::MovedFolder,
     responses((status = 204), (status = 200, body = api::ShareNotices)))]
 async fn follow(
@@ -128,8 +130,11 @@ async fn restore(
 }
 
 /// Says where the files of a folder that no longer exists were moved.
+///
+/// With `member`, it instead follows the recorded renames of the folder that held that version.
 #[utoipa::path(get, path = "/api/v1/renamed/{bucket}",
-    params(("prefix" = String, Query, description = "The folder's old prefix, with its final slash")),
+    params(("prefix" = String, Query, description = "The folder's old prefix, with its final slash"),
+        ("member" = Option<String>, Query, description = "`VERSION/KEY` of a file that the folder held")),
     responses((status = 200, body = api::RenamedFolder)))]
 async fn renamed(
     State(api): State<Arc<Api>>,
@@ -138,15 +143,21 @@ async fn renamed(
     Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Json<api::RenamedFolder>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let prefix = Params::new(query).take("prefix")?.unwrap_or_default();
+    let mut params = Params::new(query);
+    let prefix = params.take("prefix")?.unwrap_or_default();
+    let member = params.parse::<EditBase>("member", "VERSION/KEY")?;
     check_folder(&prefix)?;
     let read = move |state: &dyn Source, rights: &Rights| {
-        access::check(rights, &Operation::listing(Action::ListBucketVersions, &prefix, None))?;
+        let action = if member.is_some() { Action::ListBucket } else { Action::ListBucketVersions };
+        access::check(rights, &Operation::listing(action, &prefix, None))?;
+        let may_list =
+            |to: &String| rights.allows(&Operation::listing(Action::ListBucket, to, None));
         let mut folder = api::RenamedFolder::default();
-        if !sharing::exists(state, &rights.bucket().name, &prefix)? {
-            let to = lineage::renamed_to(state, rights.bucket(), &prefix)?;
-            folder.to =
-                to.filter(|to| rights.allows(&Operation::listing(Action::ListBucket, to, None)));
+        if let Some(member) = &member {
+            folder.recorded =
+                renamed_folder::new_name(state, rights.bucket(), &prefix, member)?.filter(may_list);
+        } else if !sharing::exists(state, &rights.bucket().name, &prefix)? {
+            folder.to = lineage::renamed_to(state, rights.bucket(), &prefix)?.filter(may_list);
         }
         Ok(folder)
     };

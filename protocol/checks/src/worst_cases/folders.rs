@@ -47,6 +47,8 @@ pub(super) fn deepest(world: &mut World) {
     let to = world.now();
     world.elapsed_ms += 1;
     world.measure_and_run(owner(), rename);
+    let [from, new] = [&folder, &renamed].map(|it| named(it).key);
+    world.measure(owner(), [Op::Trash(TrashOp::ReportRename { bucket: bucket(0), from, to: new })]);
     let follow = ShareOp::Follow { id, from: folder.clone(), to: Some(renamed.clone()) };
     world.measure_and_run(owner(), Op::Share(follow));
     world.run(move_op(named(&format!("{renamed}f")), file.clone()));

@@ -279,6 +279,7 @@ impl TrashOp {
             | Self::Discard { .. }
             | Self::Revert { .. }
             | Self::ExpireHistory => (DATA_SAFETY, Never),
+            Self::ReportRename { .. } => (feature::FOLDER_RENAMES, Never),
         }
     }
 }

@@ -9,6 +9,7 @@ mod homes;
 mod late_edits;
 mod lifetime;
 mod privacy;
+mod renamed_folders;
 mod restores;
 mod rights;
 

@@ -151,11 +151,16 @@ impl<'a> SharedHistory<'a> {
             let marker = query::versions(self.source, &bucket.name, &key, None, 1)?.pop();
             marker.map_or(Ok(false), |marker| self.shows_version(&key, marker.version))
         } else if let Some(key) = key_under(trash::rows::changes_in(bucket).end()) {
-            let start = self.starts(key.as_str())?.into_values().map(|(_, index)| index).min();
-            Ok(start < Some(table::number_in(row)?))
+            self.shows_record(&key, table::number_in(row)?)
+        } else if let Some(folder) = key_under(trash::rows::arrivals_in(bucket).end()) {
+            self.shows_record(&folder, !table::number_in(row)?)
         } else {
             Ok(true)
         }
+    }
+
+    fn shows_record(&self, key: &ObjectKey, index: u64) -> Result<bool, SourceError> {
+        Ok(self.starts(key.as_str())?.into_values().map(|(_, start)| start).min() < Some(index))
     }
 }
 

@@ -7,6 +7,7 @@ mod history;
 pub mod late_edit;
 pub mod lineage;
 mod obstacle;
+pub mod renamed_folder;
 pub(super) mod rows;
 mod scan;
 mod trail;
@@ -15,7 +16,7 @@ use protocol_base::limits::HISTORY_QUOTA_FACTOR;
 use protocol_base::{Kind, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::name::{BucketName, ObjectName};
+use super::name::{BucketName, ObjectKey, ObjectName};
 use super::precondition::Precondition;
 
 pub use deleted::{Deleted, list, own_period, period};
@@ -27,7 +28,7 @@ pub(super) use deleted::{deadline, markers_and_content};
 pub(super) use history::{Difference, Earlier, difference};
 pub(super) use obstacle::{obstacle_to_time, obstacle_to_version};
 
-/// A command of feature level 3. Variants are only appended.
+/// A command of feature level 3 or later. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum TrashOp {
@@ -40,6 +41,8 @@ pub enum TrashOp {
     Revert { name: ObjectName, to: WallTime, precondition: Precondition },
     /// Removes the oldest records of changes. For the leader.
     ExpireHistory,
+    /// Claims that a folder was renamed, after its last file has moved. From feature level 7.
+    ReportRename { bucket: BucketName, from: ObjectKey, to: ObjectKey },
 }
 
 /// Why a command for the trash was rejected. Variants are only appended.

@@ -54,7 +54,22 @@ pub(in crate::metadata) struct Labels {
     pub(in crate::metadata) metadata: UserMetadata,
 }
 
-/// When a row of [`change`], [`forward`], [`mover`] or [`stable`] was written.
+/// A folder got its first file by a move from the folder `from`, under the same relative name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::metadata) struct FolderArrival {
+    pub(in crate::metadata) from: String,
+    /// The log index at which a client reported the rename, and `from` had no files left.
+    pub(in crate::metadata) reported: Option<u64>,
+}
+
+impl FolderArrival {
+    /// Returns whether a later move out of the folder `from` was part of this rename.
+    pub(super) fn covers(&self, from: &str, index: u64) -> bool {
+        self.from == from && self.reported.is_some_and(|end| index < end)
+    }
+}
+
+/// When a row of [`change`], [`forward`], [`mover`], [`stable`] or [`arrival`] was written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::metadata) struct Recorded {
     pub(in crate::metadata) bucket: BucketName,
@@ -142,4 +157,14 @@ pub(in crate::metadata) fn bucket_opened(bucket: &BucketName) -> Vec<u8> {
 /// The log index at which a group last gained a member. From feature level 6.
 pub(in crate::metadata) fn group_joined(group: &GroupName) -> Vec<u8> {
     section(9).text(group.as_str()).end()
+}
+
+/// The prefix of a bucket's [`FolderArrival`] rows. From feature level 7.
+pub(in crate::metadata) fn arrivals_in(bucket: &Bucket) -> Key {
+    section(10).terminated(bucket.name.as_str()).number(bucket.created.as_unix_millis())
+}
+
+/// The arrival of a folder's first file at a log index. The newest sorts first.
+pub(in crate::metadata) fn arrival(bucket: &Bucket, folder: &str, index: u64) -> Vec<u8> {
+    arrivals_in(bucket).terminated(folder).number(!index).end()
 }

@@ -28,6 +28,8 @@ pub(super) struct Trail {
     pub(super) departure: Option<Position>,
     /// The users who moved it. `None` stands for a move whose user is unknown.
     pub(super) movers: BTreeSet<Option<UserName>>,
+    /// The log index and the new key of each move.
+    pub(super) moves: Vec<(u64, ObjectKey)>,
 }
 
 impl Trail {
@@ -73,6 +75,7 @@ impl Trail {
             }
             if name.key != key {
                 trail.movers.insert(mover(source, &name, index)?);
+                trail.moves.push((index, name.key.clone()));
             }
             (key, version, last_hop) = (name.key, number, index);
         }

@@ -73,6 +73,7 @@ impl Step<'_> {
         {
             self.add_record(&from.bucket, rows::mover(self.index), &user)?;
         }
+        self.record_arrivals(from, to)?;
         for (rank, old) in history.iter().enumerate().filter(|(_, it)| !it.is_delete_marker()) {
             let version = if rank == 0 { self.index } else { old.version };
             let forward = Forward { name: to.clone(), version, labels: None };

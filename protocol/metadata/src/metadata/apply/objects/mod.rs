@@ -5,6 +5,7 @@ mod bucket;
 mod class;
 mod due;
 pub(super) mod events;
+mod folder_rename;
 mod history;
 mod notification;
 pub(super) mod object;

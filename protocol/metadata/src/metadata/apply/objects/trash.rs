@@ -33,6 +33,7 @@ impl Step<'_> {
             TrashOp::Discard { name, marker } => self.discard(name, *marker),
             TrashOp::Revert { name, to, precondition } => self.revert(name, *to, precondition),
             TrashOp::ExpireHistory => self.expire_history(),
+            TrashOp::ReportRename { bucket, from, to } => self.confirm_rename(bucket, from, to),
         }
     }
 

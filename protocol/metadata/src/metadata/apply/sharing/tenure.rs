@@ -195,7 +195,7 @@ impl Step<'_> {
     }
 
     /// Checks that the actor could move a file or folder away.
-    pub(super) fn authorize_mover(&self, bucket: &BucketName, key: &str) -> Result<(), Stop> {
+    pub(crate) fn authorize_mover(&self, bucket: &BucketName, key: &str) -> Result<(), Stop> {
         for action in [Action::DeleteObject, Action::GetObject] {
             self.authorize(bucket, &Operation::on_object(action, key))?;
         }

@@ -42,6 +42,11 @@ pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
             require(may_write(change, sender, name), format!("{name:?}"))?;
         }
     }
+    if let Op::Trash(TrashOp::ReportRename { bucket, to, .. }) = &change.command.op {
+        let name = ObjectName { bucket: bucket.clone(), key: to.clone() };
+        let is_allowed = !change.is_accepted || may_write(change, sender, &name);
+        require(is_allowed, format!("the record of {name:?}"))?;
+    }
     for (id, upload) in before.multiparts.iter().chain(&after.multiparts) {
         // The removal of a bucket ends its uploads.
         if before.multiparts.get(id) != after.multiparts.get(id)

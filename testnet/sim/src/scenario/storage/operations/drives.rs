@@ -1,16 +1,20 @@
-//! The requests of a mounted drive: editors' saves, late edits, and renames of shared files and folders.
+//! The requests of a mounted drive: editors' saves, late edits, and renames of files and folders.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_services::meta::Freshness;
 use protocol_base::Fault;
 use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret};
 use protocol_metadata::metadata::trash::late_edit::EditBase;
+use protocol_metadata::metadata::trash::{TrashOp, renamed_folder};
 use protocol_metadata::metadata::{
-    Access, Actor, Content, ContentType, Label, ObjectKey, ObjectName, Op, Precondition,
+    Access, Actor, Content, ContentType, Label, ObjectKey, ObjectName, Op, Precondition, Source,
+    query,
 };
 use protocol_samples::ops;
 
+use crate::properties::Property;
 use crate::scenario::storage::client::Client;
 use crate::scenario::storage::view::DESKTOP_TRASH;
 
@@ -97,6 +101,44 @@ pub(super) async fn rename_shared(mut client: Client) -> Result<(), Fault> {
         let op = ShareOp::Follow { id: share.id, from: from.to_owned(), to: Some(to) };
         client.commit(actor, Op::Share(op), None).await?;
     }
+    Ok(())
+}
+
+/// Renames a folder, and asks where it went. Succeeds only if the cluster has recorded the rename.
+pub(super) async fn rename_folder(mut client: Client) -> Result<(), Fault> {
+    const REPORTED: &str = "renamed-";
+
+    let view = Arc::clone(&client.view);
+    let files = || view.objects.keys().filter(|it| view.root(it).is_some());
+    let file = client.pick(files().filter(|it| it.key.as_str().contains('/')))?;
+    let from = file.key.as_str().trim_end_matches(|it| it != '/').to_owned();
+    let prefix = if client.one_in(4) { "unreported-" } else { REPORTED };
+    let to = from.strip_prefix(prefix).map_or_else(|| format!("{prefix}{from}"), str::to_owned);
+    let (bucket, actor) = (file.bucket.clone(), client.actor(&file.bucket, Access::Write)?);
+    for name in files().filter(|it| it.bucket == bucket) {
+        if let Some(rest) = name.key.as_str().strip_prefix(&from) {
+            rename(&client, &actor, name, &with_key(name, &format!("{to}{rest}"))).await?;
+        }
+    }
+    if prefix == REPORTED {
+        let [from, to] = [&from, &to].map(|key| with_key(file, key).key);
+        let op = TrashOp::ReportRename { bucket: bucket.clone(), from, to };
+        client.commit(actor, Op::Trash(op), None).await?;
+    }
+    let member = EditBase { key: file.key.clone(), version: view.versions(file)[0].object.version };
+    let folder = from.clone();
+    let read = move |state: &dyn Source| match query::bucket(state, &bucket)? {
+        Some(bucket) => renamed_folder::new_name(state, &bucket, &folder, &member),
+        None => Ok(None),
+    };
+    let found = client.node.meta().read(Freshness::Latest, read).await?;
+    let found = client.pick(found)?;
+    client.expect(Property::Named, &format!("{from} was renamed to {found}"), |view| {
+        let inside =
+            |it: &&ObjectName| it.bucket == file.bucket && it.key.as_str().starts_with(&found);
+        found.trim_start_matches(REPORTED) == from.trim_start_matches(REPORTED)
+            && view.objects.keys().filter(inside).any(|it| view.root(it).is_some())
+    });
     Ok(())
 }
 

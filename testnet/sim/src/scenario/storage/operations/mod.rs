@@ -103,6 +103,7 @@ operations! {
     2 shares::open_share,
     3 drives::save,
     2 drives::rename_shared,
+    2 drives::rename_folder,
     2 drives::edit_late,
     4 path_grants::set_path_grant,
     2 path_grants::undo_move,
