@@ -12,6 +12,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::endpoint::Endpoints;
+use crate::late_edits::EditBase;
 use crate::listing::Pages;
 use crate::metadata::read_object;
 use crate::request::{ApiRequest, Preconditions};
@@ -150,6 +151,16 @@ async fn revoke_managed(endpoints: &Endpoints, name: &Name) -> Result<Vec<String
     Ok(notices)
 }
 
+/// Returns the present prefix of the folder that held `member`, if the cluster has recorded its rename.
+pub async fn recorded_rename(
+    endpoints: &Endpoints,
+    folder: &BucketPrefix,
+    member: &EditBase,
+) -> Result<Option<String>, Fault> {
+    let member = format!("{}/{}", member.version, member.key);
+    Ok(ask_renamed(endpoints, folder, Some(&member)).await?.and_then(|it| it.recorded))
+}
+
 /// Returns the prefix to which a folder that no longer exists was probably renamed.
 pub async fn moved_to(
     endpoints: &Endpoints,
@@ -158,13 +169,22 @@ pub async fn moved_to(
     if folder.prefix.is_empty() {
         return Ok(None);
     }
+    Ok(ask_renamed(endpoints, folder, None).await?.and_then(|it| it.to))
+}
+
+async fn ask_renamed(
+    endpoints: &Endpoints,
+    folder: &BucketPrefix,
+    member: Option<&str>,
+) -> Result<Option<RenamedFolder>, Fault> {
     let path = format!("renamed/{}", segment(&folder.bucket));
-    let request =
-        ApiRequest::get(path, format!("find {folder}")).parameter("prefix", &folder.prefix);
+    let request = ApiRequest::get(path, format!("find {folder}"))
+        .parameter("prefix", &folder.prefix)
+        .parameter_if("member", member);
     match Box::pin(request.send::<RenamedFolder>(endpoints)).await {
-        // The user may not read the folder's history.
-        Err(fault) if fault.kind == Kind::Denied => Ok(None),
-        response => if_routed(response.map(|folder| folder.to)),
+        // The user may not read the folder's history, or the peer does not know `member`.
+        Err(fault) if matches!(fault.kind, Kind::Denied | Kind::Invalid) => Ok(None),
+        response => if_routed(response.map(Some)),
     }
 }
 

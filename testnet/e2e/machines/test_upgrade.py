@@ -1,6 +1,7 @@
 """Released daemons and clients, together with this build."""
 
 import os
+import shutil
 from pathlib import Path
 from unittest import SkipTest
 
@@ -113,6 +114,14 @@ def share_a_folder(suite: Suite, cluster: Machines, client: Path) -> Files:
         converge(*((mover, editor) if number < 2 else (editor, mover)))
         contents += [*edits.values(), kept.encode(), b"rival %d" % number]
         old.assert_keeps(*contents)
+    # Equal content is no reason for this build to move work.
+    old.write({"Smith/form": b"form", "Smith/empty": b""})
+    converge(old, new)
+    work = {"Smith/form": b"filled in", "Smith/contract": b"contract"}
+    new.write(work)
+    shutil.copytree(old.folder / "Smith", old.folder / "Jones")
+    shutil.rmtree(old.folder / "Smith")
+    converge(old, new, old.files() | work)
     # Each client also continues from the other's state.
     old.client, new.client = new.client, old.client
     converge(old, new, old.files())

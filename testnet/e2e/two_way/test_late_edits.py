@@ -151,8 +151,12 @@ test_edit_then_rename = partial(rename_shared_folder, renames_first=False)
 
 
 def test_unversioned_rename_then_edit(fixture: Fixture) -> None:
+    """The bucket has no record of the rename, so the edit stays."""
     fixture.s3("PUT", fixture.bucket)
-    rename_shared_folder(fixture, renames_first=True)
+    laptop, desktop = fixture.pair({"old/edited": b"1", "old/same": b"2"})
+    desktop.rename("old", "new")
+    laptop.write({"old/edited": b"edit"})
+    converge(desktop, laptop, {"old/edited": b"edit", "new/edited": b"1", "new/same": b"2"})
 
 
 def rename_project(fixture: Fixture, renames_first: bool) -> None:

@@ -55,6 +55,10 @@ pub struct Base {
     pub executable: bool,
     /// Whether the path has been ignored or skipped since. Its absence is then not a deletion.
     pub was_ignored: bool,
+    /// The object's version, by which the cluster finds the file after a move. Zero if it is unknown,
+    /// as in the state of an older client. The ledger stores it in a record of its own.
+    #[serde(skip)]
+    pub version: u64,
 }
 
 /// How version 0.4 counted the deletions of a burst.
@@ -93,6 +97,7 @@ impl Base {
             remote_modified: remote.modified,
             executable,
             was_ignored: false,
+            version: remote.version,
         }
     }
 
@@ -112,6 +117,11 @@ impl Base {
     pub const fn unverified(mut self) -> Self {
         self.local.is_conclusive = false;
         self
+    }
+
+    /// Whether the object is still this version. Another file can have equal content.
+    pub fn is_current(&self, remote: &RemoteObject) -> bool {
+        remote.cid == self.remote_cid && [0, remote.version].contains(&self.version)
     }
 
     /// Whether the object has this content and modification time.

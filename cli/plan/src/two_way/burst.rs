@@ -169,7 +169,8 @@ impl View {
         let changes = self
             .files
             .iter()
-            .filter(|(_, it)| it.differs() && actions.contains(&it.wanted(self.bugs)));
+            .filter(|(_, it)| it.differs() && actions.contains(&it.wanted(self.bugs)))
+            .filter(|(path, _)| !self.is_moving(path));
         let (created, replaced): (Vec<_>, Vec<_>) = changes.partition(|(_, it)| !it.exists(target));
         let all = || created.iter().chain(&replaced).map(|(path, file)| (path.as_str(), &***file));
         let arriving: BTreeSet<_> = all().filter_map(|(_, file)| incoming(file)).collect();

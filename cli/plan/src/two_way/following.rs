@@ -12,7 +12,7 @@ use super::groups::MEMBER_SEAL;
 use super::late_edits::Origin;
 use super::ledger::{Ledger, Record};
 use super::reused_names::is_backup_name;
-use super::{Draft, FileAction, FileState, Reason, Target, View, below};
+use super::{Draft, FileAction, FileState, Notice, Reason, Target, View, below};
 
 impl FileState {
     /// Returns the base to take along in a move. It identifies the present local file, which a save
@@ -35,29 +35,17 @@ impl View {
         let mut paired = BTreeSet::new();
         for (path, edit) in self.late_edits.clone() {
             let Some(key) = edit.current_path.filter(|key| *key != path) else { continue };
-            let [Some(here), Some(there)] =
-                [&path, &key].map(|it| self.files.get(it).map(|file| **file))
-            else {
-                continue;
+            let Some(here) = self.files.get(&path).map(|file| **file) else { continue };
+            let has_origin = |file: FileState| {
+                let base = file.base.map(|it| (it.remote_cid, it.version));
+                base == Some((edit.origin.cid, edit.origin.version))
             };
-            let is_in_group = |path: &str| self.groups.contains_key(self.root_of(path));
-            if there.local.is_some()
-                || there.wanted(self.bugs) != Some(FileAction::Copy(Target::Local))
-                || [here, there].iter().any(|it| it.refuses_move || it.is_vacated)
-                || is_in_group(&path)
-                || is_in_group(&key)
-                || !paired.insert(key.clone())
-            {
-                continue;
-            }
-            let has_origin =
-                |it: FileState| it.base.is_some_and(|it| it.remote_cid == edit.origin.cid);
             let is_save = here.remote.is_some() && is_backup_name(&path, &key);
-            if has_origin(there) && self.is_free_remotely(&path) {
+            let has_moved = has_origin(here) && here.is_overtaken() && !is_save;
+            let there = self.counterpart(&path, &key).filter(|_| paired.insert(key.clone()));
+            if there.is_some_and(has_origin) && self.is_free_remotely(&path) {
                 self.followed.insert(key, (path, Target::Remote));
-            } else if has_origin(here)
-                && here.is_overtaken()
-                && !is_save
+            } else if let Some(there) = there.filter(|_| has_moved)
                 && !self.folders.contains_key(&key)
                 && self.is_free_locally(&key)
             {
@@ -68,8 +56,40 @@ impl View {
                     self.records.push(Record::Origin(key.clone(), Some(origin)));
                 }
                 self.followed.insert(path, (key, Target::Local));
+            } else if has_moved && !here.is_paused {
+                self.leave_behind(path, key);
             }
         }
+    }
+
+    /// Returns the state at `key`, if its object and the local file at `path` can get one name.
+    fn counterpart(&self, path: &str, key: &str) -> Option<FileState> {
+        let [here, there] = [**self.files.get(path)?, **self.files.get(key)?];
+        let can_pair = there.local.is_none()
+            && there.wanted(self.bugs) == Some(FileAction::Copy(Target::Local))
+            && [here, there].iter().all(|it| !it.refuses_move && !it.is_vacated)
+            && [path, key].iter().all(|it| !self.groups.contains_key(self.root_of(it)));
+        can_pair.then_some(there)
+    }
+
+    /// Keeps an edit under its name, although its file has moved to `key`. An object that has taken
+    /// the name is another file, so without the base the two conflict even if it equals the base.
+    fn leave_behind(&mut self, path: String, key: String) {
+        if let Some(file) = self.files.get_mut(&path).filter(|it| it.remote.is_some()) {
+            file.base = None;
+        }
+        // A group is reported once, when it is resolved.
+        if !self.groups.contains_key(self.root_of(&path)) {
+            self.notices.push(Notice::Stayed { path, moved_to: Some(key) });
+        }
+    }
+
+    /// Whether no local file, and no other spelling, is in the way of a new path.
+    pub(super) fn is_free_locally(&self, to: &str) -> bool {
+        let folded: Vec<String> = parents(to).chain([to]).map(|it| self.folding.fold(it)).collect();
+        let mut others = self.spellings.iter().filter(|it| !parents(to).any(|above| above == *it));
+        !self.has_local_file_at_or_above(to)
+            && !others.any(|other| folded.contains(&self.folding.fold(other)))
     }
 
     fn is_free_remotely(&self, path: &str) -> bool {
@@ -126,6 +146,7 @@ impl View {
                 let is_free =
                     is_listed(to) && !ledger.files.contains_key(to) && self.is_free_remotely(to);
                 is_free
+                    && !self.is_moving(to)
                     && !self.files[from].refuses_move
                     && !taken.contains(from)
                     && !taken.contains(to)

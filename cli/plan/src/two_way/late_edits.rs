@@ -10,9 +10,10 @@ use cli_base::target::parents;
 use protocol_base::Cid;
 use serde::{Deserialize, Serialize};
 
+use super::base::Base;
 use super::groups::database_of;
 use super::ledger::{Ledger, Record};
-use super::{FileAction, FileState, Reason, Target, View};
+use super::{FileAction, FileState, Reason, Target, View, below};
 
 /// The object on which a late edit is based. It stays with the local file until that is sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,11 +24,18 @@ pub struct Origin {
     pub id: Option<u64>,
     /// Whether the user has accepted the readers of the edit's present folder.
     pub is_approved: bool,
+    /// As [`Base::version`]. It is also zero for a new file.
+    #[serde(skip)]
+    pub version: u64,
 }
 
 impl Origin {
     pub(super) fn new(path: &str, cid: Cid, id: Option<u64>) -> Self {
-        Self { path: path.to_owned(), cid, id, is_approved: false }
+        Self { path: path.to_owned(), cid, id, is_approved: false, version: 0 }
+    }
+
+    pub(super) fn of(path: &str, base: &Base) -> Self {
+        Self { version: base.version, ..Self::new(path, base.remote_cid, base.local.id) }
     }
 }
 
@@ -42,10 +50,10 @@ pub struct LateEdit {
 }
 
 impl FileState {
-    /// Whether the bucket no longer has the content of the base at this path.
+    /// Whether the bucket no longer has the version of the base at this path.
     pub(super) fn is_overtaken(&self) -> bool {
-        let stored = self.cid_towards(Target::Local);
-        self.base.is_some_and(|base| base.is_synced() && Some(base.remote_cid) != stored)
+        let base = self.base.filter(Base::is_synced);
+        base.is_some_and(|base| !self.remote.is_some_and(|object| base.is_current(&object)))
     }
 }
 
@@ -66,7 +74,7 @@ impl View {
     ) -> BTreeMap<String, Origin> {
         let overtaken = self.files.iter().filter_map(|(path, file)| {
             let base = file.base.filter(|_| file.is_overtaken())?;
-            Some((path.as_str(), Origin::new(path, base.remote_cid, base.local.id)))
+            Some((path.as_str(), Origin::of(path, &base)))
         });
         let recorded = ledger.origins.iter().map(|(path, it)| (path.as_str(), it.clone()));
         let known: BTreeMap<&str, Origin> = overtaken.chain(recorded).collect();
@@ -105,6 +113,27 @@ impl View {
                 known.get_key_value(path.as_str()).or_else(|| known.get_key_value(*old_name?))?;
             let is_approved = origin.is_approved && parents(name).eq(parents(path));
             Some((path.clone(), Origin { id, is_approved, ..origin.clone() }))
+        });
+        self.merging_origins(ledger).into_iter().chain(origins).collect()
+    }
+
+    /// Returns the former name of each file in a directory that was renamed to a name which another
+    /// folder has meanwhile taken in the bucket. The user has never seen that folder's readers.
+    fn merging_origins(&self, ledger: &Ledger) -> BTreeMap<String, Origin> {
+        let unseen = self.folders.iter().filter(|(_, it)| it.is_remote && !it.has_base);
+        let unseen = BTreeMap::from_iter(unseen.filter_map(|(path, it)| Some((it.id?, path))));
+        let renamed =
+            ledger.folder_ids.iter().filter_map(|(old, id)| Some((old, *unseen.get(id)?)));
+        let origins = renamed.filter(|(old, new)| old != new).flat_map(|(old, new)| {
+            let unsent = self.files.range(below(new)).filter(|(_, file)| self.is_unsent(file));
+            unsent.filter_map(move |(path, file)| {
+                let former = format!("{old}{}", &path[new.len()..]);
+                let origin = match ledger.base(&former) {
+                    Some(base) => Origin::of(&former, &base),
+                    None => Origin::new(&former, file.local_cid?, None),
+                };
+                Some((path.clone(), Origin { id: file.local?.id, ..origin }))
+            })
         });
         origins.collect()
     }
@@ -148,15 +177,6 @@ impl View {
         renamed.collect()
     }
 
-    /// Returns a new file whose folder has left the bucket. It can follow a renamed folder only if
-    /// the cluster judges late edits.
-    pub fn new_file_in_vanished_folder(&self) -> Option<Origin> {
-        let mut new =
-            self.files.iter().filter(|(_, it)| it.base.is_none() && it.local_cid.is_some());
-        let (path, file) = new.find(|(path, _)| parents(path).any(|it| self.has_vanished(it)))?;
-        Some(Origin::new(path, file.local_cid?, None))
-    }
-
     /// Leaves a late edit that the cluster has refused to judge for a later round.
     pub fn postpone_edit(&mut self, path: &str, origin: Origin) {
         self.pause(path);
@@ -191,13 +211,12 @@ impl View {
         let mut held = Vec::new();
         let synced_folders = self.synced_folders();
         let new_names = BTreeMap::from_iter(self.followed.iter().map(|(from, (to, _))| (to, from)));
-        let moving = BTreeSet::from_iter(self.directory_moves.iter().map(|it| it.from.as_str()));
         for (path, edit) in &self.late_edits {
             let moved_from = new_names.get(path).copied();
             // An edit that moves locally is judged under its new name, in the next round.
             if edit.origin.is_approved
                 || self.followed.contains_key(path)
-                || parents(path).any(|folder| moving.contains(folder))
+                || self.is_moving(path)
                 || moved_from.is_some_and(|it| !self.may_gain_readers(it, path, &synced_folders))
             {
                 continue;

@@ -6,9 +6,9 @@
 //! Version 0.4 may sync the same directory, and refuses a record that it does not know. A newer
 //! record is therefore stored as the end of an intent for an impossible path, which changes nothing
 //! there. That path is a NUL followed by the record in Base64. Version 0.5 decodes those paths and
-//! is as strict, so the records that it does not know begin with a slash instead.
+//! is as strict, so the records that it does not know begin with a slash instead. Every release
+//! without [`Base::version`] skips a path of `./` and a number, which gives the preceding record its version.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
@@ -27,6 +27,7 @@ use super::late_edits::Origin;
 pub const FRAME_RECORDS_MAX: usize = 1024;
 const FRAME_BYTES_MAX: usize = 16 << 20;
 const CHECKSUM_BYTES: usize = 8;
+const VERSION_MARK: &str = "./";
 /// The most requests of unknown outcome to remember for one path.
 const REQUESTS_MAX: usize = 8;
 
@@ -191,7 +192,10 @@ impl Ledger {
         match record {
             Record::Revision(revision) => self.revision = revision,
             Record::Restart { location } => {
-                let Self { revision, withheld, rules, flags, origins, .. } = std::mem::take(self);
+                let Self { revision, withheld, rules, flags, mut origins, .. } =
+                    std::mem::take(self);
+                // Another history may give these versions to other files.
+                origins.values_mut().for_each(|origin| origin.version = 0);
                 *self =
                     Self { revision, location, withheld, rules, flags, origins, ..Self::default() };
             }
@@ -299,7 +303,28 @@ fn entries<T: Clone>(
 }
 
 impl Record {
-    fn to_stored(&self) -> io::Result<Cow<'_, Self>> {
+    /// Returns the version of the base or origin in this record.
+    fn version_mut(&mut self) -> Option<&mut u64> {
+        if let Self::Origin(_, Some(origin)) = self {
+            return Some(&mut origin.version);
+        }
+        let (Self::File(_, Some(base))
+        | Self::RemoteIntent(_, RemoteIntent { base: Some(base), .. })
+        | Self::LocalIntent(
+            _,
+            Some(
+                LocalIntent::Replace { new: Some(Staged { base, .. }), .. }
+                | LocalIntent::Move { base, .. }
+                | LocalIntent::Relabel { base },
+            ),
+        )) = self
+        else {
+            return None;
+        };
+        Some(&mut base.version)
+    }
+
+    fn into_stored(self) -> io::Result<Self> {
         let is_released = matches!(
             self,
             Self::Revision(_)
@@ -314,11 +339,11 @@ impl Record {
                 | Self::FolderId(..)
         );
         if is_released && !matches!(self, Self::LocalIntent(_, Some(LocalIntent::Follow { .. }))) {
-            return Ok(Cow::Borrowed(self));
+            return Ok(self);
         }
-        let bytes = encode("sync state", self, FRAME_BYTES_MAX).map_err(io::Error::other)?;
+        let bytes = encode("sync state", &self, FRAME_BYTES_MAX).map_err(io::Error::other)?;
         let mark = if matches!(self, Self::Origin(..)) { '/' } else { '\0' };
-        Ok(Cow::Owned(Self::LocalIntent(format!("{mark}{}", BASE64_STANDARD.encode(bytes)), None)))
+        Ok(Self::LocalIntent(format!("{mark}{}", BASE64_STANDARD.encode(bytes)), None))
     }
 
     fn from_stored(stored: Self) -> io::Result<Self> {
@@ -334,10 +359,30 @@ fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
 }
 
 pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
-    let records = records.iter().map(Record::to_stored).collect::<io::Result<Vec<_>>>()?;
-    let payload = encode("sync state", &records, FRAME_BYTES_MAX).map_err(io::Error::other)?;
+    let mut stored = Vec::new();
+    for mut record in records.iter().cloned() {
+        let version = record.version_mut().copied().filter(|version| *version > 0);
+        stored.push(record.into_stored()?);
+        stored.extend(version.map(|it| Record::LocalIntent(format!("{VERSION_MARK}{it}"), None)));
+    }
+    let payload = encode("sync state", &stored, FRAME_BYTES_MAX).map_err(io::Error::other)?;
     let length = u32::try_from(payload.len()).map_err(io::Error::other)?.to_le_bytes();
     Ok([&length, &Cid::of(Codec::Raw, &payload).digest()[..CHECKSUM_BYTES], &payload].concat())
+}
+
+fn decode_frame(payload: &[u8]) -> io::Result<Vec<Record>> {
+    let mut records: Vec<Record> = Vec::new();
+    for stored in decode_state::<Vec<Record>>(payload)? {
+        if let Record::LocalIntent(path, None) = &stored
+            && let Some(number) = path.strip_prefix(VERSION_MARK)
+            && let Some(version) = records.last_mut().and_then(Record::version_mut)
+        {
+            *version = number.parse().map_err(io::Error::other)?;
+        } else {
+            records.push(Record::from_stored(stored)?);
+        }
+    }
+    Ok(records)
 }
 
 /// Reads frames up to the end, or up to one that is torn or corrupt. Fails on an intact frame that it
@@ -358,11 +403,9 @@ pub fn replay(mut log: impl Read) -> io::Result<Replay> {
         {
             return Ok(replay);
         }
-        let records: Vec<Record> = decode_state(&payload)?;
+        let records = decode_frame(&payload)?;
         replay.bytes += (header.len() + length) as u64;
         replay.records += records.len();
-        for record in records {
-            replay.ledger.apply(Record::from_stored(record)?);
-        }
+        records.into_iter().for_each(|record| replay.ledger.apply(record));
     }
 }

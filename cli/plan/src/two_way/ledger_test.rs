@@ -27,6 +27,7 @@ fn records() -> Vec<Record> {
         remote_modified: Some(5),
         executable: true,
         was_ignored: false,
+        version: 0,
     };
     let old = Some(Displaced { path: "old".into(), expected: cid });
     let new = Some(Staged { path: "new".into(), base });
@@ -102,6 +103,22 @@ fn an_origin_keeps_its_format_and_is_in_a_snapshot() {
         Cid::of(Codec::Raw, &bytes).to_string(),
         "bafkreif7qb4oc2gm2drnvbntqjshpcde6pt2mcoigoeqsdvblzphzfigju"
     );
+}
+
+#[test]
+fn versions_are_stored_in_records_that_older_clients_skip() {
+    let Record::File(_, Some(base)) = records()[3] else { panic!("the fourth record is a base") };
+    let (old, base) = (frame(&records()[3..4]).unwrap(), Base { version: 12, ..base });
+    let records = [
+        Record::File("a/b".into(), Some(base)),
+        Record::LocalIntent("e".into(), Some(LocalIntent::Move { from: "f".into(), base })),
+        Record::Origin("g".into(), Some(Origin::of("h", &base))),
+    ];
+    let bytes = frame(&records).unwrap();
+    assert!(bytes.ends_with(b"\x06\x04./12\x00"), "{bytes:?}");
+    assert_eq!(Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot())[3..6], records);
+    let after_older_client = replay(&[bytes, old].concat()[..]).unwrap().ledger;
+    assert_eq!(after_older_client.files["a/b"].version, 0);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 
 pub mod base;
 pub mod burst;
+mod directory_moves;
 mod draft;
 mod folder_moves;
 mod following;
@@ -17,6 +18,7 @@ pub mod ledger;
 #[cfg(test)]
 mod ledger_test;
 mod mass_change;
+mod notice;
 mod path;
 mod pipeline;
 mod read_only;
@@ -29,13 +31,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli_base::platform::names::Folding;
 use protocol_base::fault_injection::Bugs;
 
+pub use self::directory_moves::{DepartedFolder, DirectoryMove};
 use self::draft::Draft;
-pub use self::folder_moves::DirectoryMove;
 use self::folder_moves::FolderMove;
 use self::groups::{Group, Install};
 use self::late_edits::LateEdit;
 use self::ledger::Record;
 pub use self::mass_change::REST_SECONDS;
+pub use self::notice::Notice;
 pub use self::path::{FileAction, FileState, FolderAction, FolderState};
 pub use self::pipeline::{Context, Planned, plan};
 pub use self::waiting::{Reason, below, subtree};
@@ -63,8 +66,8 @@ pub struct View {
     pub groups: BTreeMap<String, Group>,
     /// Those of the [`Self::backdated`] objects that equal one of their earlier versions.
     pub restored: BTreeSet<String>,
-    /// Whether the cluster has judged a late edit in this round. Older peers cannot.
-    pub judges_late_edits: bool,
+    /// The new paths of the [`Self::departed_folders`] whose renames the cluster has recorded.
+    pub renamed_folders: BTreeMap<String, String>,
     /// The late edits by their local paths, apart from ordinary conflicts.
     pub late_edits: BTreeMap<String, LateEdit>,
     held: BTreeMap<String, Reason>,
@@ -77,6 +80,9 @@ pub struct View {
     /// The keys whose shares must end before the round writes anything.
     replaced: Vec<String>,
     directory_moves: Vec<DirectoryMove>,
+    /// The old and new paths of those directories, also while their moves wait.
+    moving: BTreeSet<String>,
+    notices: Vec<Notice>,
     /// What the ledger must have before the round acts.
     records: Vec<Record>,
 }

@@ -211,6 +211,7 @@ impl FileState {
             remote_modified,
             executable,
             was_ignored: false,
+            version: self.remote.filter(|_| side == Target::Remote).map_or(0, |it| it.version),
         })
     }
 

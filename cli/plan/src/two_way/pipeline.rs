@@ -6,7 +6,7 @@ use protocol_base::fault_injection::Bug;
 
 use super::groups::Group;
 use super::ledger::{Flag, Ledger, Record};
-use super::{Draft, FileState, Reason, RoundPlan, Target, View};
+use super::{Draft, FileState, Notice, Reason, RoundPlan, Target, View};
 
 /// What the planner knows besides the [`View`].
 #[expect(missing_debug_implementations, reason = "most fields are functions")]
@@ -42,6 +42,7 @@ pub struct Planned {
     pub held: BTreeMap<String, Reason>,
     /// The mass changes among the reasons in `held`, each with the prefix of the folder that waits.
     pub bursts: BTreeMap<Reason, String>,
+    pub notices: Vec<Notice>,
     /// The paths that may be the start of a folder's rename or of a mass change.
     pub related: Vec<String>,
     /// Whether those paths wait for more of their kind.
@@ -58,8 +59,8 @@ pub fn plan(mut view: View, context: &Context<'_>) -> Planned {
         view.pause_whole_groups();
     }
     let plan = view.choose_actions();
-    let View { records, files, groups, held, bursts, .. } = view;
-    Planned { plan, records, files, groups, held, bursts, related, is_gathering }
+    let View { records, files, groups, held, bursts, notices, .. } = view;
+    Planned { plan, records, files, groups, held, bursts, notices, related, is_gathering }
 }
 
 impl View {
@@ -77,12 +78,15 @@ impl View {
         }
         // An open file must be paused before a stage decides to move it.
         self.hold_open_files(open);
+        // A directory takes all of its files along, so they must not move by themselves in this round.
+        self.move_directories(ledger);
         if !is_read_only && !self.is_preliminary {
-            // A file's own recorded move is more exact than the rename of a folder above it.
+            // A file's own recorded move is more exact than the local rename of a folder above it.
             self.follow_files(open);
             self.follow_directories(ledger, is_listed);
         }
-        let mut related = self.find_directory_moves(ledger);
+        // Guesses apply only to what the records have not explained.
+        let mut related = self.suspect_renames(ledger);
         // An edit is judged by the readers of its destination, which the moves have now settled.
         self.hold_late_edits();
         // A group waits whole, so it needs the holds on its members. It then changes their bases.

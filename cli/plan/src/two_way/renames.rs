@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cli_base::target::parents;
 use protocol_base::Cid;
 
+use super::base::Base;
 use super::{Draft, FileAction, FileState, FileTask, Target, View};
 use crate::renames::{Likeness, Renames};
 
@@ -99,7 +100,9 @@ impl<'a> Draft<'a> {
                     self.files.remove(path);
                     self.plan.waiting.extend([from, path].map(str::to_owned));
                 } else {
-                    let base = Some(Box::new(base.unverified()));
+                    // A local file that moves by its content becomes a copy of the new object.
+                    let version = state.remote.map_or(base.version, |object| object.version);
+                    let base = Some(Box::new(Base { version, ..base.unverified() }));
                     let version = self.view.files[from].remote.map_or(0, |object| object.version);
                     self.files.insert(
                         path,

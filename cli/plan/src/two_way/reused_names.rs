@@ -9,6 +9,7 @@ use cli_base::target::parents;
 
 use super::ledger::Ledger;
 use super::{FileAction, FileState, FolderState, Target, View, below, subtree};
+use crate::renames::{Likeness, Renames};
 
 /// Whether an editor may have given a file the name `new` while it saved `old`.
 pub(super) fn is_backup_name(old: &str, new: &str) -> bool {
@@ -132,6 +133,52 @@ impl View {
         });
         let taken = Vec::from_iter(taken);
         self.replaced.extend(taken);
+    }
+
+    /// Looks for folders that may have been renamed in the bucket without a record, and returns their
+    /// paths. Equal content is the only evidence, so this may delay work and end shares, but moves nothing.
+    pub(super) fn suspect_renames(&mut self, ledger: &Ledger) -> Vec<String> {
+        // A new folder may have reused every old name, so replaced objects are a second choice.
+        let old_names = [false, true].map(|is_replaced| -> Renames<'_> {
+            let leaving = self.files.iter().filter(|(path, it)| {
+                it.local.is_some()
+                    && it.remote.is_some() == is_replaced
+                    && it.is_overtaken()
+                    && !self.is_moving(path)
+            });
+            leaving
+                .filter_map(|(path, it)| {
+                    Some((Likeness::Content(it.base?.remote_cid), path.as_str()))
+                })
+                .collect()
+        });
+        let mut candidates: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
+        let arriving = self.files.iter().filter(|(_, it)| it.local.is_none() && it.base.is_none());
+        for (new, file) in arriving.filter(|(path, _)| !self.is_moving(path)) {
+            let old = old_names
+                .iter()
+                .find_map(|it| it.closest(Likeness::Content(file.remote?.cid), new));
+            let Some(old) = old else { continue };
+            for from in parents(old) {
+                if let Some(to) = new.strip_suffix(&old[from.len()..])
+                    && self.folders.get(to).is_some_and(|it| !it.is_local && !it.has_base)
+                {
+                    let paths = candidates.entry((from.to_owned(), to.to_owned())).or_default();
+                    paths.extend([old, new].map(str::to_owned));
+                }
+            }
+        }
+        let mut suspects = Vec::new();
+        for ((from, to), paths) in candidates {
+            if self.folders.get(&from).is_none_or(|it| it.is_remote) {
+                self.separate_late_changes(ledger, &from, &to);
+            } else {
+                // The record follows the last file by a moment.
+                suspects.push(from);
+            }
+            suspects.extend(paths.into_iter().chain([to]));
+        }
+        suspects
     }
 
     /// Ends the shares of a new remote folder at `from`, if this computer is about to send it changes

@@ -138,6 +138,8 @@ impl FolderRow {
             add_items("", &group.paths, group.count as u64);
         }
         add_items("conflict", &status.conflicts, status.conflict_count);
+        let moves = Vec::from_iter(status.moves.iter().map(|it| it.message.clone()));
+        add_items("moved", &moves, moves.len() as u64);
         add_items("error", &status.errors, status.error_count);
         add_items("skipped", &status.skipped, status.skipped.len() as u64);
         fields

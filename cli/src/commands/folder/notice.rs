@@ -91,6 +91,10 @@ fn causes(status: &FolderStatus, error: Option<&Fault>) -> BTreeMap<Cause, (u32,
     for number in status.conflicts.len() as u64..status.conflict_count.min(COPIES_MAX) {
         add("conflict", &format!("~{number}"), CHECKS_URGENT, conflict);
     }
+    // The status keeps a move for days, and each start of the service would show it again.
+    for notice in status.moves.iter().filter(|it| it.is_within(Duration::from_hours(1))) {
+        add("move", &notice.message, CHECKS_URGENT, &notice.message);
+    }
     for group in &status.waiting {
         let checks = if group.needs_person { CHECKS_URGENT } else { CHECKS_PATIENT };
         add(&group.reason, "", checks, &group.message);

@@ -35,7 +35,7 @@ use reqwest::Method;
 
 use super::directory::{Directory, resolve, with_executable};
 use super::ignore_files::{self, IgnoreFiles};
-use super::listing::{LiveListing, SEAL_ENTRY};
+use super::listing::{LiveListing, SEAL_ENTRY, SYMLINK};
 use super::privacy::{OTHERS_BITS, Privacy, is_in_private_folder, is_private};
 use super::sides::{Download, Refreshed, RemoteListing, RemoteSide, Upload, changed};
 use super::versions;
@@ -339,6 +339,15 @@ impl RemoteSide for Bucket<'_> {
         Ok(Box::pin(versions::judge_edit(self.side, origin, path)).await?.map(|(edit, _)| edit))
     }
 
+    async fn recorded_rename(
+        &self,
+        folder: &str,
+        member: &str,
+        version: u64,
+    ) -> Result<Option<String>, Fault> {
+        Box::pin(versions::recorded_rename(self.side, folder, member, version)).await
+    }
+
     async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
         let deleted = Box::pin(versions::deleted_keys(self.side)).await?;
         Ok(deleted.into_iter().filter_map(|(key, time)| Some((key, time?))).collect())
@@ -378,7 +387,7 @@ impl RemoteSide for Bucket<'_> {
         }
     }
 
-    async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault> {
+    async fn upload(&self, upload: Upload<'_>) -> Result<(Cid, u64), Fault> {
         let Side { endpoints, folder } = self.side;
         let Upload { path, local, executable, replaces, basis, .. } = upload;
         let name = folder.name(path)?;
@@ -430,7 +439,9 @@ impl RemoteSide for Bucket<'_> {
                 self.was_full.set(true);
                 Err(fault)
             }
-            stored => stored.map(|(root, _)| root.cid),
+            stored => stored.map(|(root, object)| {
+                (root.cid, object.version.and_then(|it| it.parse().ok()).unwrap_or_default())
+            }),
         }
     }
 
@@ -528,10 +539,23 @@ impl RemoteSide for Bucket<'_> {
             self.rename(&from, version, &to, None).await
         };
         // Moving the marker pauses the recipients' syncs. If that is refused, the round deletes it.
-        match moved.await {
+        let unless_refused = |result: Result<(), Fault>| match result {
             Err(fault) if is_transient(&fault) => Err(fault),
             Ok(()) | Err(_) => Ok(()),
+        };
+        unless_refused(moved.await)?;
+        // A skipped symlink has no local file whose move would take it along.
+        let links = Vec::from_iter(
+            self.listing()
+                .range(from.clone()..)
+                .take_while(|it| it.0.starts_with(&from))
+                .filter(|it| it.1.obstacle == Some(SYMLINK))
+                .map(|(key, link)| (key.clone(), link.version)),
+        );
+        for (key, version) in links {
+            unless_refused(self.rename(&key, version, &key.replacen(&from, &to, 1), None).await)?;
         }
+        Ok(())
     }
 
     async fn delete(&self, key: &str, version: u64) -> Result<(), Fault> {

@@ -20,10 +20,11 @@ use protocol_base::{Fault, Kind};
 
 use super::engine::{Agenda, Event, Hold, Omission, Round};
 use super::session::Session;
-use super::status::{Activity, FolderStatus, LISTED_MAX, Waiting};
+use super::status::{Activity, FolderStatus, LISTED_MAX, MoveNotice, Waiting};
 use super::{TwoWay, conflict};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
+const MOVES_SHOWN_FOR: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Debug)]
 pub(super) struct Monitor {
@@ -37,9 +38,9 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(sync: TwoWay<'_>, is_watch: bool) -> Self {
-        let last_synced = FolderStatus::read(sync.directory).last_synced;
+        let FolderStatus { last_synced, moves, .. } = FolderStatus::read(sync.directory);
         let status =
-            FolderStatus { remote: sync.location(), last_synced, ..FolderStatus::default() };
+            FolderStatus { remote: sync.location(), last_synced, moves, ..FolderStatus::default() };
         // The previous process may have left "up to date". `publish` retries after a failure.
         drop(status.write(sync.directory));
         Self {
@@ -82,6 +83,15 @@ impl Monitor {
             .collect();
         status.skipped =
             skipped.iter().map(|(path, why)| describe(path, why)).take(LISTED_MAX).collect();
+        let now = Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true);
+        for notice in agenda.notices.iter().take(LISTED_MAX) {
+            let notice = MoveNotice::new(notice, now.clone());
+            if !status.moves.iter().any(|it| it.message == notice.message) {
+                status.moves.insert(0, notice);
+            }
+        }
+        status.moves.retain(|it| it.is_within(MOVES_SHOWN_FOR));
+        status.moves.truncate(LISTED_MAX);
         let is_held = matches!(result, Ok(Round::Held(_)));
         let waiting = if is_held { Vec::new() } else { session.sync.waiting(&session.engine) };
         for (reason, group) in &waiting {
@@ -121,7 +131,7 @@ impl Monitor {
         if status.waiting.is_empty()
             && matches!(status.activity, Activity::UpToDate | Activity::Incomplete)
         {
-            status.last_synced = Some(Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true));
+            status.last_synced = Some(now);
         }
         if !agenda.has_backlog() {
             session.engine.remote.progress.set(0, 0);
@@ -233,6 +243,7 @@ pub(super) fn report_events(agenda: &mut Agenda, report: &Report) {
                 }
                 report.conflict(&copy);
             }
+            Event::Notice(notice) => report.warn(&notice.to_string()),
             Event::NotRestored(fault) => report.fail(fault),
             Event::RolledBack => report.warn("the cluster was recovered from a disaster or a backup, so both sides are merged and nothing is deleted"),
         }

@@ -187,6 +187,15 @@ pub(super) trait RemoteSide {
     /// Judges the late edit at `path`. Returns `None` if the peer is too old for that.
     async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<Option<LateEdit>, Fault>;
 
+    /// Returns the new path of the folder that held this version of `member`, if the cluster has
+    /// recorded its rename.
+    async fn recorded_rename(
+        &self,
+        folder: &str,
+        member: &str,
+        version: u64,
+    ) -> Result<Option<String>, Fault>;
+
     /// Returns when each file in the bucket's trash was deleted.
     async fn deletion_times(&self) -> Result<BTreeMap<String, i64>, Fault> {
         Ok(BTreeMap::new())
@@ -204,8 +213,8 @@ pub(super) trait RemoteSide {
     /// Fails with [`Kind::Full`] unless a transfer of `bytes` to `path` on that side fits.
     async fn check_room(&self, target: Target, path: &str, bytes: u64) -> Result<(), Fault>;
 
-    /// Returns the CID of what was stored.
-    async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault>;
+    /// Returns the CID and the version of what was stored.
+    async fn upload(&self, upload: Upload<'_>) -> Result<(Cid, u64), Fault>;
 
     async fn download(&self, download: Download<'_>) -> Result<(), Fault>;
 

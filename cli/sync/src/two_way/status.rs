@@ -3,8 +3,11 @@
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, Read};
 use std::path::Path;
+use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use cli_base::platform::names::System;
+use cli_plan::two_way::Notice;
 use protocol_base::{Fault, Kind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -72,6 +75,41 @@ pub struct FolderStatus {
     /// Paths that are being transferred or are still changing.
     pub pending: Vec<String>,
     pub waiting: Vec<Waiting>,
+    /// The recent moves that concerned unsent work, newest first.
+    pub moves: Vec<MoveNotice>,
+}
+
+/// Unsent work that has followed a move, or could not.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MoveNotice {
+    /// Where the work is now.
+    pub path: String,
+    /// Where it was before, if it has moved.
+    pub old_path: Option<String>,
+    /// The name that another computer has given to the item, if the work could not follow.
+    pub moved_to: Option<String>,
+    pub message: String,
+    /// When the sync found it, in RFC 3339.
+    pub at: String,
+}
+
+impl MoveNotice {
+    pub(super) fn new(notice: &Notice, at: String) -> Self {
+        let (path, old_path, moved_to) = match notice.clone() {
+            Notice::Followed { path, old_path } => (path, Some(old_path), None),
+            Notice::Stayed { path, moved_to } => (path, None, moved_to),
+            Notice::RenamedTwice { path, old_path, moved_to } => {
+                (path, Some(old_path), Some(moved_to))
+            }
+        };
+        Self { path, old_path, moved_to, message: notice.to_string(), at }
+    }
+
+    pub fn is_within(&self, period: Duration) -> bool {
+        DateTime::parse_from_rfc3339(&self.at).is_ok_and(|at| Utc::now() < at + period)
+    }
 }
 
 /// The paths that wait for one reason, while the rest of the folder syncs.

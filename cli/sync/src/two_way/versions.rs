@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_base::target::{Name, segment};
+use cli_base::target::{BucketPrefix, Name, segment};
 use cli_client::late_edits::{EditBase, base_version, whereabouts};
 use cli_client::listing::Pages;
-use cli_client::moves::move_object;
+use cli_client::moves::{self, move_object};
 use cli_client::request::ApiRequest;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_transfer::JOBS_DEFAULT;
@@ -100,7 +100,10 @@ pub(super) async fn judge_edit(
     let Side { endpoints, folder } = side;
     let Name { bucket, key } = folder.name(&origin.path)?;
     let target = folder.name(path)?.key;
-    let version = base_version(endpoints, &bucket, &key, &origin.cid.to_string()).await?;
+    let version = match origin.version {
+        0 => base_version(endpoints, &bucket, &key, &origin.cid.to_string()).await?,
+        version => Some(version),
+    };
     let Some(mut base) = version.map(|version| EditBase { key, version }) else { return Ok(None) };
     let found = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
     let Some(mut found) = found else { return Ok(None) };
@@ -117,6 +120,20 @@ pub(super) async fn judge_edit(
         LateEdit { origin: origin.clone(), current_path, gains_readers: found.gains_readers },
         base,
     )))
+}
+
+pub(super) async fn recorded_rename(
+    Side { endpoints, folder }: Side<'_>,
+    path: &str,
+    member: &str,
+    version: u64,
+) -> Result<Option<String>, Fault> {
+    let Name { bucket, key: prefix } = folder.listed_name(&format!("{path}/"));
+    let member = EditBase { key: folder.listed_name(member).key, version };
+    let found =
+        moves::recorded_rename(endpoints, &BucketPrefix { bucket, prefix }, &member).await?;
+    let relative = found.as_deref().and_then(|it| it.strip_prefix(&folder.location().prefix));
+    Ok(relative.and_then(|it| it.strip_suffix('/')).map(str::to_owned))
 }
 
 /// Restores the version with this content. If a move took it to `renamed`, moves the object back.

@@ -17,7 +17,9 @@ use protocol_base::{Cid, Codec};
 
 use super::base::RemoteObject;
 use super::ledger::{Flag, Ledger, Record};
-use super::{FileAction, FileState, FileTask, FolderState, Reason, RoundPlan, Target, View};
+use super::{
+    FileAction, FileState, FileTask, FolderState, Notice, Reason, RoundPlan, Target, View,
+};
 
 /// The endings of SQLite's side files.
 const SIDE_ENDINGS: [&str; 3] = ["-journal", "-shm", "-wal"];
@@ -265,6 +267,13 @@ impl View {
                 folder.has_base = false;
                 self.records.push(Record::Folder(path.clone(), false));
             }
+        }
+        if both_changed && !is_remote {
+            let moved_to = group.members.iter().find_map(|path| {
+                let key = self.late_edits.get(path).filter(|it| it.origin.path == *path)?;
+                key.current_path.as_ref()?.strip_suffix(&path[root.len()..]).map(str::to_owned)
+            });
+            self.notices.push(Notice::Stayed { path: root.to_owned(), moved_to });
         }
         let needs_repair = is_lost || (is_trimmed && !is_read_only);
         let may_combine = both_changed && is_local && is_remote && group.is_complete;

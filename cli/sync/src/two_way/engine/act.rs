@@ -83,7 +83,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             }
         }
         for folder in &plan.directory_moves {
-            Box::pin(self.move_directory(folder)).await?;
+            // A later move may depend on this one.
+            if !Box::pin(self.move_directory(folder)).await? {
+                break;
+            }
         }
         let mut intents = Vec::new();
         for folder in &folder_moves {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli_base::target::parents;
 use cli_plan::two_way::groups::{Group, Install};
 use cli_plan::two_way::late_edits::LateEdit;
-use cli_plan::two_way::{FileAction, FileState, FileTask, Reason, Target};
+use cli_plan::two_way::{FileAction, FileState, FileTask, Notice, Reason, Target};
 use cli_transfer::scope::Scope;
 use cli_transfer::{FILE_ATTEMPTS_MAX, is_transient};
 use protocol_base::{Fault, Kind};
@@ -52,6 +52,7 @@ pub(crate) enum Event {
         copy: String,
         side: Target,
     },
+    Notice(Notice),
     RolledBack,
     /// A file of an undone burst could not be brought back.
     NotRestored(Fault),
@@ -77,6 +78,8 @@ pub(crate) struct Agenda {
     pub(crate) failures: BTreeMap<String, Fault>,
     pub(crate) omissions: BTreeMap<String, Omission>,
     pub(crate) events: Vec<Event>,
+    /// What the user has been told since the sync was last quiet. Several rounds may find one thing.
+    pub(crate) notices: BTreeSet<Notice>,
     /// How many paths the last round left because a program was changing them.
     pub(crate) unsettled: usize,
     /// How many files the last round found equal on both sides.
@@ -225,6 +228,12 @@ impl Agenda {
         below.next().is_some()
             || parents(path).chain([path]).any(|path| self.in_flight.contains(path))
             || self.failures.contains_key(path)
+    }
+
+    pub(super) fn notify(&mut self, notice: Notice) {
+        if self.notices.insert(notice.clone()) {
+            self.events.push(Event::Notice(notice));
+        }
     }
 
     pub(super) fn succeed(&mut self, task: &FileTask) {

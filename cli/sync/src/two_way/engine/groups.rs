@@ -6,8 +6,8 @@ use cli_base::target::parents;
 use cli_plan::two_way::base::LocalFile;
 use cli_plan::two_way::groups::{Group, Install, MEMBER_SEAL, database_of, extent, root_of};
 use cli_plan::two_way::ignore::IgnoreRules;
-use cli_plan::two_way::ledger::{LocalIntent, Record, Withheld};
-use cli_plan::two_way::{DirectoryMove, FileTask, Reason, Target, View, below, subtree};
+use cli_plan::two_way::ledger::{LocalIntent, Record};
+use cli_plan::two_way::{FileTask, Reason, Target, View, below, subtree};
 use cli_transfer::scope::Scope;
 use protocol_base::fault_injection::Bug;
 use protocol_base::{Fault, Kind};
@@ -18,9 +18,9 @@ use crate::two_way::sides::{LocalEntry, LocalSide, RemoteSide, changed};
 /// Beyond this, a file system may refuse even to look up the path with a side file's ending.
 const SHORT_PATH_BYTES: usize = 128;
 
-type Entries = BTreeMap<String, LocalEntry>;
+pub(super) type Entries = BTreeMap<String, LocalEntry>;
 
-fn files_of<'a>(
+pub(super) fn files_of<'a>(
     entries: impl IntoIterator<Item = (&'a String, &'a LocalEntry)>,
 ) -> impl Iterator<Item = (&'a String, &'a LocalFile)> {
     entries.into_iter().filter_map(|(path, entry)| {
@@ -279,7 +279,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         .await
     }
 
-    async fn list(&self, paths: Vec<String>) -> Result<Entries, Fault> {
+    pub(super) async fn list(&self, paths: Vec<String>) -> Result<Entries, Fault> {
         let rules = self.rules.borrow().clone();
         let scope = Scope { paths: paths.into_iter().collect() };
         Ok(self.local.scan(Some(&scope), &rules).await?.entries)
@@ -386,45 +386,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         if name == root { Ok(()) } else { self.local.hide_from_git(&copy) }
     }
 
-    fn forget_folders(&self, path: &str) -> Vec<Record> {
+    pub(super) fn forget_folders(&self, path: &str) -> Vec<Record> {
         let ledger = self.ledger.borrow();
         let folders = ledger.folders.get(path).into_iter().chain(ledger.folders.range(below(path)));
         // An identity that stayed would make the sync's own rename look like the user's.
         let ids =
             subtree(&ledger.folder_ids, path).map(|(path, _)| Record::NoFolderId(path.clone()));
         folders.map(|path| Record::Folder(path.clone(), false)).chain(ids).collect()
-    }
-
-    /// Renames a directory, which keeps its mode and whatever does not sync in it.
-    pub(super) async fn move_directory(&self, folder: &DirectoryMove) -> Result<(), Fault> {
-        let DirectoryMove { from, to, tasks } = folder;
-        let renamed = |path: &str| format!("{to}{}", &path[from.len()..]);
-        let prepared = self.for_each(tasks, async |it| self.prepare(it).await).await?;
-        self.record_intents(&prepared).await?;
-        let entries = self.list(vec![from.clone()]).await?;
-        let inside = || entries.range(below(from));
-        // A rule that names the old path does not ignore the new one.
-        let ignored = inside().filter(|(_, entry)| matches!(entry, LocalEntry::Ignored));
-        self.commit(
-            ignored
-                .map(|(path, _)| Record::Withheld(renamed(path), Some(Withheld::Unignored)))
-                .collect(),
-        )?;
-        let is_same = files_of(&entries)
-            .map(|(path, _)| path.strip_prefix(from))
-            .eq(tasks.iter().map(|it| it.path.strip_prefix(to)));
-        let open = self.open_files(inside().map(|(path, _)| path.clone()).collect()).await?;
-        let mut records = Vec::new();
-        if is_same && open.is_empty() && self.local.rename(from, to).is_ok() {
-            tasks.iter().for_each(|task| self.agenda.borrow_mut().succeed(task));
-            records = self.forget_folders(from);
-        } else {
-            self.agenda.borrow_mut().refused_moves.insert(to.clone());
-        }
-        self.complete_changes(
-            prepared.into_iter().map(|(task, it)| (task.path.clone(), it)).collect(),
-        )
-        .await?;
-        self.commit(records)
     }
 }

@@ -1,8 +1,12 @@
-//! Asks the cluster where the files of late edits went, and whether the edits would gain readers.
+//! Asks the cluster where files and folders went, and whether late edits would gain readers.
 
-use cli_plan::two_way::View;
+use std::collections::BTreeSet;
+
+use cli_base::target::parents;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
-use futures::stream::{self, StreamExt};
+use cli_plan::two_way::{View, below, subtree};
+use cli_transfer::scope::Scope;
+use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::{Fault, Kind};
 
 use super::Engine;
@@ -25,7 +29,6 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             match result {
                 Ok(None) => {}
                 Ok(Some(edit)) => {
-                    view.judges_late_edits = true;
                     if edit.current_path.as_ref() != Some(path) || edit.origin.path != *path {
                         view.late_edits.insert(path.clone(), edit);
                     }
@@ -46,14 +49,40 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             .filter(|(path, edit)| edit.gains_readers && !former.contains_key(*path));
         self.agenda.borrow_mut().refused_edits =
             waiting.map(|(path, edit)| (path.clone(), edit.clone())).collect();
-        if !view.judges_late_edits
-            && let Some(origin) = view.new_file_in_vanished_folder()
-        {
-            let answer =
-                self.unless_outage(self.remote.judge_edit(&origin, &origin.path).await).await?;
-            view.judges_late_edits = matches!(answer, Ok(Some(_)));
-        }
         Ok(())
+    }
+
+    pub(super) async fn find_renamed_folders(&self, view: &mut View) -> Result<(), Fault> {
+        let mut folders = view.departed_folders(&self.ledger.borrow());
+        // A file that keeps failing would make the move wait, and with it the rest of its folder.
+        folders.retain(|it| subtree(&self.agenda.borrow().failures, &it.path).next().is_none());
+        let lookups = stream::iter(folders).map(|folder| async move {
+            for (member, version) in &folder.members {
+                if let Some(to) =
+                    self.remote.recorded_rename(&folder.path, member, *version).await?
+                {
+                    return Ok(Some((folder.path, to)));
+                }
+            }
+            Ok::<_, Fault>(None)
+        });
+        let found: Vec<_> = lookups.buffered(self.settings.jobs.slots).try_collect().await?;
+        view.renamed_folders = found.into_iter().flatten().collect();
+        Ok(())
+    }
+
+    /// Adds each folder whose synced files have all left their names, because it moves only as a whole.
+    pub(super) fn include_departed_folders(&self, scope: &mut Scope) {
+        let (ledger, remote) = (self.ledger.borrow(), self.remote.listing());
+        let above = BTreeSet::from_iter(scope.paths.iter().flat_map(|path| parents(path)));
+        let departed = above.into_iter().filter(|folder| {
+            let synced = ledger.files.range(below(folder));
+            let mut synced = synced.filter(|(_, it)| it.is_synced() && !it.was_ignored).peekable();
+            synced.peek().is_some()
+                && synced
+                    .all(|(path, base)| !remote.get(path).is_some_and(|it| base.is_current(it)))
+        });
+        scope.paths.extend(Vec::from_iter(departed.map(str::to_owned)));
     }
 
     async fn judge(
@@ -67,6 +96,10 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             return Ok(Some(edit));
         }
         let mut answer = self.remote.judge_edit(origin, path).await?;
+        // Without a version the cluster finds the file by its content, which is no reason to move it.
+        if let Some(edit) = answer.as_mut().filter(|_| origin.version == 0) {
+            edit.current_path.take_if(|current| current != path);
+        }
         // The shares of a renamed folder reach its new name only after its files.
         if let Some((edit, former_path)) = answer.as_mut().zip(former_path) {
             let before = self.remote.judge_edit(origin, former_path).await?;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use cli_plan::two_way::base::{Base, RemoteObject};
 use cli_plan::two_way::ignore::is_ignore_file;
 use cli_plan::two_way::ledger::{Displaced, Flag, LocalIntent, Record, Staged};
-use cli_plan::two_way::{FileAction, FileState, FileTask};
+use cli_plan::two_way::{FileAction, FileState, FileTask, Notice};
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault};
 
@@ -154,7 +154,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 }) {
                     return Err(changed(from));
                 }
-                self.local.rename(from, path).map_err(|fault| self.refuse_move(path, fault))
+                self.local.rename(from, path).map_err(|fault| self.refuse_move(path, fault))?;
+                if is_late_edit {
+                    let notice = Notice::Followed { path: path.clone(), old_path: from.clone() };
+                    self.agenda.borrow_mut().notify(notice);
+                }
+                Ok(())
             }
             LocalIntent::Replace { old, new } => {
                 old.iter().try_for_each(|old| self.local.rename(path, &old.path))?;

@@ -11,6 +11,7 @@
 //! - A file that is open for writing keeps its name.
 //! - A group changes locally as a whole, and only to a set that one writer has stored.
 //! - Nothing is written under a reused name until the shares of the old item have moved or ended.
+//! - Unsent work changes its path only by a recorded move, never because of equal content.
 //! - An edit of a moved or deleted file reaches new readers only with the user's consent.
 
 mod act;
@@ -18,6 +19,7 @@ mod agenda;
 mod bursts;
 mod completion;
 mod consent;
+mod directory_moves;
 mod groups;
 mod late_edits;
 mod local_changes;
@@ -264,6 +266,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             self.restores.take();
         }
         self.agenda.borrow_mut().refused_edits.clear();
+        self.agenda.borrow_mut().notices.clear();
         let agenda = self.agenda.borrow();
         if !agenda.bursts.is_empty() {
             let mut ended = self.ledger.borrow().burst.clone();

@@ -59,6 +59,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             let is_listed = |path: &str| scope.is_none_or(|scope| scope.contains(path));
             Box::pin(self.find_late_edits(&mut view, is_listed)).await?;
         }
+        if !is_preliminary {
+            Box::pin(self.find_renamed_folders(&mut view)).await?;
+        }
         self.find_restored(&mut view).await?;
         Box::pin(self.read_checkouts(&view)).await?;
         let deleted_at = Box::pin(self.deletion_times(&view)).await?;
@@ -83,6 +86,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         for _ in 0..SCANS_MAX {
             let rules = self.rules.borrow().clone();
             let mut scope = ignore_files.clone().or_else(|| self.agenda.borrow().scope.clone());
+            if let Some(scope) = scope.as_mut().filter(|_| ignore_files.is_none()) {
+                self.include_departed_folders(scope);
+            }
             scope.iter_mut().for_each(|scope| self.include_groups(scope));
             let local = self.local.scan(scope.as_ref(), &rules).await?;
             if ignore_files.is_some() {
@@ -148,7 +154,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
 
     /// Puts what the user must know about a plan on the agenda.
     fn report(&self, planned: Planned, is_preliminary: bool) -> RoundPlan {
-        let Planned { mut plan, mut files, mut groups, held, mut bursts, .. } = planned;
+        let Planned { mut plan, mut files, mut groups, held, mut bursts, notices, .. } = planned;
         let mut agenda = self.agenda.borrow_mut();
         if self.remote.is_read_only() {
             let withheld = plan.withhold_remote_changes().into_iter();
@@ -170,6 +176,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             });
             return RoundPlan { files: plan.files, ..RoundPlan::default() };
         }
+        notices.into_iter().for_each(|notice| agenda.notify(notice));
         bursts.retain(|reason, _| held.values().any(|it| it == reason));
         if !bursts.is_empty() && bursts != agenda.bursts {
             // The burst's first files may still be queued.
@@ -230,7 +237,9 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 });
             if let Some(intent) = fulfilled {
                 old_names.extend(intent.moved_from.clone().map(|from| Record::File(from, None)));
-                records.push(Record::File(path.clone(), intent.base));
+                let version = remote.get(path).map_or(0, |object| object.version);
+                records
+                    .push(Record::File(path.clone(), intent.base.map(|it| Base { version, ..it })));
             } else if scope.is_none_or(|it| it.contains(path)) && !local.entries.contains_key(path)
             {
                 // If the content arrives after all, it may be another computer's, so it must stay.

@@ -97,7 +97,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
                 replaces: state.remote,
                 basis: basis.filter(|(_, object)| !object.is_lost && object.obstacle.is_none()),
             };
-            base.local_cid = self.remote.upload(upload).await?;
+            (base.local_cid, base.version) = self.remote.upload(upload).await?;
             base.remote_cid = base.local_cid;
         } else if let Some(object) = state.remote {
             self.remote.delete(path, object.version).await?;
@@ -145,6 +145,7 @@ fn intent(task: &FileTask) -> RemoteIntent {
         // If the object gets another bit, the next round brings that to the file.
         executable: local.executable.unwrap_or(task.state.executable()),
         was_ignored: false,
+        version: relabelled.map_or(0, |object| object.version),
     });
     RemoteIntent { base, moved_from: None, executable: Some(task.state.executable()) }
 }

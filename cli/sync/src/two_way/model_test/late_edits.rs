@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cli_plan::two_way::Reason;
+use cli_base::target::parents;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
+use cli_plan::two_way::{Reason, below};
 use protocol_base::Cid;
 
 use super::run::{Run, Violation};
-use super::world::{COMPUTERS, Request, World};
+use super::world::{COMPUTERS, Request, World, is_within};
 use super::{History, check, simulate};
 
 const SEEDS: u64 = 60;
@@ -19,16 +20,26 @@ const FILE: &str = "pa/file";
 #[derive(Default)]
 struct Trail {
     key: Option<String>,
-    versions: BTreeSet<(String, Cid)>,
+    versions: BTreeMap<u64, (String, Cid)>,
     /// The links through which each former name could be read when the file left it.
     readers: BTreeMap<String, BTreeSet<&'static str>>,
     was_moved_by_other: bool,
+}
+
+struct Arrival {
+    from: String,
+    to: String,
+    /// The first version of the rename, and the end of its versions once it is reported.
+    start: u64,
+    end: Option<u64>,
 }
 
 /// What the cluster knows about moves and links.
 #[derive(Default)]
 pub(super) struct Lineage {
     trails: Vec<Trail>,
+    /// The folders that got their first file from another one, oldest first.
+    arrivals: Vec<Arrival>,
     /// The prefixes that have a link.
     links: BTreeSet<&'static str>,
     /// A link that is created between a lookup and its write.
@@ -36,6 +47,8 @@ pub(super) struct Lineage {
     /// The content that no link may serve. Only the oracle reads it.
     private: BTreeSet<Cid>,
     pub(super) has_old_peers: bool,
+    /// As in an unversioned bucket, or after the records have expired.
+    pub(super) keeps_no_records: bool,
     pub(super) ignores_guards: bool,
 }
 
@@ -65,9 +78,9 @@ impl Lineage {
         self.leave(from, Some(to)).was_moved_by_other |= actor == OTHER_USER;
     }
 
-    pub(super) fn note_write(&mut self, key: &str, content: Option<Cid>) {
+    pub(super) fn note_write(&mut self, key: &str, content: Option<Cid>, version: u64) {
         match content {
-            Some(cid) => _ = self.at(key).versions.insert((key.to_owned(), cid)),
+            Some(cid) => _ = self.at(key).versions.insert(version, (key.to_owned(), cid)),
             None => _ = self.leave(key, None),
         }
     }
@@ -82,10 +95,59 @@ impl Lineage {
 }
 
 impl World {
+    fn has_files(&self, folder: &str) -> bool {
+        self.objects.range(below(folder)).any(|(key, _)| !key.ends_with('/'))
+    }
+
+    /// Notes the folders to which a move is about to give their first file.
+    pub(super) fn note_arrivals(&mut self, old_key: &str, new_key: &str) {
+        for from in parents(old_key).filter(|_| !old_key.ends_with('/')) {
+            if let Some(to) =
+                new_key.strip_suffix(&old_key[from.len()..]).filter(|it| !self.has_files(it))
+            {
+                let (from, to, start) = (from.to_owned(), to.to_owned(), self.next_number());
+                self.lineage.arrivals.push(Arrival { from, to, start, end: None });
+            }
+        }
+    }
+
+    pub(super) fn report_rename(&mut self, from: &str, to: &str) {
+        let end = (!self.has_files(from)).then(|| self.next_number());
+        let newest = self.lineage.arrivals.iter_mut().rfind(|it| it.to == to);
+        if let Some(arrival) = newest.filter(|it| it.from == from && it.end.is_none()) {
+            arrival.end = end;
+        }
+    }
+
+    pub(super) fn recorded_rename(&self, folder: &str, version: u64) -> Option<String> {
+        let Lineage { trails, arrivals, has_old_peers, keeps_no_records, .. } = &self.lineage;
+        let trail = trails.iter().find(|it| it.versions.contains_key(&version))?;
+        let mut name = folder.to_owned();
+        for (version, (key, _)) in trail.versions.range(version..) {
+            let rename = arrivals.iter().find(|it| {
+                (it.start..it.end.unwrap_or(0)).contains(version)
+                    && is_within(&name, &it.from)
+                    && is_within(key, &it.to)
+            });
+            if let Some(Arrival { from, to, .. }) = rename {
+                name = format!("{to}{}", &name[from.len()..]);
+            }
+            if !is_within(key, &name) {
+                return None;
+            }
+        }
+        (trail.key.is_some() && name != folder && !has_old_peers && !keeps_no_records)
+            .then_some(name)
+    }
+
     pub(super) fn judge(&self, origin: &Origin, target: &str) -> LateEdit {
-        let version = (origin.path.clone(), origin.cid);
         let unknown = Trail::default();
-        let trail = self.lineage.trails.iter().rfind(|it| it.versions.contains(&version));
+        let trail = self.lineage.trails.iter().rfind(|trail| match origin.version {
+            0 => trail.versions.values().any(|it| it.0 == origin.path && it.1 == origin.cid),
+            version => trail.versions.contains_key(&version),
+        });
+        let trail = trail
+            .filter(|it| !self.lineage.keeps_no_records || it.key.as_ref() == Some(&origin.path));
         let trail = trail.unwrap_or(&unknown);
         let earlier = trail.readers.get(&origin.path).cloned();
         let earlier = earlier.unwrap_or_else(|| self.lineage.readers(&origin.path));
@@ -135,7 +197,7 @@ fn start(run: &mut Run) -> Result<(), Violation> {
 }
 
 /// Lets the laptop return among kills and lost requests.
-fn reconnect(run: &mut Run) -> Result<(), Violation> {
+pub(super) fn reconnect(run: &mut Run) -> Result<(), Violation> {
     run.settle()?;
     run.switched_off = None;
     run.world.borrow_mut().has_faults = true;

@@ -2,6 +2,7 @@
 //! histories.
 
 mod consent;
+mod days;
 mod folder_moves;
 mod late_edits;
 mod programs;

@@ -31,6 +31,8 @@ pub(super) enum Violation {
     MixedGroup,
     /// Someone can read content that was never shared with them.
     Exposed,
+    /// Work is at a path that follows from no move that someone made.
+    Misplaced,
     /// Only one computer was edited, yet the sync made a conflict copy there or undid a change.
     DisturbedOnlyWriter,
 }
@@ -117,8 +119,12 @@ impl Run {
             return Some(false);
         }
         let process = self.processes[index].get_or_insert_with(|| {
-            let side =
-                ModelSide { world: Rc::clone(&self.world), index, listing: RefCell::default() };
+            let side = ModelSide {
+                world: Rc::clone(&self.world),
+                index,
+                listing: RefCell::default(),
+                folder_moves: RefCell::default(),
+            };
             let mut world = self.world.borrow_mut();
             let round_bytes_max = [None, Some(0), Some(1)][world.random.index(3).unwrap()];
             let settings = EngineSettings {

@@ -8,11 +8,11 @@ use std::task::Poll;
 use std::time::Instant;
 
 use cli_base::target::parents;
-use cli_plan::two_way::Target;
 use cli_plan::two_way::base::{LocalFile, RemoteObject};
 use cli_plan::two_way::ignore::{IGNORE_FILE, IgnoreRules};
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
 use cli_plan::two_way::ledger::{Ledger, Record};
+use cli_plan::two_way::{Target, below};
 use cli_transfer::scope::Scope;
 use protocol_base::{Cid, Codec, Fault, Kind};
 
@@ -27,6 +27,8 @@ pub(super) struct ModelSide {
     pub(super) world: Rc<RefCell<World>>,
     pub(super) index: usize,
     pub(super) listing: RefCell<RemoteListing>,
+    /// The old and new path of each renamed folder that this process has yet to report.
+    pub(super) folder_moves: RefCell<BTreeMap<String, String>>,
 }
 
 /// Lets the other tasks run.
@@ -66,16 +68,21 @@ impl ModelSide {
     }
 
     async fn send(&self, request: Request) -> Result<(), Fault> {
+        self.exchange(request).await.map(drop)
+    }
+
+    /// Returns the version that the request has written.
+    async fn exchange(&self, request: Request) -> Result<u64, Fault> {
         assert!(!self.is_read_only(), "a read-only computer sent {request:?}");
         self.connect().await?;
         if self.world.borrow_mut().misfortune(30) {
             self.world.borrow_mut().delayed.push(request);
             return Err(outage());
         }
-        self.world.borrow_mut().apply(&format!("sync {}", self.index), request)?;
+        let version = self.world.borrow_mut().apply(&format!("sync {}", self.index), request)?;
         self.world.borrow_mut().check_stored_repository();
         self.connect().await?;
-        if self.world.borrow_mut().misfortune(15) { Err(outage()) } else { Ok(()) }
+        if self.world.borrow_mut().misfortune(15) { Err(outage()) } else { Ok(version) }
     }
 }
 
@@ -227,7 +234,14 @@ impl RemoteSide for ModelSide {
 
     async fn refresh(&self, saved: &str) -> Result<Refreshed, Fault> {
         self.connect().await?;
-        let world = self.world.borrow();
+        let mut world = self.world.borrow_mut();
+        self.folder_moves.borrow_mut().retain(|from, to| {
+            let is_finished = world.objects.range(below(from)).next().is_none();
+            if is_finished {
+                world.report_rename(from, to);
+            }
+            !is_finished
+        });
         let visible = world.objects.clone().into_iter().skip(world.hidden_objects.unwrap_or(0));
         let old = self.listing.replace(visible.collect());
         let new = self.listing.borrow();
@@ -266,6 +280,16 @@ impl RemoteSide for ModelSide {
         Ok((!world.lineage.has_old_peers).then(|| world.judge(origin, path)))
     }
 
+    async fn recorded_rename(
+        &self,
+        folder: &str,
+        _: &str,
+        version: u64,
+    ) -> Result<Option<String>, Fault> {
+        self.connect().await?;
+        Ok(self.world.borrow().recorded_rename(folder, version))
+    }
+
     async fn restore(&self, path: &str, cid: Cid, _: Option<&str>) -> Result<(), Fault> {
         let found = self
             .world
@@ -297,24 +321,26 @@ impl RemoteSide for ModelSide {
         Ok(())
     }
 
-    async fn upload(&self, upload: Upload<'_>) -> Result<Cid, Fault> {
+    async fn upload(&self, upload: Upload<'_>) -> Result<(Cid, u64), Fault> {
         let file = self.computer(Some(upload.path))?.file(upload.path)?;
         if file.cid != upload.cid {
             return Err(changed(upload.path));
         }
         let object = Some(RemoteObject {
             seal: upload.seal,
+            size: file.metadata.size,
             ..object(file.cid, Some(upload.local.modified), Some(upload.executable))
         });
         let expected = upload.replaces.map(|it| it.version);
         let request = Request::Write { key: upload.path.to_owned(), expected, object };
-        self.send(guarded(request, upload.origin, upload.path)).await.map(|()| file.cid)
+        self.exchange(guarded(request, upload.origin, upload.path)).await.map(|it| (file.cid, it))
     }
 
     async fn download(&self, download: Download<'_>) -> Result<(), Fault> {
         self.connect().await?;
         self.check_room(Target::Local, download.path, 1).await?;
-        let file = self.world.borrow_mut().new_file(download.object.cid);
+        let mut file = self.world.borrow_mut().new_file(download.object.cid);
+        file.metadata.size = download.object.size;
         self.computer(Some(download.path))?.put(download.staged, Some(file))
     }
 
@@ -327,6 +353,7 @@ impl RemoteSide for ModelSide {
     ) -> Result<(), Fault> {
         let object = Some(RemoteObject {
             seal: old.seal,
+            size: old.size,
             ..object(old.cid, Some(modified), Some(executable))
         });
         self.send(Request::Write { key: path.to_owned(), expected: Some(old.version), object })
@@ -346,6 +373,7 @@ impl RemoteSide for ModelSide {
 
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
         self.world.borrow_mut().folder_moves.insert(from.to_owned(), to.to_owned());
+        self.folder_moves.borrow_mut().insert(from.to_owned(), to.to_owned());
         let [from, to] = [from, to].map(|path| format!("{path}/"));
         let is_free = !self.listing.borrow().keys().any(|key| key.starts_with(&to));
         let marker = self.listing.borrow().get(&from).map(|it| it.version).filter(|_| is_free);

@@ -376,7 +376,8 @@ impl World {
         drop(self.apply("S3", request));
     }
 
-    pub(super) fn apply(&mut self, actor: &str, request: Request) -> Result<(), Fault> {
+    /// Returns the version that the request has written.
+    pub(super) fn apply(&mut self, actor: &str, request: Request) -> Result<u64, Fault> {
         let (key, object) = match request {
             Request::Guarded { origin, target, request } => {
                 self.lineage.overtake();
@@ -397,6 +398,7 @@ impl World {
                 for share in self.shares.iter_mut().filter(|share| share.prefix == from) {
                     share.prefix.clone_from(&to);
                 }
+                self.note_arrivals(&from, &to);
                 self.lineage.note_move(&from, &to, actor);
                 self.trace.push(format!("{actor} moves the object {from}"));
                 (to, Some(*self.objects.remove(&from).ok_or_else(|| changed(&from))?))
@@ -412,7 +414,7 @@ impl World {
         let version = self.next_number();
         self.uploaded.extend(object.map(|it| it.cid));
         self.history.extend(object.map(|it| (key.clone(), it)));
-        self.lineage.note_write(&key, object.map(|it| it.cid));
+        self.lineage.note_write(&key, object.map(|it| it.cid), version);
         // A share ends with its marker.
         self.shares.retain(|share| object.is_some() || share.prefix != key);
         let mut shares = self.shares.iter().filter(|share| key.starts_with(&share.prefix));
@@ -430,6 +432,6 @@ impl World {
             }
             None => self.objects.remove(&key),
         };
-        Ok(())
+        Ok(version)
     }
 }

@@ -1,0 +1,244 @@
+//! Repeats on this computer the folder renames that the cluster has recorded.
+//!
+//! A directory moves whole, with its new and ignored files, and its synced files keep their bases. The
+//! next round then finds ordinary changes under the new name. Without a record nothing moves: `Jones/`
+//! may have the content of the deleted `Smith/` only because both were copied from one template.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli_base::target::parents;
+
+use super::late_edits::Origin;
+use super::ledger::{Ledger, Record};
+use super::{FileAction, FileState, FileTask, Notice, Target, View, below, subtree};
+
+/// The most files by which to identify one folder. Any of them may have been deleted or moved out.
+const MEMBERS_MAX: usize = 4;
+
+/// The rename of a local directory, with the moves that it amounts to.
+#[derive(Clone, Debug)]
+pub struct DirectoryMove {
+    pub from: String,
+    pub to: String,
+    pub tasks: Vec<FileTask>,
+}
+
+/// A folder whose synced files have all left their names in the bucket.
+#[derive(Debug)]
+pub struct DepartedFolder {
+    pub path: String,
+    /// The path and version of some of those files.
+    pub members: Vec<(String, u64)>,
+}
+
+fn is_within(path: &str, folder: &str) -> bool {
+    path.strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn name_of(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Returns the name of a path after the rename of `from` to `to`.
+fn renamed(path: &str, from: &str, to: &str) -> String {
+    if is_within(path, from) { format!("{to}{}", &path[from.len()..]) } else { path.to_owned() }
+}
+
+impl View {
+    /// Returns the folders to look up for [`View::renamed_folders`]. A subfolder is among them only if
+    /// it holds something that exists only here, because it may have a rename of its own.
+    pub fn departed_folders(&self, ledger: &Ledger) -> Vec<DepartedFolder> {
+        let has_new_folder = self.folders.values().any(|it| it.is_remote && !it.is_local);
+        let unsent = self.files.iter().filter(|(_, file)| self.is_unsent(file));
+        let with_work = BTreeSet::from_iter(unsent.flat_map(|(path, _)| parents(path)));
+        let arrived = self.files.iter().filter(|(_, it)| it.remote.is_some() && it.base.is_none());
+        let arrived_names = BTreeSet::from_iter(arrived.map(|(path, _)| name_of(path)));
+        let mut departed = BTreeSet::new();
+        let mut folders = Vec::new();
+        for (path, folder) in self.folders.iter().filter(|(path, _)| !self.is_in_group(path)) {
+            let synced = ledger.files.range(below(path));
+            let synced = synced.filter(|(_, base)| base.is_synced() && !base.was_ignored);
+            let has_left = |path: &str| self.files.get(path).is_some_and(|it| it.is_overtaken());
+            if synced.clone().next().is_none() || !synced.clone().all(|(path, _)| has_left(path)) {
+                continue;
+            }
+            departed.insert(path.as_str());
+            let is_outermost = !parents(path).any(|it| departed.contains(it));
+            if (is_outermost && has_new_folder)
+                || folder.is_pinned
+                || with_work.contains(path.as_str())
+            {
+                let mut members = Vec::from_iter(synced.filter(|(_, base)| base.version > 0));
+                // A file whose name has turned up elsewhere has probably not been deleted.
+                members.sort_by_cached_key(|(path, _)| {
+                    (!arrived_names.contains(name_of(path)), parents(path).count())
+                });
+                let members = members.into_iter().take(MEMBERS_MAX);
+                let members = members.map(|(path, base)| (path.clone(), base.version)).collect();
+                folders.push(DepartedFolder { path: path.clone(), members });
+            }
+        }
+        folders
+    }
+
+    /// A repository moves whole or not at all, so no directory enters or leaves one by itself.
+    fn is_in_group(&self, folder: &str) -> bool {
+        self.root_of(folder).ends_with('/')
+    }
+
+    /// Whether a path is in a directory that is about to move, or in its new place.
+    pub(super) fn is_moving(&self, path: &str) -> bool {
+        !self.moving.is_empty() && parents(path).chain([path]).any(|it| self.moving.contains(it))
+    }
+
+    /// Plans the recorded renames, and leaves everything else in those folders for the next round.
+    pub(super) fn move_directories(&mut self, ledger: &Ledger) {
+        let mut renames = std::mem::take(&mut self.renamed_folders);
+        if renames.is_empty() {
+            return;
+        }
+        self.note_rival_renames(&renames);
+        renames.retain(|from, _| {
+            self.folders.get(from).is_some_and(|it| it.is_local && !it.is_replaced())
+        });
+        let mut possible = renames.clone();
+        possible.retain(|from, to| self.may_move(from, to));
+        let steps = self.order_renames(possible);
+        let ends = steps.iter().flat_map(|step| [&step.original, &step.to]);
+        let ends = BTreeSet::from_iter(ends.cloned());
+        // A file that is in use or in transit makes every step wait, because they may depend on each other.
+        let must_wait = ends.iter().any(|path| {
+            subtree(&self.files, path).any(|(_, it)| it.is_paused)
+                || subtree(&self.folders, path).any(|(_, it)| it.is_paused)
+        });
+        if !must_wait {
+            self.plan_steps(steps);
+        }
+        ends.iter().for_each(|path| self.pause_subtree(path));
+        self.moving = ends;
+        for (from, to) in renames {
+            let mut files = self.files.range(below(&from));
+            let has_new_files = files.any(|(_, it)| it.base.is_none() && self.is_unsent(it));
+            if !self.is_moving(&from) && (has_new_files || self.folders[&from].is_pinned) {
+                if self.folders[&from].is_remote {
+                    self.separate_late_changes(ledger, &from, &to);
+                }
+                self.notices.push(Notice::Stayed { path: from + "/", moved_to: Some(to + "/") });
+            }
+        }
+    }
+
+    fn note_rival_renames(&mut self, renames: &BTreeMap<String, String>) {
+        let directories = self.directories_by_id();
+        let outermost =
+            renames.iter().filter(|(from, _)| !parents(from).any(|it| renames.contains_key(it)));
+        let notices = outermost.filter_map(|(from, to)| {
+            let here = *directories.get(&self.folders.get(from)?.base_id?)?;
+            (here != from && here != to).then(|| Notice::RenamedTwice {
+                path: format!("{here}/"),
+                old_path: format!("{from}/"),
+                moved_to: format!("{to}/"),
+            })
+        });
+        self.notices.extend(Vec::from_iter(notices));
+    }
+
+    fn may_move(&self, from: &str, to: &str) -> bool {
+        self.folders.get(to).is_some_and(|it| it.is_remote && !it.refuses_move)
+            && !self.is_in_group(to)
+            // A question can stay open for days, which must not hold up the rest of the folder.
+            && !self.held.range(below(from)).any(|(_, reason)| reason.needs_person())
+    }
+
+    /// Orders the renames so that each new name is free, and omits those for which it never is.
+    /// After `a` has become `b`, `c` can become `a`, and the former `a/x` can move on from `b/x`.
+    fn order_renames(&self, mut pending: BTreeMap<String, String>) -> Vec<Step> {
+        // The local directories after the steps so far.
+        let local = self.folders.iter().filter(|(_, it)| it.is_local);
+        let mut directories = BTreeSet::from_iter(local.map(|(path, _)| path.clone()));
+        let mut done: BTreeMap<String, String> = BTreeMap::new();
+        let mut steps = Vec::new();
+        loop {
+            let count = pending.len();
+            let targets = BTreeSet::from_iter(pending.values().cloned());
+            for (original, to) in pending.clone() {
+                let moved_parent =
+                    parents(&original).filter_map(|it| done.get_key_value(it)).last();
+                let from = moved_parent
+                    .map_or(original.clone(), |(old, new)| renamed(&original, old, new));
+                let is_vacated = parents(&to).chain([to.as_str()]).any(|it| done.contains_key(it));
+                let is_free = !directories.contains(&to)
+                    && (is_vacated || self.is_free_locally(&to))
+                    && !is_within(&to, &from);
+                let is_due = !parents(&original).any(|it| pending.contains_key(it))
+                    && !parents(&to).any(|it| targets.contains(it) || pending.contains_key(it));
+                if !is_due || (from != to && !is_free) {
+                    continue;
+                }
+                pending.remove(&original);
+                done.insert(original.clone(), to.clone());
+                if from != to {
+                    let inside = Vec::from_iter(directories.extract_if(below(&from), |_| true));
+                    directories.remove(&from);
+                    directories.extend(inside.iter().map(|path| renamed(path, &from, &to)));
+                    directories.extend(parents(&to).chain([to.as_str()]).map(str::to_owned));
+                    steps.push(Step { original, from, to });
+                }
+            }
+            if pending.len() == count {
+                return steps;
+            }
+        }
+    }
+
+    fn plan_steps(&mut self, steps: Vec<Step>) {
+        // The original path of each local file, by its path after the steps so far.
+        let local = self.files.iter().filter(|(_, file)| file.local.is_some());
+        let mut places = BTreeMap::from_iter(local.map(|(path, _)| (path.clone(), path)));
+        let mut records = Vec::new();
+        for Step { from, to, .. } in steps {
+            let mut tasks = Vec::new();
+            for (old, original) in Vec::from_iter(places.extract_if(below(&from), |_, _| true)) {
+                let (path, file) = (renamed(&old, &from, &to), &self.files[original]);
+                let origin = self.origin_after_move(original, file);
+                records.extend(origin.map(|it| Record::Origin(path.clone(), Some(it))));
+                let base = file.base_to_move();
+                let action =
+                    FileAction::Move { target: Target::Local, from: old, version: 0, base };
+                places.insert(path.clone(), original);
+                tasks.push(FileTask { path, action, state: FileState::default(), similar: None });
+            }
+            self.directory_moves.push(DirectoryMove { from, to, tasks });
+        }
+        self.records.extend(records);
+    }
+
+    /// Returns the origin that makes an unsent file a late edit under its new name.
+    fn origin_after_move(&self, path: &str, file: &FileState) -> Option<Origin> {
+        if !self.is_unsent(file) {
+            return None;
+        }
+        // A new file does not keep the origin of a neighbour that has only moved with the folder.
+        let edit = self.late_edits.get(path).filter(|edit| {
+            let has_moved_along =
+                self.files.get(&edit.origin.path).is_some_and(|it| it.local.is_some())
+                    && edit.origin.path != path
+                    && edit.current_path.is_some();
+            file.base.is_some() || !has_moved_along
+        });
+        Some(match (edit, file.base.filter(|base| base.is_synced())) {
+            (Some(edit), _) => Origin { is_approved: false, ..edit.origin.clone() },
+            (None, Some(base)) => Origin { id: file.local?.id, ..Origin::of(path, &base) },
+            (None, None) => Origin::new(path, file.local_cid?, file.local?.id),
+        })
+    }
+}
+
+/// One rename of a local directory.
+struct Step {
+    /// Its path when the round began.
+    original: String,
+    /// Its path after the earlier steps.
+    from: String,
+    to: String,
+}
