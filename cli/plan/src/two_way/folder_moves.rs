@@ -115,6 +115,8 @@ impl RoundPlan {
         let changed = view.folders.iter().filter(|(_, folder)| folder.id != folder.base_id);
         let records = changed.filter_map(|(path, folder)| match folder.id {
             Some(_) if folder.is_paused && folder.is_replaced() => None,
+            // A running installation may be renaming this directory to a conflict copy.
+            Some(_) if folder.is_paused && view.root_of(&format!("{path}/")).ends_with('/') => None,
             Some(id) => Some(Record::FolderId(path.clone(), id)),
             // A directory that the sync brings back is the same folder.
             None => created.contains(path.as_str()).then(|| Record::NoFolderId(path.clone())),

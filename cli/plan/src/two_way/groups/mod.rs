@@ -179,7 +179,9 @@ impl View {
 
     fn hold_differences(&mut self, group: &Group, reason: Reason) {
         for path in &group.members {
-            if self.files[path].differs() {
+            let file = &self.files[path];
+            let is_relabel = matches!(file.wanted(self.bugs), Some(FileAction::Relabel(_)));
+            if file.differs() || (is_relabel && reason == Reason::Incomplete) {
                 self.hold(path, reason);
             }
         }
@@ -408,10 +410,14 @@ impl RoundPlan {
             Course::Claim(announcer) => Some(announcer),
             Course::FileByFile | Course::Install(_) => None,
         };
+        // A file that has the name of the announcer's folder must go first.
+        let is_in_the_way =
+            |path: &str| announcer(path).is_some_and(|it| parents(it).any(|it| it == path));
         let early = self.files.extract_if(.., |task| {
             task.paths().any(|path| announcer(path).is_some())
                 && !task.paths().any(|path| announcer(path).is_some_and(|it| it == path))
                 && !matches!(task.action, FileAction::SetAside(_))
+                && !is_in_the_way(&task.path)
         });
         for task in early {
             if let Some((announcer, bytes)) = announcer(&task.path).zip(task.transfer_bytes()) {

@@ -98,10 +98,11 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
             swaps.sort_by_key(|swap| !is_anchor(&root, &swap.path));
             let is_undone = self.withdraw(&mut swaps, &open)?;
             touched.extend(self.dispose(&root, &swaps, is_undone)?);
-            for Swap { path, new, is_installed, .. } in swaps {
+            for Swap { path, new, is_installed, is_displaced, .. } in swaps {
                 let exists = self.local.exists(&path)?;
                 records.push(match new {
-                    None if !exists => Record::File(path, None),
+                    // A file that has taken the name of a deleted one is no edit of it.
+                    None if !exists || (is_displaced && !is_undone) => Record::File(path, None),
                     // If the staged file was removed instead, the name must not look deleted.
                     Some(new) if is_installed => Record::File(path, exists.then_some(new.base)),
                     _ => Record::LocalIntent(path, None),
