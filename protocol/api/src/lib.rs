@@ -137,7 +137,7 @@ pub use search::{Hit, Holder, Mark, Marked, Match, SearchPage, SearchState, Sear
 pub use settings::{ClusterSettings, MemberVersion, STALE_HEADER, SetClusterSettings, SetGc};
 pub use share::{
     CreateShare, DropLimits, DropUsage, MovedFolder, RenamedFolder, ReplacedItem, RestoredPrefix,
-    ShareInfo, ShareList, ShareNotices, ZipSummary,
+    ShareInfo, ShareList, ShareNotices, WriterReach, ZipSummary,
 };
 pub use status::{Link, PeerStats, PeerStatus, Status};
 pub use trash::{

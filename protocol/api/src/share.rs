@@ -94,6 +94,16 @@ pub struct RenamedFolder {
     pub recorded: Option<String>,
 }
 
+/// Response to `GET reach/{bucket}/{key}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct WriterReach {
+    /// The object's current version.
+    pub version: String,
+    /// The folder's prefix, which is empty for the whole bucket; null if there is no such folder.
+    pub prefix: Option<String>,
+}
+
 /// What a new drop box accepts over its lifetime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -219,7 +219,11 @@ def test_planted_symlinks(fixture):
     fixture.token = tokens["editor"]
     computer = fixture.computer("editor")
     computer.remote = "shoal://Shared/team"
-    assert (Mount(computer).path / "own_plan").read_text() == "team/plan"
+    team = Mount(computer).path
+    plant("partner", "team/by_partner", "plan")
+    assert (team / "own_plan").read_text() == (team / "by_partner").read_text() == "team/plan"
+    with failing_with(errno.EACCES):
+        (team / "inner/up").stat()
 
     # Whoever moves a link becomes the owner of its version.
     fixture.token = tokens["partner"]
@@ -246,12 +250,9 @@ def test_planted_symlinks(fixture):
     assert (home / "crew/member").read_text() == "team/plan"
     assert_refused("crew/folder", "crew/renamed")
 
-    # Only an administrator sees who has a grant through a group.
     cluster.shoal("grant", bucket, "--group", "links", "--write")
     plant("guest", "member", "taxes")
-    assert_refused("member")
-    fixture.token = cluster.token
-    assert (mount(fixture, "admin").path / "member").read_text() == "taxes"
+    assert (home / "member").read_text() == "taxes"
 
 
 def test_shell_locks(fixture):

@@ -1,15 +1,15 @@
-//! Decides how far another user's symlink may lead, from its version's owner and the shares and grants of the bucket.
+//! Decides how far another user's symlink may lead, from what its version's owner can read and the shares that contain it.
 //!
 //! The editor of `team/` can store `team/template -> ../taxes`. If the folder's owner followed that link and copied the
 //! file within `team/`, the editor could read it. Whoever moves a link becomes the owner of its version, so a link
 //! never leaves the innermost share that contains it, even if that owner can read more.
 
-use cli_base::target::{Name, segment};
+use cli_base::target::Name;
 use cli_client::changes::is_transient;
 use cli_client::metadata::{cid_of, read_bucket, read_object};
 use cli_client::request::ApiRequest;
 use cli_client::shared;
-use protocol_api::{Account, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, Grants};
+use protocol_api::{FileGrantInfo, FileGrantList, GrantAccess, WriterReach};
 use protocol_base::{Cid, Fault, Kind};
 
 use super::Remote;
@@ -39,38 +39,34 @@ impl Remote {
             Some((recipient, author)) => recipient == author,
             None => share.access == GrantAccess::Write,
         };
-        let is_followed = shares.iter().any(|it| it.state == "active" && admits_author(it))
-            || (!is_moved && self.can_read_bucket(&object.owner, &name).await?);
-        let innermost = shares.iter().map(|it| it.key.as_str()).max_by_key(|key| key.len());
+        let request = ApiRequest::get(name.path("reach"), format!("check the symlink {name}"));
+        let answer = request.send_if_routed::<WriterReach>(endpoints).await?;
+        let answer = answer.filter(|it| !is_moved && Some(&it.version) == object.version.as_ref());
+        let readable = match answer {
+            Some(answer) => answer.prefix,
+            None => (!is_moved && self.owns_bucket_or_share(&object.owner, &name).await?)
+                .then(String::new),
+        };
+        let is_followed =
+            readable.is_some() || shares.iter().any(|it| it.state == "active" && admits_author(it));
+        let limits = shares.iter().map(|it| it.key.as_str()).chain(readable.as_deref());
         let folder = self.folder();
-        let reach = innermost.and_then(|key| key.strip_prefix(&folder.location().prefix));
+        let reach = limits
+            .max_by_key(|key| key.len())
+            .and_then(|key| key.strip_prefix(&folder.location().prefix));
         // The editor of a shared file can turn it into a link, but can read nothing else.
         Ok((is_followed && reach != Some(path)).then(|| reach.unwrap_or_default().to_owned()))
     }
 
-    /// Returns whether `user` is known to have access to the whole bucket.
-    async fn can_read_bucket(&self, user: &str, Name { bucket, .. }: &Name) -> Result<bool, Fault> {
+    /// Shows that `user` can read the whole bucket, if the peer is too old to tell. Giving a share needs that access.
+    async fn owns_bucket_or_share(
+        &self,
+        user: &str,
+        Name { bucket, .. }: &Name,
+    ) -> Result<bool, Fault> {
         let endpoints = &self.link.endpoints;
-        // Giving a share needs that access.
-        if shared::received(endpoints)
-            .await?
-            .iter()
-            .any(|it| it.bucket == *bucket && it.owner == user)
-            || if_visible(read_bucket(endpoints, bucket).await)?.is_some_and(|it| it.owner == user)
-        {
-            return Ok(true);
-        }
-        let request =
-            ApiRequest::get(format!("users/{}", segment(user)), format!("look up {user}"));
-        let account = if_visible(request.send::<Account>(endpoints).await)?;
-        let request = ApiRequest::get("grants", format!("list the grants of {bucket}"));
-        let grants =
-            if_visible(request.parameter("bucket", bucket).send::<Grants>(endpoints).await)?;
-        let is_grantee = |grantee: &str| match grantee.strip_prefix(GROUP_PREFIX) {
-            Some(group) => account.iter().flat_map(|it| &it.groups).any(|it| it == group),
-            None => grantee == user,
-        };
-        Ok(account.as_ref().is_some_and(|it| it.user.role == "admin")
-            || grants.iter().flat_map(|it| &it.grants).any(|it| is_grantee(&it.user)))
+        let received = shared::received(endpoints).await?;
+        Ok(received.iter().any(|it| it.bucket == *bucket && it.owner == user)
+            || if_visible(read_bucket(endpoints, bucket).await)?.is_some_and(|it| it.owner == user))
     }
 }

@@ -58,6 +58,7 @@ mod photos;
 mod public;
 mod queue;
 mod quotas;
+mod reach;
 mod relays;
 mod remote;
 mod repair;
@@ -214,6 +215,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(listings::versions))
         .routes(routes!(moves::move_many))
         .routes(routes!(late_edits::whereabouts))
+        .routes(routes!(reach::reach))
         .routes(routes!(listings::public_versions))
         .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))

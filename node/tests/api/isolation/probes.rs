@@ -38,6 +38,7 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "X-Shoal-Object" => vec!["$bucket/$key", "mine/report"],
         "If-Match" | "If-None-Match" | "If-Range" => vec!["\"$root\"", "*"],
         "Range" => vec!["bytes=0-99", "bytes=99999999-"],
+        "member" => vec!["$version/$key"],
         "size" => vec!["$size"],
         "id" | "number" | "limit" | "offset" | "replicas" | "X-Shoal-CSRF" => vec!["1"],
         "meta" | "metadata" | "append" | "local" | "own" | "force" | "public" | "dry_run" => {

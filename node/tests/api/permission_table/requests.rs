@@ -263,6 +263,7 @@ fn native(row: &Row) -> Template {
             let moves = [json!({ "from": "{key}", "version": "{key.version}", "to": "{new}/a" })];
             Some(send(row.operation).json(&json!({ "moves": moves })).shows("\"error\":null"))
         }
+        "reach" => Some(send(row.operation).shows("prefix")),
         "room" => Some(request.query("size=1")),
         // A lease that ended during the test would look like a change by a denied request.
         "file-locks" => Some(
