@@ -5,12 +5,13 @@
 //! from peer to peer, but entries come only from the cluster that published them, their *origin*.
 //! Each peer runs its own registry and keeps its own index.
 //!
-//! 1. One peer of the origin gossips the head shortly after a change, and repeats it periodically
-//!    ([`local_catalog`](super::local_catalog)). A cluster that publishes only to friends sends
-//!    its head in greetings instead ([`friends`](super::friends)).
-//! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* a new head, which
-//!    is then forwarded. It *ignores* one that is stale, blocked, over a rate limit or in an unknown
-//!    format version. It *rejects* an invalid one, which penalises the peer that forwarded it.
+//! 1. One peer of the origin gossips the head shortly after a change, and repeats it unless it
+//!    knows only friends ([`local_catalog`](super::local_catalog)). A cluster that publishes only
+//!    to friends sends its head in greetings instead ([`friends`](super::friends)).
+//! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* new heads at a
+//!    limited rate per cluster, and those are forwarded. It *ignores* one that is stale, blocked or
+//!    over a rate limit, and one in an unknown format version from a sender within its limit. It
+//!    *rejects* the others, which penalises the peer that forwarded them.
 //! 3. Gossip is lossy, so the registry also compares heads with a random known peer at intervals,
 //!    and requests the newer ones ([`head_sync`](super::head_sync)).
 //! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull
@@ -18,7 +19,7 @@
 //!    enough. It verifies each entry against the origin's key and writes it to the index, so a
 //!    search of that catalog is a local query.
 //! 5. The index has quotas. Before a pull, less useful catalogs may be evicted to make room. For a
-//!    catalog that does not fit, the peer keeps only a [summary](super::remote_summary), which
+//!    catalog that does not fit, the peer keeps at most a [summary](super::remote_summary), which
 //!    tells a search whether to query the origin.
 //!
 //! [`CatalogRegistry`] is the pure state machine that decides what to forward, pull and evict. This

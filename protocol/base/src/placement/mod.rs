@@ -1,7 +1,8 @@
 //! Maps blocks to the peers that should hold them.
 //!
-//! The leading bits of a CID's digest select one of 2^17 [`Partition`]s, and all blocks of a
-//! partition share a *replica set*. A [`Placement`] is the table of every partition's replica set for
+//! The leading bits of a CID's digest select one of 2^17 [`Partition`]s, whose blocks share one
+//! rank order of peers. Its first peers are the *replica set*, and erasure coding uses as many as a
+//! class has fragments. A [`Placement`] is the table of every partition's replica set for
 //! one [`crate::topology::Topology`], the committed list of peers with their zones, capacities and
 //! weights. A *member* is a peer with capacity; other peers hold nothing.
 //!
@@ -10,17 +11,20 @@
 //! 2. **Select** (`rendezvous`). Each zone offers its best member, and the best offers win. A zone
 //!    gets a second replica only after every zone has one. The same order continues past the replica
 //!    set, and names the fallbacks for a peer that is full or offline ([`Placement::ranked`]).
-//! 3. **Tune** (`share`, `tuning`). A member's *fair share* is proportional to its capacity, as far as
-//!    the zones and one replica per peer allow. A weight is not a capacity: weights are adjusted with
-//!    the aim that no member holds more than 5% above its fair share.
-//! 4. **Change** (`evolve`). When a peer joins or leaves, the others keep their weights, so only that
-//!    peer's share moves. Members that end up over the 5% then shed replicas, which may move about an
-//!    eleventh more. The new weights are committed with the topology.
+//! 3. **Tune** (`share`, `tuning`). A member's *fair share* is proportional to its capacity, as far
+//!    as the zones and one replica per peer allow. A weight is not a capacity: weights are adjusted
+//!    with the aim that no member holds more than 5% above its fair share. This full tuning runs
+//!    only for the first topology, a new replica count, or a cluster in which every member held
+//!    everything.
+//! 4. **Change** (`evolve`). When a peer joins or leaves a larger cluster, the others keep their
+//!    weights, so only that peer's share moves. Members that end up over the 5% then shed replicas,
+//!    which may move about an eleventh more. The new weights are committed with the topology.
 //!
-//! Every peer computes the same table from the same topology, so a lookup needs no messages and the
-//! table is never sent. Placement ignores liveness and free space: it says where blocks belong, and
-//! repair moves them there. It avoids floating point, because ties could break differently between
-//! machines. See `docs/internals/design-decisions.md` and `docs/internals/benchmarks.md`.
+//! Every peer computes the same table from the same topology, so the table is never sent, and a
+//! read knows where to ask first. Placement ignores liveness and free space: it says where blocks
+//! belong, and repair moves them there. It avoids floating point, because ties could break
+//! differently between machines. See `docs/internals/design-decisions.md` and
+//! `docs/internals/benchmarks.md`.
 //!
 //! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998;
 //! Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2016.

@@ -1,8 +1,9 @@
 //! Schedules load comparisons, which even out the queues of busy peers.
 //!
 //! When work starts at several peers, their shares pile up unevenly, and idle peers would find the
-//! long queues only by chance, near the end. A peer that receives a share therefore compares its
-//! load with a few random peers, at growing intervals.
+//! long queues only by chance, near the end. A peer that receives eight or more jobs therefore
+//! compares its load with a few random peers, at growing intervals. Work moves if one load is over 1.5
+//! times the other.
 //!
 //! Source: Rudolph, Slivkin-Allalouf and Upfal, "A simple load balancing scheme for task allocation
 //! in parallel machines", 1991.

@@ -1,8 +1,9 @@
 //! The granting side of work stealing: hands jobs to other peers and processes their reports.
 //!
-//! A thief gets half of the ready work, waiters get equal shares, and a less loaded peer gets half
-//! of the difference. This peer's own jobs leave under a new lease. Stolen jobs keep their lease,
-//! or return to their origin. Running jobs never move.
+//! A thief gets the jobs that are reserved for it, or else up to about half of the ready work, from
+//! the jobs that suit it. Waiters get equal shares, and a much less loaded peer gets half of the
+//! difference. This peer's own jobs leave under a new lease, with one token for the whole grant.
+//! Stolen jobs keep their lease, or return to their origin. Running jobs never move.
 
 use protocol_base::fault_injection::Bug;
 use protocol_base::invariant::Invariant;

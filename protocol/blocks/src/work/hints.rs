@@ -1,4 +1,4 @@
-//! Notifies peers of jobs that only they can run.
+//! Notifies peers of jobs that are reserved for them while they are online.
 //!
 //! A hint only says that jobs are waiting; the peer steals them when it has a free slot. Jobs that
 //! arrive close together share one hint. Another is sent after the peer has fetched its jobs, or if

@@ -56,7 +56,8 @@ pub struct Policy {
     /// because other peers tend to run out of work at the same time. The default is tuned for an
     /// estimated 100 ms per block on a slow link.
     pub pause: Duration,
-    /// Maximum search backoff, which bounds the traffic that an idle peer causes.
+    /// Maximum search backoff, and the interval at which a waiter registers again. It bounds the
+    /// traffic that an idle peer causes. Jitter varies each pause by up to half.
     pub pause_max: Duration,
     /// Timeout for a steal request to a peer that announced work.
     pub patience: Duration,
@@ -161,8 +162,7 @@ pub enum Output {
     /// Start a job, then report [`Input::Finished`].
     Run {
         job: Job,
-        /// The lease's fencing token. The resource that the job changes rejects a token lower than
-        /// one it has already seen.
+        /// The lease's token. The origin counts a report or renewal only under the current one.
         token: u64,
     },
     /// A running job lost its lease. Stopping it is optional, but [`Input::Finished`] must still be

@@ -141,8 +141,8 @@ pub struct JobSpec {
     pub kind: JobKind,
     pub priority: Priority,
     pub subject: Subject,
-    /// The peer that has the job's input. The job is reserved for it while it is a live member.
-    /// After that, any suitable peer may run it.
+    /// The peer for which the job is reserved while it is a live member, such as the source or the
+    /// target of a copy. After that, any suitable peer may run it.
     pub holder: Option<PeerId>,
     /// Estimated bytes to move or read; at most [`JOB_MOVES_BYTES_MAX`].
     pub bytes: u64,

@@ -1,16 +1,25 @@
 //! A durable job queue per peer, balanced by work stealing.
 //!
-//! A job stays in the [`Queue`] of its *origin*, the peer that accepted it, until it completes.
-//! Another peer, the *thief*, only borrows it under a lease with a fencing token, and does not
-//! store it. Idle peers request work and busy peers compare loads. Jobs are never pushed to a peer
-//! that did not request them.
+//! A job stays in the [`Queue`] of its *origin*, the peer that accepted it, until it completes, is
+//! cancelled or fails for good. Another peer, the *thief*, only borrows it, and does not store it.
+//! Jobs are never pushed to a peer that did not request them.
 //!
-//! A *grant* is the message that leases jobs to a thief. A *waiter* is an idle peer that has registered for a share of
-//! future work. A job's *holder* is the peer that has its input, and its *weight* is its estimated cost in bytes. A
-//! *dead letter* is a job that failed permanently.
+//! 1. **Search** (`steal`). An idle peer asks a random peer for work. After two failed searches it
+//!    registers as a *waiter* for a share of future work (`waiters`).
+//! 2. **Grant** (`grant`). A busy peer leases jobs to the thief, in a message called a *grant*. The
+//!    thief gets the jobs that are reserved for it, or else up to about half of the ready work. Only
+//!    jobs that *suit* the thief move: the caller decides that, so a block's copy goes only to a peer
+//!    that has or needs the block.
+//! 3. **Compare** (`compare`). After a large grant, busy peers even out large differences of load.
+//! 4. **Report** (`stolen`, `own`). The thief renews its leases and reports outcomes. A job whose
+//!    lease expires is ready again at its origin.
 //!
-//! Jobs must be idempotent. A token decides whose report counts, but cannot prevent a job from
-//! running twice. The caller runs the jobs and supplies all knowledge of placement.
+//! A job's *holder* is the peer for which it is reserved while that peer is online, and its *weight*
+//! is its estimated cost in bytes. A *dead letter* is a job that failed permanently.
+//!
+//! Jobs must be idempotent. A lease's token decides whose report counts, but does not guard the job's
+//! effects, and a job can run twice. The caller runs the jobs and supplies all knowledge of placement.
+//! [`Policy::default`] has the settings of the repair queue, which other queues adjust.
 //!
 //! Sources:
 //! - Stealing: Blumofe and Leiserson, "Scheduling multithreaded computations by work stealing",

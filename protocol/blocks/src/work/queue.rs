@@ -1,8 +1,9 @@
 //! The work queue's state machine, which dispatches inputs and starts jobs.
 //!
 //! It combines this peer's jobs ([`JobTable`]), stolen jobs ([`StolenJobs`]), their execution order
-//! ([`Ready`]) and the search for more work ([`Thief`]). Every lease has a fresh token. It ends
-//! when its holder reports an outcome, when it expires, or when this process exits.
+//! ([`Ready`]) and the search for more work ([`Thief`]). A job gets a new token whenever its origin
+//! leases it. The lease ends when the peer that runs it reports an outcome, when it expires, or when
+//! this process exits.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

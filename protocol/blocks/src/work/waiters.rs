@@ -2,8 +2,8 @@
 //!
 //! Peers form a ring in id order. An idle peer registers with those that precede it by a power of
 //! two. New work spreads along these links like a broadcast: each waiter gets the shares of a whole
-//! range of peers and divides them further. Work that arrives at one of a thousand peers reaches
-//! all of them in equal shares within ten hops, with one message each.
+//! range of peers and divides them further. A burst reaches up to one idle peer for every
+//! eight jobs, in equal shares. A thousand peers take ten hops, with one message each.
 //!
 //! A served waiter stays registered briefly. Otherwise, when work arrives at several peers at once,
 //! the first burst would use up the waiters. Registration is best effort: a peer that finds the

@@ -2,14 +2,16 @@
 //!
 //! The peers of all clusters form one *overlay*, with one Kademlia DHT. Discovery finds peers and
 //! connects to them, but admits none. A peer is a *member* only once the cluster has committed it
-//! through Raft, and only members open a *session*, the streams that carry the cluster's traffic.
+//! through Raft. A *session*, the streams that carry the cluster's traffic, opens only with members.
+//! A peer that is joining or lagging also trusts its ticket, its Raft log and other members' lists.
 //!
 //! 1. A peer needs one contact. [`bootstrap`] schedules dials to the configured addresses, and
 //!    multicast DNS finds peers on the local network. The layers above dial the addresses in a
 //!    ticket, and those of members, which they save across restarts and gossip within the cluster.
 //! 2. On each connection, both sides report their addresses with libp2p's identify protocol.
 //!    [`Discovery::on_identified`] adds the [usable](super::addresses) ones to the address book in
-//!    `Sessions` and to the routing table.
+//!    `Sessions` and to the routing table. A peer that is known only for relaying leaves that table
+//!    again.
 //! 3. [`kademlia`] refreshes that table periodically, and when a small table gains a peer. A
 //!    refresh asks known peers for the peers closest to this peer's id, and then to random ids.
 //!    It connects to those that it queries, which repeats step 2.
