@@ -359,6 +359,15 @@ fn share_triggers_comparisons_at_growing_intervals() {
 }
 
 #[test]
+fn a_grant_that_repeats_a_job_runs_it_once() {
+    let (mut harness, ask) = waiting();
+    let jobs = vec![lent(1), lent(1), lent(1)];
+    let out = harness.deliver(2, Message::Grant { ask, number: 0, jobs, reach: 1 });
+    let lease = started_lease(&out).expect("a slot is free");
+    assert_eq!(started_lease(&harness.finish(lease, Outcome::Done)), None);
+}
+
+#[test]
 fn new_share_restarts_the_comparison_schedule() {
     let (mut harness, ask) = waiting();
     let grant = |number| Message::Grant {

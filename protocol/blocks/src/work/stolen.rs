@@ -52,6 +52,10 @@ impl StolenJobs {
     pub(super) fn accept(&mut self, now: Instant, lent: LeasedJob) -> bool {
         let id = lent.job.id;
         let lease = LeaseId { job: id, token: lent.token };
+        // Returning a repeated lease would end it while its job is still queued here.
+        if self.loans.get(&id).is_some_and(|loan| loan.lent.token == lent.token) {
+            return false;
+        }
         if self.loans.len() >= WORK_STOLEN_MAX || self.loans.contains_key(&id) {
             self.end(now, lease, Outcome::Returned);
             return false;
