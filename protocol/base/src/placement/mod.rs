@@ -13,12 +13,13 @@
 //!    set, and names the fallbacks for a peer that is full or offline ([`Placement::ranked`]).
 //! 3. **Tune** (`share`, `tuning`). A member's *fair share* is proportional to its capacity, as far
 //!    as the zones and one replica per peer allow. A weight is not a capacity: weights are adjusted
-//!    with the aim that no member holds more than 5% above its fair share. This full tuning runs
-//!    only for the first topology, a new replica count, or a cluster in which every member held
-//!    everything.
-//! 4. **Change** (`evolve`). When a peer joins or leaves a larger cluster, the others keep their
-//!    weights, so only that peer's share moves. Members that end up over the 5% then shed replicas,
-//!    which may move about an eleventh more. The new weights are committed with the topology.
+//!    with the aim that no member holds more than 5% above its fair share. Full tuning starts from
+//!    scratch, so it is rare. Its usual causes are the first topology, a new replica count, and a
+//!    change to a *small* cluster, which has no more members than replicas.
+//! 4. **Change** (`evolve`). When a peer joins or leaves a cluster that is not small, the others keep
+//!    their weights, so only that peer's share moves. Members that end up over the 5% then shed
+//!    replicas, which may move about an eleventh more. A change of zone or capacity counts as a leave
+//!    and a join. The new weights are committed with the topology.
 //!
 //! Every peer computes the same table from the same topology, so the table is never sent, and a
 //! read knows where to ask first. Placement ignores liveness and free space: it says where blocks

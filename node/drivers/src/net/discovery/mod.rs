@@ -10,16 +10,17 @@
 //!    ticket, and those of members, which they save across restarts and gossip within the cluster.
 //! 2. On each connection, both sides report their addresses with libp2p's identify protocol.
 //!    [`Discovery::on_identified`] adds the [usable](super::addresses) ones to the address book in
-//!    `Sessions` and to the routing table. A peer that is known only for relaying leaves that table
-//!    again.
+//!    `Sessions` and, if the peer supports Kademlia, to the routing table. A peer that is known only
+//!    for relaying leaves that table again.
 //! 3. [`kademlia`] refreshes that table periodically, and when a small table gains a peer. A
 //!    refresh asks known peers for the peers closest to this peer's id, and then to random ids.
 //!    It connects to those that it queries, which repeats step 2.
 //! 4. A peer that multicast DNS or the routing table reports waits in the [`dial_queue`]. The swarm
 //!    task's tick dials a few at a time, skipping those that are connected.
 //! 5. An identified member is reported as [`NetEvent::Discovered`], and the peer table then asks for
-//!    a session with it. A non-member becomes one of the [`overlay_peers`], which federation asks
-//!    for catalog heads. Non-members known only as relays or relay clients are left out.
+//!    a session with it. A non-member with Kademlia support and a usable address becomes one of the
+//!    [`overlay_peers`], which federation asks for catalog heads. Non-members known only as relays or
+//!    relay clients are left out.
 //!
 //! The DHT also finds content: [`provider_queries`] announces and looks up the providers of a key,
 //! and [`provider_store`] holds the records. Nothing here looks up a particular peer by its id, and
