@@ -1,6 +1,7 @@
 """Offline work follows the moves that the cluster has recorded, and never equal content."""
 
 import json
+import os
 import shutil
 from functools import partial
 
@@ -60,6 +61,7 @@ def test_deleted_beside_a_copy(fixture: Fixture) -> None:
     copy(desktop, "Smith", "Jones")
     shutil.rmtree(desktop.folder / "Smith")
     converge(desktop, laptop, folders("Jones") | work | {"note": b"note"})
+    assert moves(laptop) == [(None, "Smith/", None)]
 
 
 def test_merged_folder(fixture: Fixture) -> None:
@@ -120,7 +122,7 @@ def commit_beside_a_rename(fixture: Fixture, is_recorded: bool) -> None:
     assert "conflict" in laptop.sync().stderr
     converge(laptop, desktop)
     assert ("project" in laptop.paths()) != is_recorded
-    assert is_recorded or moves(laptop) == [(None, "project/.git/", None)]
+    assert is_recorded or (None, "project/.git/", None) in moves(laptop)
 
 
 test_commit_follows = partial(commit_beside_a_rename, is_recorded=True)
@@ -176,3 +178,46 @@ def test_recipient(fixture: Fixture) -> None:
         mover.rename(name, name * 2)
         converge(mover, worker)
     owner.assert_files(folders("aa", "bb") | {"aa/new": b"new", "bb/new": b"new"})
+
+
+def test_unusual_renames(fixture: Fixture) -> None:
+    """The directory's identity decides: beside hard links, after a save, and with many empty folders."""
+    laptop, desktop = fixture.pair({f"{name}/form": name.encode() for name in "abc"})
+    for number in range(300):
+        (desktop.folder / f"c/{number}").mkdir()
+    converge(desktop, laptop)
+    laptop.write({"a/form": b"edit", "b/new": b"new", "c/new": b"new"})
+    shutil.copytree(desktop.folder / "a", desktop.folder / "backup", copy_function=os.link)
+    for name in "abc":
+        desktop.rename(name, f"z{name}")
+    desktop.delete("zb/form")
+    desktop.write({"zb/form": b"saved"})
+    renamed = {"za/form": b"edit", "zb/form": b"saved", "zb/new": b"new", "zc/form": b"c", "zc/new": b"new"}
+    converge(desktop, laptop, renamed | {"backup/form": b"a"})
+
+
+def rotate(fixture: Fixture, is_recorded: bool) -> None:
+    laptop, desktop = fixture.pair({"current/x": b"2", "previous/x": b"1", "note": b"note"})
+    laptop.write({"current/contract": b"contract"})
+    shutil.rmtree(desktop.folder / "previous")
+    if is_recorded:
+        desktop.sync()
+    desktop.rename("current", "previous")
+    desktop.write({"current/z": b"3"})
+    desktop.sync()
+    link(fixture, "current/")
+    laptop.sync(status=0 if is_recorded else 4)
+    expected = {"current/z", "previous/x", "note"} | ({"previous/contract"} if is_recorded else set())
+    assert fixture.objects().keys() == expected and laptop.read("previous/x") == b"2"
+
+
+test_rotation = partial(rotate, is_recorded=True)
+test_rotation_in_one_sync = partial(rotate, is_recorded=False)
+
+
+def test_edit_beside_a_new_file(fixture: Fixture) -> None:
+    laptop, desktop = fixture.pair({"a/y": b"y", "o/k": b"k"})
+    laptop.write({"a/y": b"edit", "a/new": b"new"})
+    desktop.rename("a/y", "o/y")
+    (desktop.folder / "a").rmdir()
+    converge(desktop, laptop, {"o/y": b"edit", "o/k": b"k", "a/new": b"new"})

@@ -13,7 +13,7 @@ use super::ledger::{Ledger, Record};
 use super::{FileAction, FileState, FileTask, Notice, Target, View, below, subtree};
 
 /// The most files by which to identify one folder. Any of them may have been deleted or moved out.
-const MEMBERS_MAX: usize = 4;
+const MEMBERS_MAX: usize = 16;
 
 /// The rename of a local directory, with the moves that it amounts to.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub struct DirectoryMove {
     pub from: String,
     pub to: String,
     pub tasks: Vec<FileTask>,
+    /// The new paths of the files that the bucket lacks.
+    pub unsent: Vec<String>,
 }
 
 /// A folder whose synced files have all left their names in the bucket.
@@ -53,32 +55,36 @@ impl View {
         let with_work = BTreeSet::from_iter(unsent.flat_map(|(path, _)| parents(path)));
         let arrived = self.files.iter().filter(|(_, it)| it.remote.is_some() && it.base.is_none());
         let arrived_names = BTreeSet::from_iter(arrived.map(|(path, _)| name_of(path)));
-        let mut departed = BTreeSet::new();
+        let departed = self.departed_paths(ledger);
         let mut folders = Vec::new();
-        for (path, folder) in self.folders.iter().filter(|(path, _)| !self.is_in_group(path)) {
-            let synced = ledger.files.range(below(path));
-            let synced = synced.filter(|(_, base)| base.is_synced() && !base.was_ignored);
-            let has_left = |path: &str| self.files.get(path).is_some_and(|it| it.is_overtaken());
-            if synced.clone().next().is_none() || !synced.clone().all(|(path, _)| has_left(path)) {
-                continue;
-            }
-            departed.insert(path.as_str());
+        for &path in departed.iter().filter(|path| !self.is_in_group(path)) {
             let is_outermost = !parents(path).any(|it| departed.contains(it));
             if (is_outermost && has_new_folder)
-                || folder.is_pinned
-                || with_work.contains(path.as_str())
+                || self.folders[path].is_pinned
+                || with_work.contains(path)
             {
-                let mut members = Vec::from_iter(synced.filter(|(_, base)| base.version > 0));
+                let mut members =
+                    Vec::from_iter(ledger.synced_in(path).filter(|it| it.1.version > 0));
                 // A file whose name has turned up elsewhere has probably not been deleted.
                 members.sort_by_cached_key(|(path, _)| {
                     (!arrived_names.contains(name_of(path)), parents(path).count())
                 });
                 let members = members.into_iter().take(MEMBERS_MAX);
                 let members = members.map(|(path, base)| (path.clone(), base.version)).collect();
-                folders.push(DepartedFolder { path: path.clone(), members });
+                folders.push(DepartedFolder { path: path.to_owned(), members });
             }
         }
         folders
+    }
+
+    /// Returns the folders whose synced files have all left their names in the bucket.
+    pub(super) fn departed_paths(&self, ledger: &Ledger) -> BTreeSet<&str> {
+        let has_left = |path: &String| self.files.get(path).is_some_and(|it| it.is_overtaken());
+        let departed = self.folders.keys().map(String::as_str).filter(|folder| {
+            let mut synced = ledger.synced_in(folder).peekable();
+            synced.peek().is_some() && synced.all(|(path, _)| has_left(path))
+        });
+        departed.collect()
     }
 
     /// A repository moves whole or not at all, so no directory enters or leaves one by itself.
@@ -93,19 +99,22 @@ impl View {
 
     /// Plans the recorded renames, and leaves everything else in those folders for the next round.
     pub(super) fn move_directories(&mut self, ledger: &Ledger) {
-        let mut renames = std::mem::take(&mut self.renamed_folders);
-        if renames.is_empty() {
+        if self.renamed_folders.is_empty() {
             return;
         }
-        self.note_rival_renames(&renames);
-        renames.retain(|from, _| {
-            self.folders.get(from).is_some_and(|it| it.is_local && !it.is_replaced())
-        });
-        let mut possible = renames.clone();
-        possible.retain(|from, to| self.may_move(from, to));
-        let steps = self.order_renames(possible);
-        let ends = steps.iter().flat_map(|step| [&step.original, &step.to]);
-        let ends = BTreeSet::from_iter(ends.cloned());
+        self.note_rival_renames();
+        let mut renames = self.renamed_folders.clone();
+        renames.retain(|from, to| self.may_move(from, to));
+        if self.clear_new_names(ledger, &renames) {
+            // The renames wait, and nothing is downloaded to their new names meanwhile.
+            let ends = renames.into_iter().flat_map(<[String; 2]>::from);
+            let ends = Vec::from_iter(ends.filter(|path| {
+                self.folders[path].is_remote || self.renamed_folders.contains_key(path)
+            }));
+            return self.set_moving(ends);
+        }
+        let steps = self.order_renames(renames);
+        let ends = Vec::from_iter(steps.iter().flat_map(|it| [it.original.clone(), it.to.clone()]));
         // A file that is in use or in transit makes every step wait, because they may depend on each other.
         let must_wait = ends.iter().any(|path| {
             subtree(&self.files, path).any(|(_, it)| it.is_paused)
@@ -114,22 +123,83 @@ impl View {
         if !must_wait {
             self.plan_steps(steps);
         }
-        ends.iter().for_each(|path| self.pause_subtree(path));
-        self.moving = ends;
-        for (from, to) in renames {
-            let mut files = self.files.range(below(&from));
-            let has_new_files = files.any(|(_, it)| it.base.is_none() && self.is_unsent(it));
-            if !self.is_moving(&from) && (has_new_files || self.folders[&from].is_pinned) {
-                if self.folders[&from].is_remote {
-                    self.separate_late_changes(ledger, &from, &to);
-                }
-                self.notices.push(Notice::Stayed { path: from + "/", moved_to: Some(to + "/") });
-            }
+        self.set_moving(ends);
+    }
+
+    fn set_moving(&mut self, paths: impl IntoIterator<Item = String>) {
+        for path in paths {
+            self.pause_subtree(&path);
+            self.moving.insert(path);
         }
     }
 
-    fn note_rival_renames(&mut self, renames: &BTreeMap<String, String>) {
-        let directories = self.directories_by_id();
+    /// Deletes the directories whose folders were deleted to make room for a rename, as after
+    /// `rm -r previous; mv current previous`. Returns whether there are any.
+    fn clear_new_names(&mut self, ledger: &Ledger, renames: &BTreeMap<String, String>) -> bool {
+        let departed = self.departed_paths(ledger);
+        let obsolete = renames.values().filter(|to| {
+            let mut local =
+                self.files.range(below(to)).filter(|(_, it)| it.local.is_some()).peekable();
+            departed.contains(to.as_str())
+                && !self.folders[*to].is_pinned
+                && !self
+                    .renamed_folders
+                    .keys()
+                    .any(|from| is_within(to, from) || is_within(from, to))
+                && local.peek().is_some()
+                && local.all(|(_, it)| {
+                    FileState { remote: None, ..**it }.wanted(self.bugs)
+                        == Some(FileAction::Delete(Target::Local))
+                })
+        });
+        let obsolete = Vec::from_iter(obsolete.cloned());
+        for folder in &obsolete {
+            self.files.range_mut(below(folder)).for_each(|(_, file)| file.remote = None);
+            for (_, state) in self.folders.iter_mut().filter(|(path, _)| is_within(path, folder)) {
+                (state.is_remote, state.marker) = (false, None);
+            }
+            self.groups.retain(|root, _| !is_within(root, folder));
+            self.revisited.insert(folder.clone());
+        }
+        !obsolete.is_empty()
+    }
+
+    /// Tells of the work that stays in a folder which has left the bucket. If another folder has taken
+    /// the name after a recorded rename, its shares end first.
+    pub(super) fn leave_folders_behind(&mut self, ledger: &Ledger) {
+        let departed = self.departed_paths(ledger);
+        let stays = |folder: &&&str| {
+            let state = self.folders[**folder];
+            let is_renamed = self.renamed_folders.contains_key(**folder);
+            let is_gone =
+                ledger.synced_in(folder).all(|(path, _)| self.files[path].remote.is_none());
+            let mut work = self.files.range(below(folder)).filter(|(path, file)| {
+                self.is_unsent(file)
+                    && !self.followed.contains_key(*path)
+                    && !self.groups.contains_key(self.root_of(path))
+            });
+            state.is_local
+                && !state.is_replaced()
+                && !self.is_in_group(&format!("{folder}/"))
+                && !self.is_moving(folder)
+                && (is_renamed || is_gone)
+                && (work.any(|(path, _)| !self.is_moving(path)) || (is_renamed && state.is_pinned))
+        };
+        let left = BTreeSet::from_iter(departed.iter().filter(stays).map(|it| (*it).to_owned()));
+        for folder in left.iter().filter(|folder| !parents(folder).any(|it| left.contains(it))) {
+            let to = self.renamed_folders.get(folder).cloned();
+            if let Some(to) = to.as_ref().filter(|_| self.folders[folder].is_remote) {
+                self.separate_late_changes(ledger, folder, to);
+            }
+            self.notices.push(Notice::Stayed {
+                path: format!("{folder}/"),
+                moved_to: to.map(|it| it + "/"),
+            });
+        }
+    }
+
+    fn note_rival_renames(&mut self) {
+        let (renames, directories) = (&self.renamed_folders, self.directories_by_id());
         let outermost =
             renames.iter().filter(|(from, _)| !parents(from).any(|it| renames.contains_key(it)));
         let notices = outermost.filter_map(|(from, to)| {
@@ -144,7 +214,8 @@ impl View {
     }
 
     fn may_move(&self, from: &str, to: &str) -> bool {
-        self.folders.get(to).is_some_and(|it| it.is_remote && !it.refuses_move)
+        self.folders.get(from).is_some_and(|it| it.is_local && !it.is_replaced())
+            && self.folders.get(to).is_some_and(|it| it.is_remote && !it.refuses_move)
             && !self.is_in_group(to)
             // A question can stay open for days, which must not hold up the rest of the folder.
             && !self.held.range(below(from)).any(|(_, reason)| reason.needs_person())
@@ -197,10 +268,11 @@ impl View {
         let mut places = BTreeMap::from_iter(local.map(|(path, _)| (path.clone(), path)));
         let mut records = Vec::new();
         for Step { from, to, .. } in steps {
-            let mut tasks = Vec::new();
+            let (mut tasks, mut unsent) = (Vec::new(), Vec::new());
             for (old, original) in Vec::from_iter(places.extract_if(below(&from), |_, _| true)) {
                 let (path, file) = (renamed(&old, &from, &to), &self.files[original]);
                 let origin = self.origin_after_move(original, file);
+                unsent.extend(origin.is_some().then(|| path.clone()));
                 records.extend(origin.map(|it| Record::Origin(path.clone(), Some(it))));
                 let base = file.base_to_move();
                 let action =
@@ -208,7 +280,7 @@ impl View {
                 places.insert(path.clone(), original);
                 tasks.push(FileTask { path, action, state: FileState::default(), similar: None });
             }
-            self.directory_moves.push(DirectoryMove { from, to, tasks });
+            self.directory_moves.push(DirectoryMove { from, to, tasks, unsent });
         }
         self.records.extend(records);
     }

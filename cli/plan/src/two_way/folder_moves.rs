@@ -40,7 +40,8 @@ impl Draft<'_> {
         let mut moves = Vec::new();
         for (&to, &from) in &old_paths {
             let has_marker = self.view.folders[from].marker.is_some();
-            let needs_marker = !has_marker && extended.contains(to);
+            let needs_marker =
+                !has_marker && extended.contains(to) && !self.view.folders[to].is_remote;
             // The move of a folder includes the shares of its subfolders.
             if has_marker || needs_marker || !moved_with_parent(&old_paths, from, to) {
                 moves.push(FolderMove { from: from.to_owned(), to: to.to_owned(), needs_marker });
@@ -60,7 +61,10 @@ impl Draft<'_> {
             let returns = self.folders.get(path) == Some(&FolderAction::Create(Target::Local));
             if state.is_remote && !state.is_local && !returns {
                 leaving.extend(state.base_id.map(|id| (id, path)));
-            } else if !state.is_remote && !parents(path).chain([path]).any(is_object) {
+            } else if (!state.is_remote || state.id == state.base_id)
+                && !parents(path).chain([path]).any(is_object)
+            {
+                // An interrupted move has already recorded the directory under its new name.
                 arriving.extend(state.id.map(|id| (id, path)));
             }
         }

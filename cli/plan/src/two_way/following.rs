@@ -42,8 +42,9 @@ impl View {
             };
             let is_save = here.remote.is_some() && is_backup_name(&path, &key);
             let has_moved = has_origin(here) && here.is_overtaken() && !is_save;
-            let there = self.counterpart(&path, &key).filter(|_| paired.insert(key.clone()));
+            let there = self.counterpart(&path, &key).filter(|_| !paired.contains(&key));
             if there.is_some_and(has_origin) && self.is_free_remotely(&path) {
+                paired.insert(key.clone());
                 self.followed.insert(key, (path, Target::Remote));
             } else if let Some(there) = there.filter(|_| has_moved)
                 && !self.folders.contains_key(&key)
@@ -55,6 +56,7 @@ impl View {
                     let origin = Origin { is_approved: false, ..edit.origin };
                     self.records.push(Record::Origin(key.clone(), Some(origin)));
                 }
+                paired.insert(key.clone());
                 self.followed.insert(path, (key, Target::Local));
             } else if has_moved && !here.is_paused {
                 self.leave_behind(path, key);

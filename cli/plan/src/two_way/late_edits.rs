@@ -100,7 +100,7 @@ impl View {
             is_gone && origin.id.is_none_or(|id| !ids.contains(&id))
         });
         let missing = BTreeMap::from_iter(missing.map(|(it, _)| (parents(it).last(), it.as_str())));
-        let departed = self.departed();
+        let departed = self.departed(ledger);
         let unsent = self.files.iter().filter(|(_, file)| self.is_unsent(file));
         let origins = unsent.filter_map(|(path, file)| {
             let id = file.local?.id;
@@ -140,10 +140,12 @@ impl View {
 
     /// Returns a synced file for each database and folder that has left the bucket. A new file there
     /// has no history, so it is judged by who could read that one.
-    fn departed(&self) -> BTreeMap<&str, &str> {
+    fn departed(&self, ledger: &Ledger) -> BTreeMap<&str, &str> {
+        // Another folder may have taken the name.
+        let emptied = self.departed_paths(ledger);
         let files = self.files.iter().filter(|(_, it)| it.remote.is_none() && it.is_overtaken());
         let places = files.flat_map(|(path, _)| {
-            let folders = parents(path).filter(|it| self.has_vanished(it));
+            let folders = parents(path).filter(|it| self.has_vanished(it) || emptied.contains(it));
             let database = self.groups.contains_key(path).then_some(path.as_str());
             folders.chain(database).map(move |place| (place, path.as_str()))
         });

@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::base::{Base, DeletionCount};
+use super::below;
 use super::burst::BurstFile;
 use super::ignore::IgnoreSources;
 use super::late_edits::Origin;
@@ -186,6 +187,12 @@ pub struct Replay {
 impl Ledger {
     pub fn base(&self, path: &str) -> Option<Base> {
         self.files.get(path).map(|base| **base)
+    }
+
+    /// Yields the files below a folder that both sides had at the last sync.
+    pub fn synced_in(&self, folder: &str) -> impl Iterator<Item = (&String, &Base)> + use<'_> {
+        let files = self.files.range(below(folder)).map(|(path, base)| (path, &**base));
+        files.filter(|(_, base)| base.is_synced() && !base.was_ignored)
     }
 
     pub fn apply(&mut self, record: Record) {

@@ -18,7 +18,7 @@ impl fmt::Display for Notice {
         match self {
             Self::Followed { path, old_path } => write!(
                 f,
-                "your unsent work in {old_path} is now in {path}, after a move on another computer"
+                "your work in {old_path} is now in {path}, after a move on another computer"
             ),
             Self::Stayed { path, moved_to: Some(to) } => write!(
                 f,

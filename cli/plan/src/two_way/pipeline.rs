@@ -59,7 +59,12 @@ pub fn plan(mut view: View, context: &Context<'_>) -> Planned {
         view.pause_whole_groups();
     }
     let plan = view.choose_actions();
-    let View { records, files, groups, held, bursts, notices, .. } = view;
+    let View { records, files, folders, groups, held, bursts, mut notices, .. } = view;
+    // A folder that waits may yet follow a rename.
+    notices.retain(|notice| {
+        let Notice::Stayed { path, .. } = notice else { return true };
+        !folders.get(path.trim_end_matches('/')).is_some_and(|it| it.is_paused)
+    });
     Planned { plan, records, files, groups, held, bursts, notices, related, is_gathering }
 }
 
@@ -85,6 +90,8 @@ impl View {
             self.follow_files(open);
             self.follow_directories(ledger, is_listed);
         }
+        // Only now is it known which work has nothing to follow.
+        self.leave_folders_behind(ledger);
         // Guesses apply only to what the records have not explained.
         let mut related = self.suspect_renames(ledger);
         // An edit is judged by the readers of its destination, which the moves have now settled.
@@ -123,7 +130,10 @@ impl View {
             return RoundPlan { folders: vec![respelling], waiting, ..RoundPlan::default() };
         }
         draft.pair_moves(Target::Local);
+        // A renamed directory tells apart the hard links of a file, and finds a file that was replaced by a save.
+        draft.pair_by_directory(true);
         draft.pair_moves(Target::Remote);
+        draft.pair_by_directory(false);
         // Only the deletions that no move has explained wait for a possible new name.
         draft.delay_deletions(Target::Local);
         draft.delay_deletions(Target::Remote);

@@ -89,28 +89,68 @@ impl<'a> Draft<'a> {
                 if matches!(likeness, Likeness::Content(_)) && !(is_same_file && is_telling) {
                     continue;
                 }
-                // The old content would be readable at the new name until the edit follows.
-                let is_edited = state.local_cid.is_some_and(|cid| cid != base.local_cid);
-                if is_edited && self.view.may_gain_readers(from, path, &synced_folders) {
-                    continue;
-                }
-                old_names.take(likeness, path);
-                self.files.remove(from);
-                if state.is_paused || self.view.files[from].is_paused {
-                    self.files.remove(path);
-                    self.plan.waiting.extend([from, path].map(str::to_owned));
-                } else {
-                    // A local file that moves by its content becomes a copy of the new object.
-                    let version = state.remote.map_or(base.version, |object| object.version);
-                    let base = Some(Box::new(Base { version, ..base.unverified() }));
-                    let version = self.view.files[from].remote.map_or(0, |object| object.version);
-                    self.files.insert(
-                        path,
-                        FileAction::Move { target, from: from.to_owned(), version, base },
-                    );
+                if self.pair(target, from, path, &synced_folders) {
+                    old_names.take(likeness, path);
                 }
             }
         }
+    }
+
+    /// Pairs the files that have the same name in a directory before and after its rename.
+    pub(super) fn pair_by_directory(&mut self, needs_identity: bool) {
+        let view = self.view;
+        let synced_folders = view.synced_folders();
+        let [copy, deletion] =
+            [FileAction::Copy(Target::Remote), FileAction::Delete(Target::Remote)];
+        let new = view.files.iter().filter(|(path, it)| {
+            it.remote.is_none() && self.files.get(path.as_str()) == Some(&copy)
+        });
+        for (path, from) in view.former_paths(new.map(|(path, _)| path)) {
+            let [Some((path, new)), Some((from, old))] =
+                [path, from].map(|it| view.files.get_key_value(&it))
+            else {
+                continue;
+            };
+            let is_same_file = new.local.map(|it| it.id) == old.base.map(|it| it.local.id);
+            if (is_same_file || !needs_identity)
+                && self.files.get(from.as_str()) == Some(&deletion)
+                && !(new.refuses_move
+                    || old.refuses_move
+                    || self.obstructed.contains(path.as_str()))
+            {
+                self.pair(Target::Remote, from, path, &synced_folders);
+            }
+        }
+    }
+
+    /// Replaces the deletion of `from` and the copy to `path` with a move, unless that could expose content.
+    fn pair(
+        &mut self,
+        target: Target,
+        from: &'a str,
+        path: &'a str,
+        synced_folders: &BTreeSet<u64>,
+    ) -> bool {
+        let (old, new) = (&self.view.files[from], &self.view.files[path]);
+        let Some(base) = old.base else { return false };
+        // The old content would be readable at the new name until the edit follows.
+        let is_edited = new.local_cid.is_some_and(|cid| cid != base.local_cid);
+        if is_edited && self.view.may_gain_readers(from, path, synced_folders) {
+            return false;
+        }
+        self.files.remove(from);
+        if new.is_paused || old.is_paused {
+            self.files.remove(path);
+            self.plan.waiting.extend([from, path].map(str::to_owned));
+        } else {
+            // A local file that moves by its content becomes a copy of the new object.
+            let version = new.remote.map_or(base.version, |object| object.version);
+            let base = Some(Box::new(Base { version, ..base.unverified() }));
+            let version = old.remote.map_or(0, |object| object.version);
+            self.files
+                .insert(path, FileAction::Move { target, from: from.to_owned(), version, base });
+        }
+        true
     }
 
     /// Keeps each file that may be the old name of another until that one is stored.

@@ -527,10 +527,10 @@ impl RemoteSide for Bucket<'_> {
     async fn begin_folder_move(&self, from: &str, to: &str) -> Result<(), Fault> {
         let from = format!("{from}/");
         let to = format!("{to}/");
+        self.folder_moves.borrow_mut().insert(from.clone(), to.clone());
         if self.has_objects(&to) {
             return Ok(());
         }
-        self.folder_moves.borrow_mut().insert(from.clone(), to.clone());
         // The round may have just created the marker, so the listing can lack it.
         let moved = async {
             let marker =

@@ -71,7 +71,7 @@ const fn wording(
         ),
         Reason::NewReaders => (
             "new-readers",
-            "changed on one computer and moved or deleted on another, so syncing could show the changes to new people; to keep them private, move them out of the shared folder",
+            "in a place that another computer has moved, deleted or reused, so syncing could show the changes to new people; to keep them private, move them out of the shared folder",
             Some("let those people read them"),
             None,
         ),

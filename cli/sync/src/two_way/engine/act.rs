@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use cli_base::target::parents;
 use cli_plan::two_way::groups::{Install, extent};
 use cli_plan::two_way::ignore::is_ignore_file;
 use cli_plan::two_way::ledger::{FolderIntent, Record};
@@ -96,7 +97,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         self.flush_and_commit(folder_moves.iter().map(|it| it.to.clone()).collect(), intents)
             .await?;
-        for folder in folder_moves {
+        for folder in &folder_moves {
             // If the marker is refused, the files must still move.
             if folder.needs_marker
                 && let Err(fault) =
@@ -116,13 +117,20 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         files.sort_by_cached_key(|task| {
             (phase(task), task.state.forced.is_none(), task.transfer_bytes())
         });
-        let (mut removals, additions): (Vec<_>, Vec<_>) =
+        let (mut removals, mut additions): (Vec<_>, Vec<_>) =
             folders.into_iter().partition(|(_, action)| action.is_removal());
+        // The cluster records a rename when the first file reaches a folder that is otherwise empty.
+        let renamed = BTreeSet::from_iter(folder_moves.iter().map(|it| it.to.as_str()));
+        let markers = Vec::from_iter(additions.extract_if(.., |(path, action)| {
+            *action == FolderAction::Create(Target::Remote)
+                && parents(path).any(|it| renamed.contains(it))
+        }));
         // A folder needs its marker before its last object is deleted.
         has_acted |= self.change_folders(&additions).await?;
         for batch in self.defer_transfers(files, installs, bytes_max) {
             self.run_batch(&batch).await?;
         }
+        has_acted |= self.change_folders(&markers).await?;
         removals.reverse();
         has_acted |= self.change_folders(&removals).await?;
         self.commit(self.unsaved.take())?;

@@ -15,7 +15,7 @@ use crate::two_way::sides::{LocalEntry, LocalSide, RemoteSide};
 impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     /// Renames a directory, which keeps its mode and whatever does not sync in it. Returns whether it has moved.
     pub(super) async fn move_directory(&self, folder: &DirectoryMove) -> Result<bool, Fault> {
-        let DirectoryMove { from, to, tasks } = folder;
+        let DirectoryMove { from, to, tasks, .. } = folder;
         let renamed = |path: &str| format!("{to}{}", &path[from.len()..]);
         let prepared = self.for_each(tasks, async |it| self.prepare(it).await).await?;
         self.record_intents(&prepared).await?;
@@ -55,10 +55,12 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
     }
 
     /// Names the unsent or ignored item that a directory has taken along, or the directory if there are several.
-    fn notify_of_work(&self, DirectoryMove { from, to, tasks }: &DirectoryMove, entries: &Entries) {
-        let ledger = self.ledger.borrow();
-        let unsent = tasks.iter().filter(|task| ledger.origins.contains_key(&task.path));
-        let unsent = unsent.map(|task| root_of(&task.path, |it| it.ends_with("/.git/")));
+    fn notify_of_work(
+        &self,
+        DirectoryMove { from, to, unsent, .. }: &DirectoryMove,
+        entries: &Entries,
+    ) {
+        let unsent = unsent.iter().map(|path| root_of(path, |it| it.ends_with("/.git/")));
         let ignored = entries
             .range(below(from))
             .filter(|(path, entry)| matches!(entry, LocalEntry::Ignored) && !is_disposable(path));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cli_base::target::parents;
 use cli_plan::two_way::late_edits::{LateEdit, Origin};
-use cli_plan::two_way::{View, below, subtree};
+use cli_plan::two_way::{View, subtree};
 use cli_transfer::scope::Scope;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_base::{Fault, Kind};
@@ -76,8 +76,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let (ledger, remote) = (self.ledger.borrow(), self.remote.listing());
         let above = BTreeSet::from_iter(scope.paths.iter().flat_map(|path| parents(path)));
         let departed = above.into_iter().filter(|folder| {
-            let synced = ledger.files.range(below(folder));
-            let mut synced = synced.filter(|(_, it)| it.is_synced() && !it.was_ignored).peekable();
+            let mut synced = ledger.synced_in(folder).peekable();
             synced.peek().is_some()
                 && synced
                     .all(|(path, base)| !remote.get(path).is_some_and(|it| base.is_current(it)))
