@@ -154,13 +154,13 @@ def test_one_folder_gets_two_names(fixture: Fixture) -> None:
 def test_swapped_folders(fixture: Fixture) -> None:
     """Neither directory can move, so the work must not replace an equal file or reach the other's link."""
     laptop, desktop = fixture.pair(folders("a", "b"))
-    laptop.write({"a/form": b"filled in", "a/new": b"new"})
+    laptop.write({"a/form": b"filled in", "a/new": b"new", "b/other": b"other"})
     for old, new in (("a", "c"), ("b", "a"), ("c", "b")):
         desktop.rename(old, new)
         desktop.sync()
     converge(laptop, desktop)
     assert laptop.read("a/form") == b"form" and (None, "a/", "b/") in moves(laptop)
-    laptop.assert_keeps(b"filled in", b"new")
+    laptop.assert_keeps(b"filled in", b"new", b"other")
 
 
 def test_recipient(fixture: Fixture) -> None:

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli_base::target::parents;
 
+use super::base::Base;
 use super::late_edits::Origin;
 use super::ledger::{Ledger, Record};
 use super::{FileAction, FileState, FileTask, Notice, Target, View, below, subtree};
@@ -79,10 +80,13 @@ impl View {
 
     /// Returns the folders whose synced files have all left their names in the bucket.
     pub(super) fn departed_paths(&self, ledger: &Ledger) -> BTreeSet<&str> {
-        let has_left = |path: &String| self.files.get(path).is_some_and(|it| it.is_overtaken());
+        // An edit that stays behind loses its base in the view, so this uses the one in the ledger.
+        let has_left = |(path, base): (&String, &Base)| {
+            self.files.get(path).is_some_and(|it| !it.remote.is_some_and(|it| base.is_current(&it)))
+        };
         let departed = self.folders.keys().map(String::as_str).filter(|folder| {
             let mut synced = ledger.synced_in(folder).peekable();
-            synced.peek().is_some() && synced.all(|(path, _)| has_left(path))
+            synced.peek().is_some() && synced.all(has_left)
         });
         departed.collect()
     }
@@ -180,7 +184,7 @@ impl View {
             });
             state.is_local
                 && !state.is_replaced()
-                && !self.is_in_group(&format!("{folder}/"))
+                && !self.is_in_group(folder)
                 && !self.is_moving(folder)
                 && (is_renamed || is_gone)
                 && (work.any(|(path, _)| !self.is_moving(path)) || (is_renamed && state.is_pinned))

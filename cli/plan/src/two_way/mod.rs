@@ -33,7 +33,7 @@ use protocol_base::fault_injection::Bugs;
 
 pub use self::directory_moves::{DepartedFolder, DirectoryMove};
 use self::draft::Draft;
-use self::folder_moves::FolderMove;
+pub use self::folder_moves::FolderMove;
 use self::groups::{Group, Install};
 use self::late_edits::LateEdit;
 use self::ledger::Record;

@@ -8,12 +8,14 @@
 //! 1. One peer of the origin gossips the head shortly after a change, and repeats it unless it
 //!    knows only friends ([`local_catalog`](super::local_catalog)). A cluster that publishes only
 //!    to friends sends its head in greetings instead ([`friends`](super::friends)).
-//! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* new heads, those of
-//!    each remote cluster at a limited rate, and gossipsub forwards them. It *rejects* a head that is
-//!    malformed or badly signed, which penalises the peer that forwarded it. It *ignores* all others,
-//!    such as heads that are stale, blocked, too frequent or in an unknown format version, without a
-//!    penalty. An ignored head is not forwarded, but a newer one may still be recorded. A sender over
-//!    its own rate limit has its heads ignored unread, or rejected if their format version is unknown.
+//! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* new heads, and
+//!    gossipsub forwards those. The heads of each remote cluster are accepted at a limited rate,
+//!    and those of this peer's own cluster at any rate. It *rejects* a head that is malformed or
+//!    badly signed, which penalises the peer that forwarded it. It *ignores* all others, such as
+//!    heads that are stale, blocked, too frequent or in an unknown format version, without a
+//!    penalty. An ignored head is not forwarded, but a newer one may still be recorded. A sender
+//!    over its own rate limit has its heads ignored unread, or rejected if their format version is
+//!    unknown.
 //! 3. Gossip is lossy, so the registry also compares heads with a random known peer at intervals,
 //!    and requests the newer ones ([`head_sync`](super::head_sync)).
 //! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull

@@ -23,7 +23,7 @@
 //!
 //! Jobs must be idempotent. A lease's token decides whose report counts, but does not guard the job's
 //! effects, and a job can run twice. The caller runs the jobs and supplies all knowledge of placement.
-//! [`Policy::default`] has the settings of the repair queue, which other queues adjust.
+//! [`Policy::default`] has the repair queue's stealing settings, which each queue may adjust.
 //!
 //! Sources:
 //! - Stealing: Blumofe and Leiserson, "Scheduling multithreaded computations by work stealing",

@@ -6,7 +6,9 @@ use cli_base::target::parents;
 use cli_plan::two_way::groups::{Install, extent};
 use cli_plan::two_way::ignore::is_ignore_file;
 use cli_plan::two_way::ledger::{FolderIntent, Record};
-use cli_plan::two_way::{FileAction, FileTask, FolderAction, RoundPlan, Target, subtree};
+use cli_plan::two_way::{
+    FileAction, FileTask, FolderAction, FolderMove, RoundPlan, Target, subtree,
+};
 use cli_transfer::is_transient;
 use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 use protocol_base::limits::KEY_BYTES_MAX;
@@ -97,17 +99,15 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         }
         self.flush_and_commit(folder_moves.iter().map(|it| it.to.clone()).collect(), intents)
             .await?;
-        for folder in &folder_moves {
-            // If the marker is refused, the files must still move.
-            if folder.needs_marker
-                && let Err(fault) =
-                    Box::pin(self.remote.create_marker(&format!("{}/", folder.from))).await
-                && is_transient(&fault)
-            {
-                return Err(fault);
-            }
-            Box::pin(self.remote.begin_folder_move(&folder.from, &folder.to)).await?;
-        }
+        // The cluster records a rename when the first file reaches a folder that is otherwise empty,
+        // so the empty subfolders of a renamed folder come after its files.
+        let renamed = BTreeSet::from_iter(folder_moves.iter().map(|it| it.to.as_str()));
+        let is_in_renamed = |path: &str| parents(path).any(|it| renamed.contains(it));
+        let with_files = BTreeSet::from_iter(files.iter().flat_map(|task| parents(&task.path)));
+        let (empty_moves, first_moves): (Vec<_>, Vec<_>) = folder_moves
+            .iter()
+            .partition(|it| is_in_renamed(&it.to) && !with_files.contains(it.to.as_str()));
+        self.begin_folder_moves(&first_moves).await?;
         let mut has_acted = files.iter().any(|task| task.action != FileAction::Record)
             || !installs.is_empty()
             || !plan.directory_moves.is_empty();
@@ -119,22 +119,35 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         });
         let (mut removals, mut additions): (Vec<_>, Vec<_>) =
             folders.into_iter().partition(|(_, action)| action.is_removal());
-        // The cluster records a rename when the first file reaches a folder that is otherwise empty.
-        let renamed = BTreeSet::from_iter(folder_moves.iter().map(|it| it.to.as_str()));
         let markers = Vec::from_iter(additions.extract_if(.., |(path, action)| {
-            *action == FolderAction::Create(Target::Remote)
-                && parents(path).any(|it| renamed.contains(it))
+            *action == FolderAction::Create(Target::Remote) && is_in_renamed(path)
         }));
         // A folder needs its marker before its last object is deleted.
         has_acted |= self.change_folders(&additions).await?;
         for batch in self.defer_transfers(files, installs, bytes_max) {
             self.run_batch(&batch).await?;
         }
+        self.begin_folder_moves(&empty_moves).await?;
         has_acted |= self.change_folders(&markers).await?;
         removals.reverse();
         has_acted |= self.change_folders(&removals).await?;
         self.commit(self.unsaved.take())?;
         Ok(if has_acted { Round::Acted } else { Round::Quiet })
+    }
+
+    async fn begin_folder_moves(&self, folder_moves: &[&FolderMove]) -> Result<(), Fault> {
+        for folder in folder_moves {
+            // If the marker is refused, the files must still move.
+            if folder.needs_marker
+                && let Err(fault) =
+                    Box::pin(self.remote.create_marker(&format!("{}/", folder.from))).await
+                && is_transient(&fault)
+            {
+                return Err(fault);
+            }
+            Box::pin(self.remote.begin_folder_move(&folder.from, &folder.to)).await?;
+        }
+        Ok(())
     }
 
     /// Runs a batch of the transfers that rounds have left, and beside it those of other rounds, so that
