@@ -10,5 +10,6 @@ pub mod log_filter;
 pub mod media;
 pub mod media_type;
 pub mod records;
+pub mod skipped_ranges;
 pub mod upnp;
 pub mod value;

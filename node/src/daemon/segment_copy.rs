@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use node_parsers::records::{FoundRecord, RecordScan};
+use node_parsers::skipped_ranges;
 use node_services::store::SKIPPED_RANGES;
 use protocol_base::record::checksum;
 use protocol_base::sealing::Cipher;
@@ -76,8 +77,9 @@ pub(super) fn copy_files(
             let mut list =
                 File::options().create(true).append(true).open(to.join(SKIPPED_RANGES))?;
             for (name, ranges) in &skipped {
-                for Range { start, end } in ranges {
-                    writeln!(list, "{} {start} {end}", name.display())?;
+                for range in ranges {
+                    let line = skipped_ranges::format(&name.to_string_lossy(), range);
+                    list.write_all(line.as_bytes())?;
                 }
             }
             list.sync_all()?;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use node_parsers::skipped_ranges;
 use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env};
 
 use super::error::StoreError;
@@ -13,14 +14,8 @@ use super::segment;
 use super::task::Writer;
 use super::update::IndexUpdate;
 
-/// The name of the list. Each line has a segment's file name, and the start and end of a range in bytes.
+/// The name of the list, whose format is in [`skipped_ranges`].
 pub const SKIPPED_RANGES: &str = "skipped-ranges";
-
-fn parse_line(line: &str) -> Option<(u32, Range<u64>)> {
-    let mut words = line.split(' ');
-    let number = segment::number_of(words.next()?)?;
-    Some((number, words.next()?.parse().ok()?..words.next()?.parse().ok()?))
-}
 
 impl<E: Env> Writer<E> {
     /// Makes the blocks in a volume's list suspect, and then deletes the list.
@@ -30,8 +25,10 @@ impl<E: Env> Writer<E> {
         let length = usize::try_from(file.len().await?).map_err(|_| DiskError::Full)?;
         let list = file.read_at(0, length).await?;
         let mut skipped: BTreeMap<u32, Vec<Range<u64>>> = BTreeMap::new();
-        for (number, range) in String::from_utf8_lossy(&list).lines().filter_map(parse_line) {
-            skipped.entry(number).or_default().push(range);
+        for (name, range) in skipped_ranges::parse(&String::from_utf8_lossy(&list)) {
+            if let Some(number) = segment::number_of(name) {
+                skipped.entry(number).or_default().push(range);
+            }
         }
         for (number, ranges) in skipped {
             self.suspect_records_in(number, &ranges).await?;
