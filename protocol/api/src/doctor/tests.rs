@@ -75,7 +75,7 @@ fn recovery_is_suggested_only_while_no_majority_responds() {
     for (online, suggests) in [(3, false), (2, false), (1, true)] {
         let mut status = healthy();
         (status.health.quorum, status.health.voters_online) = (false, online);
-        super::assess(&mut status, &super::Facts::default());
+        assess(&mut status, &Facts::default());
         let finding = status.findings.iter().flatten().find(|it| it.check == "quorum").unwrap();
         assert_eq!(finding.remedy.as_ref().unwrap().contains("recover"), suggests, "{finding:?}");
     }
