@@ -44,7 +44,8 @@ impl Totals {
     fn verdict(&self) -> Result<(), Fault> {
         if self.lost > self.removed.len() as u64 {
             let detail = "data loss: if a former peer still has its disks, as after a recovery, rejoin \
-                          it and check again. Otherwise upload the lost objects again, then remove \
+                          it and check again. If you have kept a damaged disk, try `shoald export` \
+                          on it. Otherwise upload the lost objects again, then remove \
                           the versions that are still lost with `shoal fsck --delete-lost`";
             return Err(Fault::new(Kind::Corrupt, detail));
         }

@@ -179,13 +179,13 @@ pub(super) fn check_paired(record: &Record, path: &Path) -> anyhow::Result<()> {
     )
 }
 
-/// Fails if `path` has lost only its marker. Call it before advising the operator to give up a disk.
+/// Fails if `path` has lost only its marker. Call it before giving up a disk, or advising that.
 pub(super) fn check_gone(record: &Record, path: &Path) -> anyhow::Result<()> {
     let has_id = read_id(path).is_ok_and(|id| id.is_some_and(|id| is_id(&id)));
     let has_segments = fs::read_dir(path.join(SEGMENTS)).is_ok_and(|mut it| it.next().is_some());
     ensure!(
         has_id || !has_segments,
-        "the blocks directory {} has segments, but its file {MARKER} is missing, damaged or not readable. Check its owner. If this is the right disk, write the line {} to a new file of that name",
+        "the blocks directory {} has segments, but its file {MARKER} is missing, damaged or not readable. Check its owner. If this is the right disk, write the line {} to a new file of that name. If the disk refuses that, save its files with `shoald export`, and unmount it",
         path.display(),
         record.id
     );

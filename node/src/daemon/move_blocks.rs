@@ -193,7 +193,7 @@ fn find_source(
             ensure!(!is_lost, "the segments are still in {shown}; omit --source-lost");
             Ok(Some(path.clone()))
         }
-        None if is_lost => Ok(None),
+        None if is_lost => blocks_dir::check_gone(record, &record.path).map(|()| None),
         None => blocks_dir::check_paired(record, &record.path).map(|()| Some(record.path.clone())),
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use node_api::config::Config;
 use node_parsers::disk_list::Record;
 
@@ -64,10 +64,8 @@ pub(crate) fn run(config: &Config, request: &Request) -> anyhow::Result<()> {
             )
         }
     } else {
-        if !is_lost {
-            blocks_dir::check_gone(&record, &record.path)?;
-            bail!("{shown} is not available. {MOUNT_OR_GIVE_UP}");
-        }
+        blocks_dir::check_gone(&record, &record.path)?;
+        ensure!(is_lost, "{shown} is not available. {MOUNT_OR_GIVE_UP}");
         format!(
             "Gave up {shown}. The peer copies any blocks that it still lacks from other replicas.\n{}",
             move_blocks::advice_on_losses(config, &record.path)

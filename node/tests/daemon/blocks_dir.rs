@@ -294,6 +294,7 @@ fn a_damaged_file_is_named_with_its_remedy() {
     let id = fs::read_to_string(dir.join("hdd/blocks-id")).unwrap();
     fs::write(dir.join("hdd/blocks-id"), &id[..9]).unwrap();
     assert_start_refused(dir, ON_HDD, &format!("write the line {}", id.trim()));
+    assert_command_refused(dir, &["move-blocks", "--to=empty", "--source-lost"], id.trim());
     fs::write(dir.join("hdd/blocks-id"), id).unwrap();
 
     let place = fs::read(dir.join("data/place")).unwrap();

@@ -244,9 +244,14 @@ impl Assessment<'_> {
             );
             return ("data_lost", summary);
         }
+        // The findings are sorted by severity first, but a warning can be the greater danger to files.
+        let danger = self.findings().iter().find(|finding| finding.endangers_files);
         if health.lost_objects > 0 {
-            let summary = "Some files are lost; run `shoal fsck` to list them, then restore them from a backup.";
-            return ("data_lost", summary.to_owned());
+            let advice = danger.filter(|it| it.severity == Severity::Failure).map_or_else(
+                || "run `shoal fsck` to list them, then restore them from a backup".to_owned(),
+                Finding::advice,
+            );
+            return ("data_lost", format!("Some files are lost; {advice}."));
         }
         let urgent = self.findings().iter().find(|finding| finding.rank == Rank::Urgent);
         if let Some(outage) = self.facts.outage(self.status) {
@@ -262,8 +267,6 @@ impl Assessment<'_> {
         };
         let worst = self.findings().first();
         let failure = worst.filter(|finding| finding.severity == Severity::Failure);
-        // The findings are sorted by severity first, but a warning can be the greater danger to files.
-        let danger = self.findings().iter().find(|finding| finding.endangers_files);
         let stoppage = failure.filter(|finding| finding.rank == Rank::Urgent);
         let danger = danger.filter(|it| it.severity == Severity::Failure || stoppage.is_none());
         let margin = self.margin();

@@ -124,7 +124,10 @@ impl VolumeDir {
         if found.map_err(|error| self.health.open_error(path, &error))?.trim_ascii()
             != id.as_bytes()
         {
-            return Err(self.health.fail(format!("{} names another disk", path.display())));
+            let path = path.display();
+            return Err(self.health.fail(format!(
+                "{path} is damaged or names another disk. If this is the right disk, write the line {id} to that file"
+            )));
         }
         Ok(())
     }

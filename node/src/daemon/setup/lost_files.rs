@@ -41,9 +41,7 @@ pub(super) fn estimate(machine: &Machine, config: &Config) -> String {
     match for_each_unreadable(machine, config, |_| Ok(())) {
         Ok(0) => "Every file can be read without it".to_owned(),
         Ok(count) => format!("Files or versions that cannot be read without it: {count}"),
-        Err(_) => {
-            "Setup cannot tell how many files have no other copy, and will be lost".to_owned()
-        }
+        Err(_) => "Setup cannot tell how many files this loses".to_owned(),
     }
 }
 

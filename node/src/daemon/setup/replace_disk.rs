@@ -54,9 +54,11 @@ pub(super) fn plan(
     let state = planner.old_disk()?;
     let mut plan = planner.plan(&state)?;
     let old = planner.old.display();
+    if let OldDisk::Missing(record) = state {
+        blocks_dir::check_gone(record, &planner.old)?;
+    }
     match state {
-        OldDisk::Missing(record) if !replacement.is_lost => {
-            blocks_dir::check_gone(record, &planner.old)?;
+        OldDisk::Missing(_) if !replacement.is_lost => {
             ensure!(
                 request.is_interactive || request.is_dry_run,
                 "{old} is not available. {MOUNT_OR_GIVE_UP}"

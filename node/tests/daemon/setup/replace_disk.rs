@@ -122,7 +122,9 @@ fn giving_up_a_disk_names_the_files_that_only_it_had() {
     for (home, estimate) in [(stopped, "cannot tell how many files"), (running, "without it: 1")] {
         home.kill();
         fs::rename(home.path("old/blocks-id"), home.path("marker")).unwrap();
-        home.assert_refused(REPLACE, "has segments, but its file blocks-id is missing");
+        for command in [REPLACE, &lost] {
+            home.assert_refused(command, "has segments, but its file blocks-id is missing");
+        }
         fs::rename(home.path("old"), home.path("unmounted")).unwrap();
         // Only a peer with another disk can run without this one.
         if home.path("other").exists() {

@@ -76,7 +76,7 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
     for peer in missing() {
         let argument = peer_argument(status, peer);
         let remedy = format!(
-            "Start shoald there, and check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum and gives up the copies on that peer."
+            "Start shoald there, and read its log if it exits. Check the network and the clocks: a peer whose clock is unset cannot connect. If it is permanently lost, run `shoal cluster replace {argument}`, or `shoal cluster remove {argument}`, which needs quorum and gives up the copies on that peer."
         );
         let finding = check.report(Failure, format!("no response from {}", name(peer)), &remedy);
         finding.on(peer).advise(Rank::Urgent, &advice).alert_as(Concern::Machine);
@@ -137,15 +137,23 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
     }
     if status.health.lost_objects > 0 {
         let message = format!("objects with lost blocks: at least {}", status.health.lost_objects);
-        let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. List them with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
-        check.report(Failure, message, remedy).alert_as(Concern::LostFiles);
+        let remedy = "First reconnect any missing disk, and rejoin any former peer that still has its disks. If you have kept a damaged disk, try `shoald export` on it. List the files with `shoal fsck`, then upload them again, or remove them for good with `shoal fsck --delete-lost`.";
+        check
+            .report(Failure, message, remedy)
+            .alert_as(Concern::LostFiles)
+            .causes(Cause::LostBlocks);
     }
     if repair.copies_given_up > 0 {
         let message =
             format!("replicas or fragments that could not be repaired: {}", repair.copies_given_up);
         let remedy = "Start any offline peers, then run `shoal queue retry --all` against each peer. Copies that lacked space resume by themselves once there is room.";
         let advice = "some copies could not be repaired, so run `shoal doctor`";
-        check.report(Failure, message, remedy).about("repair").advise(Rank::Urgent, advice);
+        let finding =
+            check.report(Failure, message, remedy).about("repair").advise(Rank::Urgent, advice);
+        if storing == 1 {
+            // No other machine could supply the blocks.
+            finding.follows_from(Cause::LostBlocks);
+        }
     }
     if repair.blocks_missing_copies > 0 {
         let message = format!("under-replicated blocks: {}", repair.blocks_missing_copies);

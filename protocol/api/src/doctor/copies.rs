@@ -10,7 +10,8 @@ pub(super) fn margin(check: &mut Check, status: &Status, facts: &Facts) {
     let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
     if safety.has_unreadable() {
         let remedy = "Start any offline machine and reconnect any missing disk. `shoal fsck` lists the files.";
-        check.report(Warning, "some files cannot be read right now", remedy).rank = Rank::Exposed;
+        let finding = check.report(Warning, "some files cannot be read right now", remedy);
+        finding.follows_from(Cause::LostBlocks).rank = Rank::Exposed;
     }
     if let Some(risk) = safety.site_risk() {
         let remedy = "Keep the machines of every site on until Shoal has finished copying.";

@@ -71,6 +71,7 @@ pub(crate) enum Rank {
 pub(super) enum Cause {
     FewMachines,
     OfflineMachine,
+    LostBlocks,
     /// A disk is short of space, and deleting the cluster's files would not help.
     FullDisk,
 }

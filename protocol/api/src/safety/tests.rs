@@ -156,6 +156,20 @@ fn a_loss_outranks_a_full_cluster() {
 }
 
 #[test]
+fn a_lone_failing_disk_leads_and_its_losses_are_one_finding() {
+    let mut one = cluster("S");
+    let errors = Some(crate::DiskErrors { read_errors: 3, ..crate::DiskErrors::default() });
+    let (id, path) = (Some("1".to_owned()), "/usb".to_owned());
+    let disks =
+        vec![DiskStatus { id, path, errors, state: DiskState::Online, ..DiskStatus::default() }];
+    one.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
+    (one.status.health.lost_objects, one.status.repair.copies_given_up) = (3, 3);
+    one.check("data_lost", 0, "Some files are lost; /usb on a0 keeps failing");
+    let checks = Vec::from_iter(one.status.findings.iter().flatten().map(|it| it.check.as_str()));
+    assert_eq!(checks, ["disk-errors", "replication", "copies"]);
+}
+
+#[test]
 fn a_disk_with_newer_files_outranks_the_losses_that_it_explains() {
     let mut three = cluster("SSS");
     three.status.health.lost_objects = 1;
