@@ -316,7 +316,7 @@ step_home() { e2e machines home alerts_arrive; }
 
 step_friends() {
     export_releases
-    e2e machines friends two_homes relays
+    e2e machines friends two_homes relays discovery
 }
 
 step_applications() {

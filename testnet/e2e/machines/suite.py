@@ -15,7 +15,7 @@ from harness.suite import SKIPPED
 
 from machines import cgroups
 
-GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings", "friends", "two_homes", "relays"]
+GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings", "friends", "two_homes", "relays", "discovery"]
 # When a test's process ends, the kernel removes its children, mounts and network.
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
 
@@ -53,7 +53,7 @@ def main(suite):
     if (probe := run(*UNSHARE, "true", status=None)).returncode:
         raise SkipTest(f"the tests need root or user namespaces. {probe.stderr}")
     # Tests run at once, except those of friends, which each need several clusters and print timings.
-    heavy = {"machines.test_friends", "machines.test_two_homes", "machines.test_relays"}
+    heavy = {"machines.test_friends", "machines.test_two_homes", "machines.test_relays", "machines.test_discovery"}
     light = [name for name, test in suite.tests.items() if test.__module__ not in heavy]
     started = {name: start_test(suite, name) for name in light}
     for name in started | suite.tests:

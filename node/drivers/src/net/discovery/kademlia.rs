@@ -5,7 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use libp2p::{PeerId, StreamProtocol, kad};
+use libp2p::core::Endpoint;
+use libp2p::swarm::{ConnectionId, NetworkBehaviour as _};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, kad};
 use protocol_base::limits::PROVIDER_KEPT;
 
 use super::provider_store::ProviderStore;
@@ -43,6 +45,15 @@ pub(in crate::net) fn behaviour(local: PeerId) -> Kademlia {
     // In automatic mode, a peer serves no queries until it has a confirmed external address.
     kad.set_mode(Some(kad::Mode::Server));
     kad
+}
+
+/// Returns a peer's addresses in the routing table, and those that responses to running queries have named.
+pub(super) fn addresses_of(kad: &mut Kademlia, peer: PeerId) -> Vec<Multiaddr> {
+    // The library exposes these addresses only through its dial hook, which ignores every argument
+    // but the peer.
+    let dial = ConnectionId::new_unchecked(0);
+    let addresses = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
+    addresses.unwrap_or_default()
 }
 
 impl Discovery {

@@ -21,10 +21,10 @@
 //!    a session with it. A non-member with Kademlia support and a usable address becomes one of the
 //!    [`overlay_peers`], which federation asks for catalog heads. Non-members known only as relays or
 //!    relay clients are left out.
+//! 6. If a dial to a member fails, [`member_lookups`] asks the DHT for that member's current addresses.
 //!
 //! The DHT also finds content: [`provider_queries`] announces and looks up the providers of a key,
-//! and [`provider_store`] holds the records. Nothing here looks up a particular peer by its id, and
-//! nothing here is saved to disk.
+//! and [`provider_store`] holds the records. Nothing here is saved to disk.
 //!
 //! Source: Maymounkov and Mazières, "Kademlia: a peer-to-peer information system based on the XOR
 //! metric", 2002.
@@ -32,6 +32,7 @@
 mod bootstrap;
 mod dial_queue;
 pub(super) mod kademlia;
+mod member_lookups;
 mod overlay_peers;
 mod provider_queries;
 mod provider_store;
@@ -54,6 +55,7 @@ use super::transport::is_wrong_peer;
 use bootstrap::Bootstrap;
 use dial_queue::DialQueue;
 use kademlia::{KAD_PROTOCOL, Kademlia};
+use member_lookups::MemberLookups;
 pub(super) use overlay_peers::OverlayPeers;
 use provider_queries::ProviderQueries;
 
@@ -68,6 +70,7 @@ pub(super) struct Discovery {
     dial_queue: DialQueue,
     /// Shared with `RealNet`, which only reads it.
     overlay_peers: Arc<Mutex<OverlayPeers>>,
+    pub(super) members: MemberLookups,
     pub(super) providers: ProviderQueries,
 }
 
@@ -81,6 +84,7 @@ impl Discovery {
             bootstrap: Bootstrap::new(bootstrap, now),
             dial_queue: DialQueue::new(),
             overlay_peers,
+            members: MemberLookups::new(),
             providers: ProviderQueries::default(),
         }
     }
@@ -112,6 +116,7 @@ impl Discovery {
 
     pub(super) fn on_connected(&mut self, connection: ConnectionId, peer: PeerId) {
         self.bootstrap.reached(connection, peer);
+        self.members.on_connected(&peer);
     }
 
     pub(super) fn on_dial_error(&mut self, dial: ConnectionId, error: &DialError) {

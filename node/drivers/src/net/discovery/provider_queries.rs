@@ -5,17 +5,15 @@
 
 use std::collections::BTreeSet;
 
-use libp2p::core::Endpoint;
 use libp2p::kad::store::RecordStore as _;
 use libp2p::kad::{self, GetProvidersOk, InboundRequest, QueryId, QueryResult, RecordKey};
-use libp2p::swarm::{ConnectionId, NetworkBehaviour as _};
 use libp2p::{Multiaddr, PeerId};
 use protocol_base::limits::{PROVIDER_SEARCHES_MAX, PROVIDING_MAX};
 use protocol_federation::catalog::ProviderKey;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
-use super::kademlia::Kademlia;
+use super::kademlia::{self, Kademlia};
 use crate::net::addresses::{best_contact, usable_with_relays};
 use crate::net::sessions::Sessions;
 
@@ -116,11 +114,8 @@ impl ProviderQueries {
 
 /// Returns the addresses of a provider that a stored record or a Kademlia response named.
 fn addresses_of(kad: &mut Kademlia, key: &RecordKey, peer: PeerId) -> Vec<Multiaddr> {
-    // The library exposes these addresses only through its dial hook, which ignores every argument
-    // but the peer.
-    let dial = ConnectionId::new_unchecked(0);
-    let addresses = kad.handle_pending_outbound_connection(dial, Some(peer), &[], Endpoint::Dialer);
+    let addresses = kademlia::addresses_of(kad, peer);
     let stored = kad.store_mut().providers(key).into_iter().filter(|it| it.provider == peer);
     let stored = stored.flat_map(|record| record.addresses);
-    usable_with_relays(stored.chain(addresses.unwrap_or_default()).collect())
+    usable_with_relays(stored.chain(addresses).collect())
 }

@@ -345,6 +345,7 @@ impl SwarmTask {
         self.discovery.providers.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);
         self.discovery.dial_discovered(&mut self.swarm, now);
+        self.discovery.members.dial_found(&mut self.swarm);
         self.dial_friend(now);
         self.run_meetings(now);
         self.review_circuits(now);
@@ -461,11 +462,16 @@ impl SwarmTask {
         }
     }
 
-    /// Reports a peer as unreachable, if a connection to it was requested.
+    /// Reports a peer as unreachable, if a connection to it was requested, and looks up a member.
     fn report_unreachable(&mut self, peer: PeerId) {
         if self.pending_connects.settle(&peer, false) {
             self.parts.metrics.dial_failed();
             self.emit(peer, NetEvent::Unreachable);
+            // A lookup of a friend would reveal the friendship to strangers.
+            if self.parts.members.contains(&peer) && !self.swarm.is_connected(&peer) {
+                let kad = &mut self.swarm.behaviour_mut().kad;
+                self.discovery.members.start(kad, peer, Instant::now());
+            }
         }
     }
 

@@ -230,5 +230,6 @@ impl SwarmTask {
         let texts = addresses.iter().map(Multiaddr::to_string).collect();
         self.backlog.push_back(NetEvent::Listening(texts));
         self.advertised = addresses;
+        self.discovery.members.on_own_address_change();
     }
 }
