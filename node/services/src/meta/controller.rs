@@ -11,7 +11,9 @@ use std::time::Duration;
 use node_runtime::env::Env;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Instant};
-use protocol_metadata::metadata::voters::{VoterView, is_confirmed, next_change};
+use protocol_metadata::metadata::voters::{
+    VoterView, is_confirmed, next_change_down_to, voters_min,
+};
 use protocol_metadata::metadata::{Member, MemberState, Source, SourceError, query};
 use tracing::{debug, info};
 
@@ -83,11 +85,12 @@ async fn step<E: Env>(
         meta.finish_change().await?;
         return Ok(true);
     }
-    let members = meta.read(Freshness::Latest, |source| all_members(source)).await?;
-    if members.is_empty() {
+    let read = |source: &dyn Source| Ok((all_members(source)?, query::settings(source)?));
+    let (members, settings) = meta.read(Freshness::Latest, read).await?;
+    let Some(settings) = settings.filter(|_| !members.is_empty()) else {
         // The cluster is not founded yet, and the founder is the only voter.
         return Ok(false);
-    }
+    };
     let raft_ids: BTreeSet<u64> =
         status.members.iter().map(|raft_member| raft_member.raft_id.0).collect();
     if let Some(new) = members.iter().find(|member| !raft_ids.contains(&member.raft_id)) {
@@ -112,7 +115,9 @@ async fn step<E: Env>(
     let mut views = views(&status, &wanted, silence);
     views.iter_mut().for_each(|view| view.away /= factor);
     let voters: BTreeSet<u64> = status.voters().iter().map(|id| id.0).collect();
-    let Some(change) = next_change(&views, &voters, status.raft_id.0) else { return Ok(false) };
+    let change =
+        next_change_down_to(voters_min(settings.replicas), &views, &voters, status.raft_id.0);
+    let Some(change) = change else { return Ok(false) };
     let now = meta.env().now();
     // Compare only the demoted voter, because its replacement can differ between rounds.
     let before = before.filter(|(demoted, _)| *demoted == change.demoted());

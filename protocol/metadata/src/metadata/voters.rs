@@ -5,6 +5,9 @@
 //! are spread across zones, so that losing a zone costs as few as possible. Promotions come before
 //! demotions unless that would endanger the quorum.
 //!
+//! A learner replaces an absent voter. If none can, absent voters are demoted in the steps that lower
+//! the quorum, from seven to five and from five to three. They are promoted again when they return.
+//!
 //! The choice is a pure function of the leader's view. No change may leave the live voters without
 //! a majority, and [`is_confirmed`] checks liveness again before each change.
 
@@ -14,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_base::invariant;
 use protocol_base::invariant::Invariant;
 use protocol_base::limits::{VOTER_AWAY, VOTER_LAG_MAX};
-use protocol_base::topology::Zone;
+use protocol_base::topology::{ReplicaCount, Zone};
 
 /// The longest silence of a learner that is promoted, however long the promotion has been pending.
 const PROMOTION_SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -98,15 +101,34 @@ pub const fn voter_count(members: usize) -> usize {
     }
 }
 
-/// Returns the next change, or `None` if none is needed or none is safe now.
+/// Returns the fewest voters that demoting absent ones may leave. A commit then reaches at least as
+/// many peers as the write of a block does.
+#[must_use]
+pub fn voters_min(replicas: ReplicaCount) -> usize {
+    (2 * replicas.write_quorum() - 1).max(3)
+}
+
+/// Like [`next_change_down_to`], but an absent voter keeps its vote until a learner can replace it.
+#[must_use]
+pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
+    next_change_down_to(usize::MAX, members, voters, leader)
+}
+
+/// Returns the next change, or `None` if none is needed or none is safe now. Absent voters are demoted
+/// without a replacement only if at least `voters_min` remain.
 ///
 /// `members` includes the leader. A voter that is no longer a member is demoted as soon as the
 /// quorum allows. Among otherwise equal voters, `leader` is demoted last. Cost: O(members ·
 /// voters).
 #[must_use]
-pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
+pub fn next_change_down_to(
+    voters_min: usize,
+    members: &[VoterView],
+    voters: &BTreeSet<u64>,
+    leader: u64,
+) -> Option<Change> {
     let views: BTreeMap<u64, &VoterView> = members.iter().map(|m| (m.raft_id, m)).collect();
-    let plan = VoterPlan { views, voters, leader };
+    let plan = VoterPlan { views, voters, leader, voters_min };
     let change = plan.candidates().into_iter().find(|change| plan.is_safe(*change));
     change.inspect(|change| plan.check_invariants(*change))
 }
@@ -151,6 +173,7 @@ struct VoterPlan<'a> {
     views: BTreeMap<u64, &'a VoterView>,
     voters: &'a BTreeSet<u64>,
     leader: u64,
+    voters_min: usize,
 }
 
 /// The order in which voters are demoted, highest first: by status ([`REMOVED`] to [`HEALTHY`]), then by
@@ -185,7 +208,23 @@ impl VoterPlan<'_> {
             let gone = worst.filter(|(rank, _)| rank.0 == REMOVED);
             changes.extend(gone.map(|(_, voter)| Change::Demote(voter)));
         }
+        if best.is_none() {
+            changes.extend(self.shrink());
+        }
         changes
+    }
+
+    /// Returns the demotion of an absent voter, if enough are absent to reach the next lower odd count.
+    /// Demoting only one of five would lower no quorum, and its return would no longer count.
+    fn shrink(&self) -> Option<Change> {
+        let (_, demote) = self.worst_voter().filter(|(rank, _)| rank.0 == OFFLINE)?;
+        let target = self.voters.len().checked_sub(2)? | 1;
+        let live = self.voters.iter().filter(|voter| self.is_live(voter)).count();
+        (live <= target && target >= self.voters_min).then_some(Change::Demote(demote))
+    }
+
+    fn is_live(&self, raft_id: &u64) -> bool {
+        self.views.get(raft_id).is_some_and(|view| view.is_live())
     }
 
     /// Returns a change that replaces the worst voter with a better learner, or demotes a removed
@@ -274,7 +313,7 @@ impl VoterPlan<'_> {
     /// Returns whether the live voters are a majority both before and after a change. A replacement
     /// passes through a joint configuration, which needs both majorities.
     fn is_safe(&self, change: Change) -> bool {
-        let is_live = |voter: &&u64| self.views.get(*voter).is_some_and(|view| view.is_live());
+        let is_live = |voter: &&u64| self.is_live(voter);
         let has_majority =
             |voters: &BTreeSet<u64>| voters.iter().filter(is_live).count() > voters.len() / 2;
         has_majority(self.voters) && has_majority(&change.applied(self.voters))

@@ -6,9 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use protocol_base::Prng;
 use protocol_base::limits::VOTER_AWAY;
-use protocol_base::topology::Zone;
+use protocol_base::topology::{ReplicaCount, Zone};
 
-use super::voters::{Change, VoterView, is_confirmed, may_leave, next_change, voter_count};
+use super::voters::{
+    Change, VoterView, is_confirmed, may_leave, next_change, next_change_down_to, voter_count,
+    voters_min,
+};
 
 fn view(raft_id: u64, zone: &str) -> VoterView {
     let zone = Zone::new(zone).unwrap();
@@ -27,7 +30,7 @@ fn draining(view: VoterView) -> VoterView {
 fn converge(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
     let mut voters: BTreeSet<u64> = voters.iter().copied().collect();
     let mut changes = Vec::new();
-    while let Some(change) = next_change(members, &voters, leader) {
+    while let Some(change) = next_change_down_to(3, members, &voters, leader) {
         voters = change.applied(&voters);
         changes.push(change);
         assert!(changes.len() < 100, "the voters do not converge: {changes:?}");
@@ -74,6 +77,36 @@ fn an_offline_voter_is_replaced_by_a_live_learner() {
     assert_eq!(converge(&members, &[1, 2, 3], 1).1, []);
     members[3] = offline(view(4, "z"));
     assert_eq!(converge(&members, &[1, 2, 3], 1).1, []);
+}
+
+#[test]
+fn absent_voters_are_demoted_only_in_steps_that_lower_the_quorum() {
+    // The replicas, the voters, how many of them are absent, and the voters that remain.
+    for (replicas, count, absent, expected) in [
+        (3, 7, 1, 7),
+        (3, 7, 2, 5),
+        (3, 7, 3, 5),
+        (3, 6, 1, 5),
+        (3, 5, 1, 5),
+        (3, 5, 2, 3),
+        (1, 3, 1, 3),
+        (4, 5, 2, 5),
+        (5, 7, 2, 5),
+        (6, 7, 3, 7),
+    ] {
+        let member = |id| if id > count - absent { offline(view(id, "z")) } else { view(id, "z") };
+        let members: Vec<VoterView> = (1..=count).map(member).collect();
+        let mut voters: BTreeSet<u64> = (1..=count).collect();
+        let floor = voters_min(ReplicaCount::new(replicas).unwrap());
+        while let Some(change) = next_change_down_to(floor, &members, &voters, 1) {
+            voters = change.applied(&voters);
+        }
+        assert_eq!(
+            voters,
+            (1..=expected).collect(),
+            "{absent} of {count} with {replicas} replicas"
+        );
+    }
 }
 
 #[test]
@@ -147,7 +180,8 @@ proptest! {
         };
         let had_majority = live(&voters) > voters.len() / 2;
         let mut changes = 0;
-        while let Some(change) = next_change(&members, &voters, 1) {
+        let floor = [3, 5, 7, usize::MAX][prng.index(4).unwrap()];
+        while let Some(change) = next_change_down_to(floor, &members, &voters, 1) {
             let after = change.applied(&voters);
             // The live voters are a majority before and after each change.
             prop_assert!(live(&voters) > voters.len() / 2 && live(&after) > after.len() / 2);
@@ -183,6 +217,9 @@ proptest! {
                 prop_assert!(most <= zones.get(learner.zone.name()).copied().unwrap_or(0) + 1, "{zones:?}");
             }
         }
+        // Absent voters remain only if the next lower odd count would cost a live one or pass the floor.
+        let lower = voters.len().saturating_sub(2) | 1;
+        prop_assert!(lower < floor || live(&voters) > lower, "{voters:?}");
         prop_assert!(voters.contains(&1), "the leader remains a voter");
         prop_assert!(voters.len() <= wanted.max(1) || live(&voters) < voters.len());
     }

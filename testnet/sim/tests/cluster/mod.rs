@@ -1,5 +1,6 @@
 //! Tests that run complete daemons on simulated machines.
 
+mod absent_voters;
 mod batch;
 mod cache;
 mod catalogs;
