@@ -99,6 +99,17 @@ fn a_system_disk_is_short_from_85_percent_with_under_5_gib_free() {
 }
 
 #[test]
+fn a_large_disk_that_other_programs_fill_is_short_only_under_5_gib_free() {
+    for (own, free, is_short) in [(1, 28, false), (1, 4, true), (200, 28, true)] {
+        let status = assessed(3, |s| {
+            blocks_disk(s, 0, "/hdd", free * GIB).total_bytes = Some(250 * GIB);
+            s.peers[0].stats.as_mut().unwrap().store_used_bytes = Some(own * GIB);
+        });
+        assert_eq!(checks(&status).contains(&"disk-space"), is_short, "{own} and {free}");
+    }
+}
+
+#[test]
 fn a_full_system_disk_is_named_once_and_the_trash_is_not_advised() {
     for (size, expected) in [(1, &["disk-space", "copies"][..]), (3, &["disk-space"])] {
         let status = assessed(size, |s| {

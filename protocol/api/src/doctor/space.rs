@@ -78,6 +78,10 @@ fn shortages<'a>(stats: &'a PeerStats, details: Option<&'a PeerDetails>) -> Vec<
     let total: u64 = disks().filter_map(|disk| disk.total_bytes).fold(0, u64::saturating_add);
     let free: u64 = disks().filter_map(|disk| disk.free_bytes).fold(0, u64::saturating_add);
     let overall = grade(percent(total.saturating_sub(free), total), USED_PERCENT);
+    let own_bytes_min = AMPLE_BYTES.min(total / OWN_SHARE_DIVISOR);
+    let is_own = stats.store_used_bytes.is_none_or(|own| own >= own_bytes_min);
+    // Other programs may fill most of a large disk, and still leave far more than this peer uses.
+    let overall = overall.filter(|_| is_own || free < AMPLE_BYTES);
     let overall = if are_full { Some(Failure) } else { overall };
 
     let mut found = Vec::new();
@@ -95,8 +99,6 @@ fn shortages<'a>(stats: &'a PeerStats, details: Option<&'a PeerDetails>) -> Vec<
         }
     }
     if let Some(severity) = overall {
-        let own_bytes_min = AMPLE_BYTES.min(total / OWN_SHARE_DIVISOR);
-        let is_own = stats.store_used_bytes.is_none_or(|own| own >= own_bytes_min);
         let relief = if is_own { Relief::Deletion } else { Relief::Cleanup };
         let disks = disks().filter(|disk| grade_disk(disk).is_some()).collect();
         found.push(Shortage { disks, severity, relief, stops_writes: are_full });
