@@ -250,8 +250,8 @@ def test_share_file_identity(fixture: Fixture) -> None:
     assert fixture.get("scan0") == b"first"
 
 
-def test_share_late_changes(fixture: Fixture, new_file: str = "tax/form") -> None:
-    """An offline computer's changes to a renamed folder do not reach the recipients of its namesake."""
+def send_late_changes(fixture: Fixture, new_file: str, status: int = 0) -> list[str]:
+    """An offline computer changes a renamed folder whose namesake is shared. Returns where its new file arrives."""
     laptop, desktop = fixture.pair({"tax/return": b"return", "trip/a": b"a", "trip/b": b"b"})
     open_to_others(fixture, "trip/")
     laptop.write({"tax/receipt": b"private", "trip/c": b"c"})
@@ -261,12 +261,31 @@ def test_share_late_changes(fixture: Fixture, new_file: str = "tax/form") -> Non
     desktop.sync()
     fixture.put(new_file, b"for the adviser")
     open_to_others(fixture, "tax/")
-    assert "tax/" in laptop.sync().stderr
-    assert_open(fixture, "trip/")
+    assert "tax/" in laptop.sync(status=status).stderr
+    return [name for name in fixture.objects() if name.endswith("receipt")]
+
+
+def test_share_late_changes(fixture: Fixture, new_file: str = "tax/form") -> None:
+    assert send_late_changes(fixture, new_file) == ["archive/receipt"]
+    assert_open(fixture, "trip/", "tax/")
 
 
 def test_share_late_changes_same_names(fixture: Fixture) -> None:
     test_share_late_changes(fixture, "tax/return")
+
+
+def test_share_late_changes_wait_without_a_record(fixture: Fixture) -> None:
+    # An unversioned bucket records no renames.
+    fixture.s3("PUT", fixture.bucket)
+    assert send_late_changes(fixture, "tax/form", status=4) == []
+    assert_open(fixture, "trip/", "tax/")
+
+
+def test_share_late_changes_end_the_shares(fixture: Fixture) -> None:
+    """Without a record, a folder with the old file names could be the old one."""
+    fixture.s3("PUT", fixture.bucket)
+    assert send_late_changes(fixture, "tax/return") == ["tax/receipt"]
+    assert_open(fixture, "trip/")
 
 
 def test_share_restored(fixture: Fixture) -> None:
