@@ -162,7 +162,7 @@ fn a_lone_failing_disk_leads_and_its_losses_are_one_finding() {
     let (id, path) = (Some("1".to_owned()), "/usb".to_owned());
     let disks =
         vec![DiskStatus { id, path, errors, state: DiskState::Online, ..DiskStatus::default() }];
-    one.status.peers[0].stats = Some(PeerStats { disks, ..PeerStats::default() });
+    one.status.peers[0].stats.as_mut().unwrap().disks = disks;
     (one.status.health.lost_objects, one.status.repair.copies_given_up) = (3, 3);
     one.check("data_lost", 0, "Some files are lost; /usb on a0 keeps failing");
     let checks = Vec::from_iter(one.status.findings.iter().flatten().map(|it| it.check.as_str()));
