@@ -158,7 +158,10 @@ impl View {
         });
         let obsolete = Vec::from_iter(obsolete.cloned());
         for folder in &obsolete {
-            self.files.range_mut(below(folder)).for_each(|(_, file)| file.remote = None);
+            for (_, file) in self.files.range_mut(below(folder)) {
+                // A similar download may be waiting for this rename, so the deletion must not wait for it.
+                (file.remote, file.refuses_move, file.is_urgent) = (None, true, true);
+            }
             for (_, state) in self.folders.iter_mut().filter(|(path, _)| is_within(path, folder)) {
                 (state.is_remote, state.marker) = (false, None);
             }

@@ -85,7 +85,7 @@ pub struct FileState {
     pub refuses_move: bool,
     /// Whether the round disregards a local file that has taken this name, or a move's old name.
     pub is_vacated: bool,
-    /// Whether a deletion may not wait for a possible new name, because its group needs it.
+    /// Whether a deletion may not wait for a possible new name, because its group or a rename needs it.
     pub is_urgent: bool,
     /// Whether the cluster must refuse the write if this late edit would gain readers.
     pub is_guarded: bool,

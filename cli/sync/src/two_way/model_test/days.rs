@@ -244,6 +244,14 @@ fn no_work_is_misplaced_on_many_days() {
     super::check(2 * super::DEFAULT_SEEDS, false, any_day);
 }
 
+/// On these days, a file in the way of a rename resembles a download that waits for the rename.
+#[test]
+fn a_folder_in_the_way_of_a_rename_is_deleted_at_once() {
+    for seed in [463, 828] {
+        super::simulate(seed, false, any_day).unwrap();
+    }
+}
+
 /// The oracle would also accept a sync that follows nothing.
 #[test]
 fn work_follows_on_some_days() {
