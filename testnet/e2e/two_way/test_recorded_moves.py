@@ -221,3 +221,19 @@ def test_edit_beside_a_new_file(fixture: Fixture) -> None:
     desktop.rename("a/y", "o/y")
     (desktop.folder / "a").rmdir()
     converge(desktop, laptop, {"o/y": b"edit", "o/k": b"k", "a/new": b"new"})
+
+
+def test_watch_during_a_long_rename(fixture: Fixture) -> None:
+    """A watch may see the subfolders leave one after another."""
+    files = {f"{number // 100}/{number}": str(number).encode() for number in range(228)}
+    laptop, desktop = fixture.pair({f"old/{name}": content for name, content in files.items()})
+    watch = laptop.watch()
+    laptop.wait_for_activity("up_to_date")
+    desktop.rename("old", "new")
+    desktop.sync()
+    for name, content in files.items():
+        laptop.wait_for_file(f"new/{name}", content)
+    laptop.wait_for_activity("up_to_date")
+    watch.stop()
+    converge(laptop, desktop, {f"new/{name}": content for name, content in files.items()})
+    assert "old" not in laptop.paths()

@@ -152,8 +152,14 @@ impl View {
                     .any(|from| is_within(to, from) || is_within(from, to))
                 && local.peek().is_some()
                 && local.all(|(_, it)| {
-                    FileState { remote: None, ..**it }.wanted(self.bugs)
-                        == Some(FileAction::Delete(Target::Local))
+                    // A watch may move a subfolder before it learns of the parent's rename. Those
+                    // files keep the versions of their old names until a round has read them.
+                    let has_just_moved = it.base.zip(it.remote).is_some_and(|(base, object)| {
+                        !base.local.is_conclusive && base.describes(&object)
+                    });
+                    !has_just_moved
+                        && FileState { remote: None, ..**it }.wanted(self.bugs)
+                            == Some(FileAction::Delete(Target::Local))
                 })
         });
         let obsolete = Vec::from_iter(obsolete.cloned());

@@ -151,6 +151,32 @@ fn a_folder_that_changes_only_its_case_is_renamed_whole() {
     assert_eq!(plan.folders, [("D".into(), FolderAction::Respell { from: "d".into() })]);
 }
 
+#[test]
+fn a_subfolder_that_has_moved_ahead_of_its_parent_is_not_in_the_way() {
+    for (content, has_moved_ahead) in [("x", true), ("z", false)] {
+        let mut view = view(&[
+            ("new/0/f", ["x", "x", content]),
+            ("new/1/f", ["-", "-", "y"]),
+            ("old/1/f", ["y", "y", "-"]),
+        ]);
+        let first = view.files.get_mut("new/0/f").unwrap();
+        first.base = first.base.map(Base::unverified);
+        first.remote.as_mut().unwrap().version = 2;
+        let local = FolderState { is_local: true, has_base: true, ..FolderState::default() };
+        view.folders =
+            [("old".into(), local), ("new".into(), FolderState { is_remote: true, ..local })]
+                .into();
+        view.renamed_folders.insert("old".into(), "new".into());
+        let mut ledger = Ledger::default();
+        for (path, file) in &view.files {
+            ledger.apply(Record::File(path.clone(), file.base));
+        }
+        view.move_directories(&ledger);
+        let is_deleted = actions(&view).contains(&FileAction::Delete(Target::Local));
+        assert_eq!(is_deleted, !has_moved_ahead);
+    }
+}
+
 /// Returns the reasons for which a round holds files, and updates the ledger as the round would.
 fn held(view: View, ledger: &mut Ledger) -> Vec<Reason> {
     let held = with_holds(view, ledger, &|_| None).held;
