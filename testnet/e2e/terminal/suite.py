@@ -50,6 +50,8 @@ VARYING = [
     r"\b12D3KooW\w+|\b[0-9a-f]{32,}\b",
     r"(?<![\w.,#])[1-9]\d\d(?![\w.,]| [KMG]?i?B)",
 ]
+# `doctor` notes the optional programs that this machine lacks.
+OPTIONAL_PROGRAMS = r"(?m)^ok\s+thumbnails\s.*\n( +\S.*\n)*"
 # A line may be too wide only if it is a command, or ends in something to copy that nothing could precede.
 COPIED = r" *(shoal: )?(`?(shoal|shoald|sudo) .*|\S+)"
 
@@ -141,6 +143,7 @@ class Shell:
                 lines.sort()
         assert not command.startswith("ticket=") or not re.search(TICKET, "".join(lines)), "the ticket was logged"
         self.last_output = lines
+        lines = re.sub(OPTIONAL_PROGRAMS, "", "".join(f"{line}\n" for line in lines)).split("\n")[:-1]
         ending = [f"[exit status {status}]"] if status else []
         return "".join(f"{masked(line)}\n" for line in [f"$ {command}", *lines, *ending, ""])
 
