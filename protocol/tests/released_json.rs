@@ -82,6 +82,7 @@ fn responses_are_compatible_in_both_directions() {
     preserve::<protocol_api::Whereabouts>(&sent["whereabouts"]);
     let group = json!({ "name": "club", "created": "", "member_count": 1, "members": ["ann"] });
     exchange!(group, Group: Group, GroupDetails);
+    exchange!(json!({ "zone": "attic", "capacity": 1 }), SetPeer: SetPeer);
     let grant = json!({ "bucket": "docs", "user": "ann", "access": "read", "unrestricted": true });
     exchange!(grant, Grant: Grant, GrantDetails);
     let link = json!({

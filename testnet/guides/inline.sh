@@ -168,6 +168,7 @@ prepare_inline() {
             fill FILE own.backup
             ;;
         *'shoald recover'*) stopped_peer 0 ;;
+        'shoald export') stopped_peer 1 && add "/mnt/$machine-1" --to "saved$machine" ;;
         *move-blocks) stopped_peer 0 && add --to "/mnt/$machine-new" ;;
         *move-blocks*) stopped_peer 1 ;;
         *'DIR --lost') stopped_peer 2 && rm -r "/mnt/$machine-2" && fill DIR "/mnt/$machine-2" ;;

@@ -530,6 +530,9 @@ pub(crate) struct PeerChange {
     /// Placement weight, such as 500GB; 0 makes the peer a gateway. The peer's own `capacity` setting still limits what it stores
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) capacity: Option<u64>,
+    /// Whether the machine is regularly off, such as a desktop at night. It may then be off for four days
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) part_time: Option<bool>,
 }
 
 #[derive(Debug, Subcommand)]

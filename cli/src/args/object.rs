@@ -178,6 +178,9 @@ pub(crate) struct Stat {
     /// Object version [default: the current one]
     #[arg(long, value_name = "V")]
     pub(crate) version: Option<String>,
+    /// Ask every machine for the object's blocks, also for a pipe or --json [default: on a terminal]
+    #[arg(long)]
+    pub(crate) holders: bool,
 }
 
 #[derive(Debug, Args)]

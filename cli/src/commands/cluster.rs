@@ -74,6 +74,7 @@ pub(crate) async fn run(
                     document["findings"] = json!(detailed.findings);
                     document["witnesses"] =
                         witnesses.iter().map(|it| it.peer_id.as_str()).collect();
+                    document["attendance"] = json!(detailed.attendance);
                 }
                 if let Some(backlog) = backlog {
                     document["indexing"] = json!(backlog);
@@ -231,14 +232,48 @@ async fn set(
     json: bool,
 ) -> Result<(), Failure> {
     let peer = find(endpoints, name_or_id).await?;
-    let body = SetPeer { zone: change.zone.clone(), capacity: change.capacity };
+    let body = SetPeer {
+        zone: change.zone.clone(),
+        capacity: change.capacity,
+        part_time: change.part_time,
+    };
     let operation = format!("change {}", render::status::name(&peer));
     let request = ApiRequest::write(Method::PATCH, path_of(&peer), operation).json(&body);
     let peer = match request.send::<Option<Peer>>(endpoints).await? {
         Some(changed) => changed,
         None => find(endpoints, &peer.peer_id).await?,
     };
-    if json { output::json(&peer) } else { table(vec![peer]) }
+    let name = render::status::name(&peer).to_owned();
+    if json { output::json(&peer) } else { table(vec![peer]) }?;
+    match change.part_time {
+        Some(is_part_time) => explain_nights(endpoints, &name, is_part_time, json).await,
+        None => Ok(()),
+    }
+}
+
+/// Confirms a mark, and says what stops while the part-time machines are off.
+async fn explain_nights(
+    endpoints: &Endpoints,
+    name: &str,
+    is_part_time: bool,
+    json: bool,
+) -> Result<(), Failure> {
+    if !json && output::is_terminal() {
+        let effect = match is_part_time {
+            true => "is part-time: it may be off for four days before its files are copied",
+            false => "counts as always on",
+        };
+        output::line(&output::plain(&format!("{name} {effect}.")))?;
+    }
+    let Some(status) = detailed_status(endpoints).await else {
+        output::warning("cannot check what works at night; run `shoal doctor`");
+        return Ok(());
+    };
+    let findings = status.findings.into_iter().flatten();
+    for finding in findings.filter(|it| it.check == "part-time" && it.peer_id.is_none()) {
+        output::warning(&format!("{}. {}", finding.message, finding.remedy.unwrap_or_default()));
+    }
+    Ok(())
 }
 
 /// Starts a drain and waits for it to finish.

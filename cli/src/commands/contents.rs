@@ -59,7 +59,7 @@ pub(super) async fn indexing(endpoints: &Endpoints, bucket: Option<&str>) -> Opt
 }
 
 /// Fetches a detail that a command can do without. A failure is only a warning.
-async fn fetch_optional<T: DeserializeOwned>(
+pub(super) async fn fetch_optional<T: DeserializeOwned>(
     endpoints: &Endpoints,
     request: ApiRequest,
 ) -> Option<T> {

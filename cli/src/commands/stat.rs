@@ -1,4 +1,4 @@
-//! `shoal stat`: describes an object or a CID, including who can read it and its blocks.
+//! `shoal stat`: describes an object or a CID, including who can read it, its blocks and their holders.
 //!
 //! Only a file's interior nodes are fetched. They list the leaves and their sizes.
 
@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cli_base::failure::Failure;
-use cli_base::output;
 use cli_base::target::{Name, Target};
+use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_transfer::dag::{dag_fault, links_of};
-use protocol_api::{ContentInfo, Object, Versions};
+use protocol_api::{ContentInfo, FileHolders, Object, Versions};
 use protocol_base::dag::{Content, DagError, LeafStep, Leaves};
 use protocol_base::{Cid, Fault, Kind};
 
@@ -35,6 +35,11 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     let row = match &args.target {
         Target::Content(cid) => {
             object::reject_version(*cid, version)?;
+            if args.holders {
+                return Err(
+                    Fault::new(Kind::Invalid, "--holders needs BUCKET/KEY, not a CID").into()
+                );
+            }
             let mut row = describe_content(endpoints, Origin::Cid, *cid).await?.0;
             row.status.public_cid = is_cid_public(endpoints, *cid).await?;
             row
@@ -49,7 +54,17 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
                 true => contents::text_info(endpoints, name).await.map(Box::new),
                 false => None,
             };
-            ObjectRow { status, text, ..describe_object(endpoints, name, object).await? }
+            let request =
+                ApiRequest::get(name.path("holders"), format!("find the holders of {name}"))
+                    .parameter_if("version", version);
+            let holders = match object.cid {
+                Some(_) if args.holders => Some(request.send(endpoints).await?),
+                Some(_) if !json && output::is_terminal() => {
+                    contents::fetch_optional(endpoints, request).await
+                }
+                Some(_) | None => None,
+            };
+            ObjectRow { status, text, holders, ..describe_object(endpoints, name, object).await? }
         }
     };
     if json { output::json(&row) } else { show(&row) }
@@ -173,6 +188,8 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
         ("links", row.links.map(|links| links.to_string())),
         ("blocks", blocks(row.blocks, row.block_bytes)),
         ("new blocks", blocks(row.new_blocks, row.new_block_bytes)),
+        ("held by", row.holders.as_deref().map(list_holders)),
+        ("survives", row.holders.as_deref().map(describe_margin)),
         ("text", text_info.map(contents::describe_text)),
     ];
     for (label, text) in rows {
@@ -189,6 +206,41 @@ fn show(row: &ObjectRow) -> Result<(), Failure> {
     let line =
         |(label, text): &(&str, String)| output::plain(&format!("{label:<14} {text}")) + "\n";
     output::text(&fields.iter().map(line).collect::<String>())
+}
+
+/// Names each holder, with its part of the blocks unless it has all.
+fn list_holders(found: &FileHolders) -> String {
+    let holders = found.holders.iter().map(|holder| {
+        let part = (holder.blocks < found.blocks).then(|| human::count(holder.blocks, "block"));
+        let notes: Vec<String> =
+            part.into_iter().chain((!holder.confirmed).then(|| "off".into())).collect();
+        match notes.is_empty() {
+            true => holder.name.clone(),
+            false => format!("{} ({})", holder.name, notes.join(", ")),
+        }
+    });
+    let holders: Vec<String> = holders.collect();
+    if holders.is_empty() { "no machine that is online".to_owned() } else { holders.join(", ") }
+}
+
+fn describe_margin(found: &FileHolders) -> String {
+    let online = if found.holders.iter().all(|it| it.confirmed) { "" } else { " that are on" };
+    let mut text = match (found.unreadable_blocks, found.failures_tolerated) {
+        (0, 0) if found.peers_tolerated > 0 => "no machine's loss, because its holders share one".to_owned(),
+        (0, 0) if online.is_empty() => "no machine's loss".to_owned(),
+        (0, 0) => "no further machine's loss while those are off".to_owned(),
+        (0, machines) => format!("the loss of any {machines} of these machines{online}"),
+        (blocks, _) => {
+            format!("{} cannot be read now; run `shoal fsck`", human::count(blocks, "block"))
+        }
+    };
+    if found.zones_tolerated > 0 {
+        text += &format!(", or of {}", human::count(found.zones_tolerated, "zone"));
+    }
+    if found.partial {
+        text += &format!(" (only the first {} were checked)", human::count(found.blocks, "block"));
+    }
+    text
 }
 
 /// Describes `cid`, and returns its blocks if it is a file that is not too large.

@@ -68,6 +68,9 @@ pub(crate) struct ObjectRow {
     /// Their total size.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) new_block_bytes: Option<u64>,
+    /// The machines that hold the blocks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) holders: Option<Box<protocol_api::FileHolders>>,
     /// The size of a download's output. `bytes_resumed` of it came from an interrupted run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) bytes_written: Option<u64>,

@@ -28,12 +28,18 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
         format!("Blocks on the reachable peers: {logical} logical, {stored} stored.")
     });
     let conversion = conversion(&status.classes);
+    let peers = status.peers.iter().map(|member| &member.peer);
+    let part_time: Vec<&str> =
+        peers.filter(|it| status.attendance.of(it).part_time).map(name).collect();
+    let part_time =
+        (!part_time.is_empty()).then(|| format!("Part-time: {}.", part_time.join(", ")));
     let paragraphs = [
         status.safety.as_ref().map(|safety| &safety.summary),
         Some(&status.health.summary),
         space,
         sizes.as_ref(),
         conversion.as_ref(),
+        part_time.as_ref(),
         Some(&cluster),
     ];
     for paragraph in paragraphs.into_iter().flatten() {
@@ -46,7 +52,7 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
         let is_witness = status.peer_details.get(&peer.peer_id).is_some_and(|it| it.witness);
         [
             elide(name(peer), 18),
-            state(member).to_owned(),
+            if status.attendance.is_resting(peer) { "off" } else { state(member) }.to_owned(),
             role(status, peer).to_owned(),
             elide(zone(peer), 10),
             elide(version(member), 12),

@@ -12,7 +12,7 @@ groups:
           description: Reads and writes fail. Start the stopped voters or restore their network.
 
       - alert: ShoalPeerDown
-        expr: up{job="shoal"} == 0
+        expr: up{job="shoal", part_time!="true"} == 0
         for: 2m
         labels:
           severity: warning
@@ -21,7 +21,9 @@ groups:
           description: Check that shoald is running and that its HTTP address is reachable.
 
       - alert: ShoalPeerDead
-        expr: max by (cluster) (sum by (cluster, instance) (shoal_cluster_peers{job="shoal", state=~"suspect|dead"})) > 0
+        expr: >-
+          max by (cluster) (sum by (cluster, instance) (shoal_cluster_peers{job="shoal", state=~"suspect|dead"}
+          or -shoal_cluster_part_time_peers_off{job="shoal"})) > 0
         for: 2m
         labels:
           severity: warning

@@ -153,7 +153,7 @@ tests:
               description: Check that shoald is running and that its HTTP address is reachable.
       - { eval_time: 8m, alertname: ShoalPeerDown, exp_alerts: [] }
 
-  - name: a peer turns from suspect to dead without resetting the alert, and draining does not count
+  - name: a peer turns from suspect to dead without resetting the alert, and neither draining nor a part-time peer counts
     interval: 1m
     input_series:
       - series: shoal_cluster_peers{job="shoal", cluster="a", instance="a0", state="suspect"}
@@ -162,6 +162,10 @@ tests:
         values: 0 0 0 1x3 0x3
       - series: shoal_cluster_peers{job="shoal", cluster="b", instance="b0", state="draining"}
         values: 1x10
+      - series: shoal_cluster_peers{job="shoal", cluster="c", instance="c0", state="dead"}
+        values: 2x10
+      - series: shoal_cluster_part_time_peers_off{job="shoal", cluster="c", instance="c0"}
+        values: 2x10
     alert_rule_test:
       - { eval_time: 3m, alertname: ShoalPeerDead, exp_alerts: [] }
       - eval_time: 4m

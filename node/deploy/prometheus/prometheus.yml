@@ -21,3 +21,6 @@ scrape_configs:
       - targets: ["127.0.0.1:4780"]
         labels:
           cluster: home
+      # Part-time machines get a group of their own, so that a night raises no alert:
+      # - targets: ["192.0.2.7:4780"]
+      #   labels: { cluster: home, part_time: "true" }

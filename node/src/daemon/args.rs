@@ -126,6 +126,7 @@ fn command() -> Command {
         .args([file, moved, rejoin, reset])
         .args(settings)
         .mut_arg("witness", |flag| flag.num_args(0..=1).default_missing_value("true"))
+        .mut_arg("part-time", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .mut_arg("upnp", |flag| flag.num_args(0..=1).default_missing_value("true"))
         .subcommands([setup::command(), setup::uninstall::command()])
         .subcommands([print, recover, move_blocks_command(), remove_disk_command()])
@@ -146,6 +147,7 @@ fn related_options(subcommand: &str) -> &'static [&'static str] {
             "blocks-dir",
             "capacity",
             "witness",
+            "part-time",
             "upnp",
             "relay",
             "relay-for",

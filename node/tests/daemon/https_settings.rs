@@ -76,6 +76,7 @@ fn printed_settings_are_normalised_and_read_back() {
         ("client-url", "https://A.test:443/", r#""https://a.test""#),
         ("local-name", "no", "false"),
         ("witness", "yes", "true"),
+        ("part-time", "yes", "true"),
     ];
     let flags = settings.map(|(name, typed, _)| format!("--{name}={typed}"));
     let (printed, _) = config("true", "", &flags.each_ref().map(String::as_str)).unwrap();

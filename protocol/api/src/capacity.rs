@@ -3,14 +3,14 @@
 use protocol_base::byte_count::format as bytes;
 use protocol_base::erasure::Coding;
 use protocol_base::limits::BLOCK_BYTES_MAX;
-use protocol_base::placement::fit;
+use protocol_base::placement::{Fit, Width, fit};
 use protocol_base::topology::ReplicaCount;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::class_status::stores;
 use super::health::list;
-use super::{PeerStatus, Status};
+use super::{Attendance, PeerStatus, Status};
 
 /// Space that may not hold one more block counts as none.
 const SPACE_BYTES_MIN: u64 = BLOCK_BYTES_MAX as u64;
@@ -74,6 +74,17 @@ impl Capacity {
     /// peers for a write.
     #[must_use]
     pub fn assess(members: &[PeerStatus], copies: ReplicaCount) -> Option<Self> {
+        Self::assess_with(&Attendance::default(), members, copies)
+    }
+
+    /// Like [`Self::assess`], and leaves on the always-on members what placement assigns to them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn assess_with(
+        attendance: &Attendance,
+        members: &[PeerStatus],
+        copies: ReplicaCount,
+    ) -> Option<Self> {
         let members: Vec<&PeerStatus> = members.iter().filter(|it| stores(&it.peer)).collect();
         let replicas = copies.get().min(members.len());
         let quorum = copies.write_quorum();
@@ -85,8 +96,9 @@ impl Capacity {
         };
         let total = zoned(total_space);
         let free = zoned(free_space);
-        let usable = fit(&total, replicas);
-        let free_bytes = fit(&free, replicas).bytes;
+        let usable = fit_on(attendance, &members, total_space, Width::of_replicas(replicas));
+        let free_bytes =
+            fit_on(attendance, &members, free_space, Width::of_replicas(replicas)).bytes;
         // Uploads fall back to any zone. If too few peers are online, space is not the obstacle.
         let has_writers = members.iter().filter(|member| member.peer.is_online()).count() >= quorum;
         let writers = members.iter().filter(|member| member.peer.is_online() || !has_writers);
@@ -121,12 +133,24 @@ impl Capacity {
 
     /// Adds the space in coded classes. The state stays, because uploads are always replicated.
     #[must_use]
-    pub fn with_codings(mut self, members: &[PeerStatus], codings: &[Coding]) -> Self {
+    pub fn with_codings(self, members: &[PeerStatus], codings: &[Coding]) -> Self {
+        self.with_codings_under(&Attendance::default(), members, codings)
+    }
+
+    /// Like [`Self::with_codings`], with the limit of [`Self::assess_with`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_codings_under(
+        mut self,
+        attendance: &Attendance,
+        members: &[PeerStatus],
+        codings: &[Coding],
+    ) -> Self {
+        let members: Vec<&PeerStatus> = members.iter().filter(|it| stores(&it.peer)).collect();
         for coding in codings {
             let fitting = |space: fn(&PeerStatus) -> u64| {
-                let holders = members.iter().filter(|member| stores(&member.peer));
-                let spaces: Vec<_> = holders.map(|it| (space(it), it.peer.zone.as_str())).collect();
-                fit(&spaces, coding.holders()).bytes.saturating_mul(coding.needed() as u64)
+                let fit = fit_on(attendance, &members, space, Width::of_coding(*coding));
+                fit.bytes.saturating_mul(coding.needed() as u64)
             };
             let usable_bytes = fitting(total_space);
             let free_bytes = fitting(free_space);
@@ -150,26 +174,26 @@ impl Capacity {
         let holders = || status.peers.iter().filter(|member| stores(&member.peer));
         let name = &holders().find(|member| member.peer.peer_id == leaving)?.peer.name;
         let staying: Vec<_> = holders().filter(|member| member.peer.peer_id != leaving).collect();
-        let spaces: Vec<_> =
-            staying.iter().map(|it| (total_space(it), it.peer.zone.as_str())).collect();
         let total = holders().map(stored_bytes).fold(0, u64::saturating_add);
         let replicas = usize::try_from(status.replicas).ok()?.clamp(1, staying.len() + 1);
         // Just after a join, not every replica exists yet. No peer holds more than one.
         let replica_bytes = holders().map(stored_bytes).fold(total / replicas as u64, u64::max);
-        let mut layouts = vec![(replicas.min(staying.len()), replica_bytes)];
+        let mut layouts = vec![(Width::of_replicas(replicas.min(staying.len())), replica_bytes)];
         let codings = Coding::all()
             .filter(|coding| status.classes.coded.iter().any(|it| it.class == coding.to_string()));
-        layouts.extend(codings.map(|coding| (coding.holders(), total / coding.holders() as u64)));
+        layouts.extend(
+            codings.map(|coding| (Width::of_coding(coding), total / coding.holders() as u64)),
+        );
         // Too few peers are not a lack of space.
-        layouts.retain(|(width, _)| (1..=staying.len()).contains(width));
+        layouts.retain(|(width, _)| (1..=staying.len()).contains(&width.holders));
         layouts.into_iter().find_map(|(width, needed)| {
-        let room = fit(&spaces, width);
+        let room = fit_on(&status.attendance, &staying, total_space, width);
         let limits = room.bottlenecks.iter().map(|at| staying[*at].peer.name.clone());
         (room.bytes < needed).then(|| {
             format!(
                 "without {name}, the cluster has too little space: it needs {} but could use only {}, limited by {}",
-                bytes(needed.saturating_mul(width as u64)),
-                bytes(room.bytes.saturating_mul(width as u64)),
+                bytes(needed.saturating_mul(width.holders as u64)),
+                bytes(room.bytes.saturating_mul(width.holders as u64)),
                 list(limits.collect(), "and")
             )
         })
@@ -202,6 +226,29 @@ impl Capacity {
             }
         }
     }
+}
+
+/// Returns what fits on `members`. The always-on members must fit their part
+/// by themselves, however much space the part-time ones have.
+fn fit_on(
+    attendance: &Attendance,
+    members: &[&PeerStatus],
+    space: fn(&PeerStatus) -> u64,
+    width: Width,
+) -> Fit {
+    let spaces = |indexes: &[usize]| -> Vec<(u64, &str)> {
+        indexes.iter().map(|at| (space(members[*at]), members[*at].peer.zone.as_str())).collect()
+    };
+    let mut indexes: Vec<usize> = (0..members.len()).collect();
+    let overall = fit(&spaces(&indexes), width.holders);
+    indexes.retain(|at| !attendance.of(&members[*at].peer).part_time);
+    let part_time = attendance.most_on_part_time(members.iter().map(|it| &it.peer), width);
+    if indexes.len() == members.len() || part_time >= width.holders {
+        return overall;
+    }
+    let Fit { bytes, bottlenecks } = fit(&spaces(&indexes), width.holders - part_time);
+    let bottlenecks = bottlenecks.into_iter().map(|at| indexes[at]).collect();
+    if bytes < overall.bytes { Fit { bytes, bottlenecks } } else { overall }
 }
 
 /// Prefers the peer's own figure, which leaves out the garbage in its segments.
@@ -281,6 +328,19 @@ mod tests {
         let coded = vec![CodedClass { class: "2+1".into(), ..CodedClass::default() }];
         assert_eq!(shortage(four.clone(), 2, &replicated), None);
         assert!(shortage(four, 2, &ClassStatus { coded, ..replicated }).is_some());
+    }
+
+    #[test]
+    fn the_always_on_peers_limit_the_space() {
+        let mut members = cluster([(100, 0); 3]);
+        let mut attendance = crate::Attendance::default();
+        for mut desktop in cluster([(900, 0); 3]) {
+            desktop.peer.peer_id = format!("desktop-{}", desktop.peer.name);
+            attendance.0.entry(desktop.peer.peer_id.clone()).or_default().part_time = true;
+            members.push(desktop);
+        }
+        let capacity = Capacity::assess_with(&attendance, &members, ReplicaCount::new(3).unwrap());
+        assert_eq!(capacity.unwrap().usable_bytes, 150 * MIB);
     }
 
     #[test]

@@ -2,13 +2,14 @@
 
 use protocol_base::erasure::{Coding, Layout, StorageClass};
 use protocol_base::limits::BLOCK_BYTES_MAX;
+use protocol_base::placement::Width;
 use protocol_base::topology::ReplicaCount;
 use protocol_metadata::metadata::{Source, SourceError, query};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::health::{list, spare_holders};
-use super::{Peer, PeerStatus, RepairStatus};
+use super::health::list;
+use super::{Attendance, Peer, PeerStatus, RepairStatus};
 
 /// The coded classes in use, and the conversions of all buckets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -118,8 +119,51 @@ impl ClassStatus {
         copies: ReplicaCount,
         repair: &RepairStatus,
     ) -> u64 {
-        let coded = self.coded.iter().map(|class| class.peers_tolerated);
-        spare_holders(peers, coded.fold(copies.get() as u64 - 1, u64::min), repair)
+        self.losses_tolerated_with(&Attendance::default(), peers, copies, repair)
+    }
+
+    /// Like [`Self::losses_tolerated`], and knows how little of a block part-time members can hold.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn losses_tolerated_with(
+        &self,
+        attendance: &Attendance,
+        peers: &[Peer],
+        copies: ReplicaCount,
+        repair: &RepairStatus,
+    ) -> u64 {
+        if repair.copies_given_up > 0 {
+            return 0;
+        }
+        let worst = repair.blocks_by_missing_copies.iter().rposition(|blocks| *blocks > 0);
+        let missing = worst.map_or(0, |index| index as u64 + 1);
+        self.spare_holders(attendance, peers, copies).unwrap_or(0).saturating_sub(missing)
+    }
+
+    /// Returns how many online holders the worst-off block has beyond those that it needs, or `None`
+    /// if it may have too few.
+    pub(super) fn spare_holders(
+        &self,
+        attendance: &Attendance,
+        peers: &[Peer],
+        copies: ReplicaCount,
+    ) -> Option<u64> {
+        let coded = self.coded.iter().map(|class| (class.width(), class.peers_tolerated));
+        let classes = coded.chain([(Width::of_replicas(copies.get()), copies.get() as u64 - 1)]);
+        classes
+            .map(|(width, spare)| spare.checked_sub(attendance.offline_holders(peers, width)))
+            .min()?
+    }
+}
+
+impl CodedClass {
+    pub(crate) fn coding(&self) -> Option<Coding> {
+        self.class.parse::<StorageClass>().ok()?.coding()
+    }
+
+    /// A class that only a newer peer knows may use every member.
+    pub(crate) fn width(&self) -> Width {
+        self.coding().map_or(Width::of_replicas(usize::MAX), Width::of_coding)
     }
 }
 

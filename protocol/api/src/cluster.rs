@@ -66,6 +66,9 @@ pub struct SetPeer {
     /// Storage capacity in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<u64>,
+    /// Whether the peer is regularly off. Needs feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_time: Option<bool>,
 }
 
 /// Body of `POST cluster/invites`.

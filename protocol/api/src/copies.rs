@@ -13,7 +13,8 @@ use utoipa::ToSchema;
 pub struct CopyCount {
     /// The losses that every file survives. It is a lower bound while copying is in progress.
     pub margin: Margin,
-    /// The margin of the weakest class in use, with every member online and repair finished.
+    /// The margin of the weakest class in use, with repair finished and every member online, except
+    /// the part-time ones that are off.
     pub target: Margin,
     /// Whether a file has a block that the reachable members cannot supply.
     pub has_unreadable: bool,

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::class_status::{ClassStatus, stores};
 use super::disk::DiskState;
-use super::{Capacity, CapacityState, Peer, PeerStatus, RepairStatus, SafetyFacts};
+use super::{Attendance, Capacity, CapacityState, Peer, PeerStatus, RepairStatus, SafetyFacts};
 
 /// Maximum number of peer names listed in one sentence.
 const NAMES_MAX: usize = 5;
@@ -19,7 +19,7 @@ const CERTIFICATES_VALID_FROM: WallTime = WallTime::from_unix_millis(157_766_400
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthState {
-    /// All peers are online and no block is known to be under-replicated.
+    /// All peers but part-time ones are online, and no block is known to be under-replicated.
     #[default]
     Healthy,
     /// Reads are served, but peers are offline or full, or blocks are under-replicated or lost.
@@ -126,7 +126,7 @@ impl Health {
                     let holders = names(peers, |peer| facts.is_sole_holder(peer), "or");
                     problems.push(format!("some files have one copy (on {holders})"));
                 }
-                describe(peers, repair, classes, failures_tolerated, problems)
+                describe(peers, &facts.attendance, repair, classes, failures_tolerated, problems)
             }
         };
         Self {
@@ -262,30 +262,18 @@ fn write_remedy(peers: &[Peer], writable: u64) -> String {
     }
 }
 
-/// Returns how many of its `spare` holders the worst-off block still has.
-pub(super) fn spare_holders(peers: &[Peer], spare: u64, repair: &RepairStatus) -> u64 {
-    if repair.copies_given_up > 0 {
-        return 0;
-    }
-    let worst = repair.blocks_by_missing_copies.iter().rposition(|blocks| *blocks > 0);
-    let missing = worst.map_or(0, |index| index as u64 + 1);
-    spare.saturating_sub(offline_holders(peers) + missing)
-}
-
-pub(super) fn offline_holders(peers: &[Peer]) -> u64 {
-    count(peers, |peer| !peer.drained && (peer.capacity > 0 || peer.used > 0) && !peer.is_online())
-}
-
 /// Describes a cluster that is serving requests.
 fn describe(
     peers: &[Peer],
+    attendance: &Attendance,
     repair: &RepairStatus,
     classes: &ClassStatus,
     tolerated: u64,
     copy_problems: Vec<String>,
 ) -> (HealthState, String) {
-    let is_offline = |peer: &Peer| !peer.is_online();
+    let is_offline = |peer: &Peer| !peer.is_online() && !attendance.is_resting(peer);
     let total = peers.len();
+    let resting = count(peers, |peer| attendance.is_resting(peer));
     let offline = count(peers, is_offline);
     let mut problems = Vec::new();
     if offline > 0 {
@@ -296,7 +284,7 @@ fn describe(
     problems.extend(copy_problems);
     for coded in &classes.coded {
         problems.extend(coded.unmet.clone());
-        if offline_holders(peers) > coded.peers_tolerated {
+        if attendance.offline_holders(peers, coded.width()) > coded.peers_tolerated {
             problems.push(format!("some data of class {} may be unreadable", coded.class));
         }
     }
@@ -312,11 +300,15 @@ fn describe(
     }
     let (state, situation) = match (problems.is_empty(), total) {
         (false, _) => (HealthState::Degraded, format!("Degraded: {}", problems.join(", "))),
+        (true, _) if resting > 0 => {
+            let verb = if resting == 1 { "peer is" } else { "peers are" };
+            (HealthState::Healthy, format!("Healthy: only {resting} part-time {verb} off"))
+        }
         (true, 1) => (HealthState::Healthy, "Healthy: the only peer is online".to_owned()),
         (true, 2) => (HealthState::Healthy, "Healthy: both peers are online".to_owned()),
         (true, _) => (HealthState::Healthy, format!("Healthy: all {total} peers are online")),
     };
-    let more = if offline > 0 { " more" } else { "" };
+    let more = if offline + resting > 0 { " more" } else { "" };
     let margin = match tolerated {
         0 if state == HealthState::Healthy => "but no peer".to_owned(),
         0 => format!("and no{more} peers"),

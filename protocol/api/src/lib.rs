@@ -10,6 +10,7 @@
 mod access;
 mod accounts;
 pub mod alerts;
+mod attendance;
 mod block_lookup;
 mod bucket;
 mod capacity;
@@ -36,6 +37,7 @@ mod fsck;
 pub mod gateway;
 mod handover;
 mod health;
+mod holders;
 mod listeners;
 mod local_admin;
 mod lock;
@@ -74,6 +76,7 @@ pub use accounts::{
     Group, Groups, Invitation, InvitationLink, Login, NewGroup, NewInvitation, SecretText,
     SetPassword, SignIn,
 };
+pub use attendance::{Attendance, MemberAttendance};
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{
     Bucket, BucketUpdate, Buckets, CREATED_BUCKET_HEADER, CreatedBucket, DefaultRetentionInfo,
@@ -113,6 +116,7 @@ pub use friend::{
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use handover::{GivenShare, GivenShares, Handover, HandoverRequest};
 pub use health::{Health, HealthState, clock_error, quorum_error};
+pub use holders::{FileHolder, FileHolders};
 pub use listeners::{Listener, Listeners};
 pub use local_admin::{ADMIN_SOCKET, AdminTokenFile};
 pub use lock::{Lock, LockAnswer, LockOp, LockRequest, LockState, Locks};

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::doctor::{Finding, Rank, Severity};
-use super::health::{list, offline_holders};
+use super::health::list;
 use super::{
-    ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus, Status,
+    Attendance, ClassStatus, CopyCount, DiskState, HealthState, Peer, PeerStatus, RepairStatus,
+    Status,
 };
 
 /// The response header, with the value 1, of a write that may have only one copy for now.
@@ -42,6 +43,8 @@ pub struct Safety {
     /// Whether all members are online and not draining, no disk has failed, and every file was
     /// found with all its copies under the current topology.
     pub settled: bool,
+    /// Like `settled`, except that part-time members may be off. Their copies are not checked then.
+    pub complete: bool,
 }
 
 /// What an assessment needs besides a status report.
@@ -60,6 +63,8 @@ pub struct SafetyFacts {
     pub counted: Option<CopyCount>,
     /// The machine of each member that reported one, by peer id.
     pub machines: BTreeMap<String, String>,
+    /// The part-time members.
+    pub attendance: Attendance,
 }
 
 impl SafetyFacts {
@@ -73,6 +78,7 @@ impl SafetyFacts {
             is_verified: false,
             counted: None,
             machines: BTreeMap::new(),
+            attendance: Attendance(BTreeMap::new()),
         }
     }
 
@@ -129,11 +135,11 @@ impl SafetyFacts {
     pub(super) fn outage(&self, status: &Status) -> Option<&'static str> {
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
         let health = &status.health;
-        let spare = status.classes.losses_tolerated(&[], self.copies, &RepairStatus::default());
+        let spare = status.classes.spare_holders(&self.attendance, &peers, self.copies);
         let hides_files = |peer: &Peer| !peer.is_online() && self.is_sole_holder(peer);
         if !health.quorum {
             Some("Your files cannot be reached right now")
-        } else if offline_holders(&peers) > spare || peers.iter().any(hides_files) {
+        } else if spare.is_none() || peers.iter().any(hides_files) {
             Some("Some files may be only on a machine that is offline")
         } else if self.has_unreadable() {
             Some("Some files cannot be read right now")
@@ -153,7 +159,7 @@ impl SafetyFacts {
         if !self.sole_holders.is_empty() {
             return 0;
         }
-        classes.losses_tolerated(peers, self.copies, repair)
+        classes.losses_tolerated_with(&self.attendance, peers, self.copies, repair)
     }
 }
 
@@ -180,13 +186,18 @@ impl Safety {
         let is_working = |member: &PeerStatus| {
             member.peer.state == "alive" && member.reachable && !has_disk(member, is_bad)
         };
-        let settled = facts.is_verified
+        let is_resting = |member: &PeerStatus| facts.attendance.is_resting(&member.peer);
+        let resting = status.peers.iter().filter(|member| is_resting(member)).count();
+        // Repair verifies nothing while a member is off, so the count of copies must suffice then.
+        let is_complete = (facts.is_verified || resting > 0)
             && !is_copying
             && status.health.quorum
             && counted.is_some_and(|counted| !counted.has_unreadable)
             && status.repair.copies_given_up == 0
-            && status.peers.iter().all(is_working);
-        let assessment = Assessment { status, facts, peers, tolerated, is_copying, settled };
+            && status.peers.iter().all(|member| is_working(member) || is_resting(member));
+        let settled = is_complete && resting == 0;
+        let assessment =
+            Assessment { status, facts, peers, tolerated, is_copying, is_complete, resting };
         let (state, summary) = assessment.describe();
         Self {
             state: state.to_owned(),
@@ -196,6 +207,7 @@ impl Safety {
             counted: facts.counted.clone(),
             single_copies,
             settled,
+            complete: is_complete,
         }
     }
 }
@@ -220,7 +232,10 @@ struct Assessment<'a> {
     tolerated: u64,
     /// Whether copies are known to be missing.
     is_copying: bool,
-    settled: bool,
+    /// Whether every copy was found that the members which should be on can hold.
+    is_complete: bool,
+    /// The number of part-time members that are off.
+    resting: usize,
 }
 
 impl Assessment<'_> {
@@ -259,7 +274,7 @@ impl Assessment<'_> {
             let advice = advice.as_deref().unwrap_or("check the machines' network and disks");
             return ("unavailable", format!("{outage}; {advice}."));
         }
-        let is_repairing = urgent.is_none() && (self.is_copying || !self.settled);
+        let is_repairing = urgent.is_none() && (self.is_copying || !self.is_complete);
         let state = match (is_repairing, self.is_safe()) {
             (true, _) => "repairing",
             (false, true) => "safe",
@@ -269,7 +284,7 @@ impl Assessment<'_> {
         let failure = worst.filter(|finding| finding.severity == Severity::Failure);
         let stoppage = failure.filter(|finding| finding.rank == Rank::Urgent);
         let danger = danger.filter(|it| it.severity == Severity::Failure || stoppage.is_none());
-        let margin = self.margin();
+        let margin = self.margin() + &self.copies_online();
         let summary = match danger.or(failure).or(urgent).or(worst.filter(|_| !is_repairing)) {
             Some(finding) => format!("{margin}; {}.", finding.advice()),
             None if self.is_copying => {
@@ -308,6 +323,20 @@ impl Assessment<'_> {
             found.extend(matching.map(|disk| format!("{} in {}", disk.path, member.peer.name)));
         }
         (!found.is_empty()).then(|| list(found, "and"))
+    }
+
+    /// Says how many copies were found while part-time machines are off.
+    fn copies_online(&self) -> String {
+        let Some(counted) = self.facts.counted.as_ref().filter(|_| self.resting > 0) else {
+            return String::new();
+        };
+        let (online, copies) = (counted.margin.peers.saturating_add(1), self.facts.copies.get());
+        let machines = if self.resting == 1 { "machine is" } else { "machines are" };
+        format!(
+            " ({} part-time {machines} off, and at least {online} of {copies} copies {} online)",
+            self.resting,
+            if online == 1 { "is" } else { "are" }
+        )
     }
 
     fn margin(&self) -> String {

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::doctor::Finding;
-use super::{Capacity, ClassStatus, DiskStatus, Health, Peer, PeerDetails, RepairStatus, Safety};
+use super::{
+    Attendance, Capacity, ClassStatus, DiskStatus, Health, Peer, PeerDetails, RepairStatus, Safety,
+};
 
 /// The cluster as the responding peer sees it. Returned by `GET status` and streamed by `GET events`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -48,6 +50,9 @@ pub struct Status {
     /// The details of each member that responded, by peer id.
     #[serde(default)]
     pub peer_details: BTreeMap<String, PeerDetails>,
+    /// The members that are part-time or have been off, by peer id.
+    #[serde(default)]
+    pub attendance: Attendance,
     /// Whether the files are safe. Older daemons omit it.
     #[serde(default)]
     pub safety: Option<Safety>,

@@ -240,6 +240,9 @@ const JOIN_VERSION_2: u8 = 2;
 /// The byte that a peer which encrypts its data puts before a request of version 2.
 pub const JOIN_ENCRYPTED: u8 = 3;
 
+/// The byte that a part-time peer puts before its request, and before [`JOIN_ENCRYPTED`].
+pub const JOIN_PART_TIME: u8 = 9;
+
 impl JoinRequest {
     /// Returns the request in version 2: the options, then the bytes of [`Self::encode`].
     #[must_use]

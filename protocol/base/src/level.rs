@@ -117,6 +117,10 @@ pub mod feature {
 
     /// The records of renamed folders.
     pub const FOLDER_RENAMES: FeatureLevel = FeatureLevel(7);
+    /// Gossip that sends only the counters of the members that the receiver knows.
+    pub const GOSSIP_COUNTERS: FeatureLevel = FeatureLevel(7);
+    /// Part-time members, and the record of every member's absences.
+    pub const PART_TIME: FeatureLevel = FeatureLevel(7);
 }
 
 impl fmt::Display for FeatureLevel {

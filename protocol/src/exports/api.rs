@@ -19,10 +19,10 @@ pub mod api {
         PeerStatus, Problem, Queue, QuotaReport, RangeHeader, RepairReport, RepairStatus,
         RestorePlan, RestoreStep, RetentionInfo, S3_REGION, S3KeySecret, STALE_HEADER,
         SavedWebhook, ScrubProgress, SearchState, Searched, SecretText, SetClusterSettings,
-        SetContent, SetEncryption, SetGc, SetGrant, SetPassword, SetPeer, SetQuota, SetUser,
-        SetWebhook, SignIn, Source, Stored, TrashEntry, TrashList, TrashRequest, UploadBegun,
-        UploadedPart, VERSION_HEADER, WebhookInfo, WebhookList, WebhookStatus, ZipSummary,
-        clock_error, parse_digests, quorum_error,
+        SetContent, SetEncryption, SetGc, SetGrant, SetPassword, SetQuota, SetUser, SetWebhook,
+        SignIn, Source, Stored, TrashEntry, TrashList, TrashRequest, UploadBegun, UploadedPart,
+        VERSION_HEADER, WebhookInfo, WebhookList, WebhookStatus, ZipSummary, clock_error,
+        parse_digests, quorum_error,
     };
 
     pub use crate::released::accounts::{
@@ -40,7 +40,7 @@ pub mod api {
         ObjectInfoList, ObjectList, VersionInfoList, Versions,
     };
     pub use crate::released::shares::{CreateShare, ShareInfo, ShareList};
-    pub use crate::released::status::{Status, StatusReport};
+    pub use crate::released::status::{SetPeer, Status, StatusReport};
 
     /// Parsers for WebDAV (RFC 4918), and the forms in which its properties and locks are stored.
     pub mod dav {

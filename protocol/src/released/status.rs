@@ -34,3 +34,13 @@ pub struct StatusReport {
     #[serde(default)]
     pub classes: ClassStatus,
 }
+
+/// Body of `PATCH cluster/peers/{id}`. Omitted fields are unchanged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetPeer {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<u64>,
+}

@@ -15,6 +15,27 @@ fn the_zone_setting_keeps_its_encoding() {
 }
 
 #[test]
+fn the_records_of_attendance_keep_their_encoding() {
+    let mut cluster = cluster();
+    let level = FeatureLevel::LATEST;
+    let peer = query::member(&cluster.state, 1).unwrap().unwrap().peer;
+    let mark = Op::Setting(SettingOp::PartTime { peer, is_part_time: true });
+    assert!(refusal(&mut cluster, Actor::System, mark.clone()).to_string().contains("level 7"));
+    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    refusal(&mut cluster, Actor::User(name("ann")), mark.clone());
+    cluster.admin(mark.clone());
+    let key = hex(peer.public_key());
+    let presence = Op::Setting(SettingOp::Presence { peer, is_online: true });
+    assert!(command_line(mark).contains(&format!("11{key}01")));
+    assert!(command_line(presence).contains(&format!("12{key}01")));
+    let row = |(key, value): (Bytes, Bytes)| format!("{}={}", hex(&key), hex(&value));
+    let expected =
+        [format!("2b20{key}=01{key}010000000000"), format!("2b210000000000000002=0101{key}")];
+    assert_eq!(option_rows(&cluster).into_iter().map(row).collect::<Vec<_>>(), expected);
+    assert!(query::topology(&cluster.state).unwrap().unwrap().part_time().contains(&peer));
+}
+
+#[test]
 fn encodings_are_unchanged() {
     let mut lines = Vec::new();
     for op in commands() {

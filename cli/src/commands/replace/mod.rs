@@ -193,6 +193,15 @@ impl ReplaceCommand {
                 if *is_witness {
                     line += " --witness";
                 }
+                if snapshot
+                    .status
+                    .attendance
+                    .0
+                    .get(&self.plan.old_id)
+                    .is_some_and(|it| it.part_time)
+                {
+                    line += " --part-time";
+                }
                 self.say(&format!("To replace {old}, install Shoal on the new machine and run:"));
                 self.say(&format!("  {line}"));
                 self.say("Waiting for it to join. If it has joined already, start again with --with PEER.");

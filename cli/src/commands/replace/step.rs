@@ -159,7 +159,7 @@ impl Replacement {
                 .status
                 .safety
                 .as_ref()
-                .is_some_and(|it| it.settled && !it.single_copies) =>
+                .is_some_and(|it| (it.settled || it.complete) && !it.single_copies) =>
             {
                 Step::Done
             }

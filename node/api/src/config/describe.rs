@@ -54,6 +54,7 @@ impl Config {
                 "upnp" => Some(self.upnp.to_string()),
                 "relay" => Some(list(&self.relays)),
                 "relay-for" => Some(list(&self.relay_for)),
+                "part-time" => Some(self.part_time.to_string()),
                 "witness" => Some(self.witness.to_string()),
                 "ocr" => Some(quoted(self.ocr.as_deref().unwrap_or("off"))),
                 "extract-timeout" => Some(quoted(&duration::format(self.extract_timeout))),

@@ -39,6 +39,8 @@ pub struct Config {
     pub https: HttpsSettings,
     /// `witness`, which also sets the capacity to 0 and turns federation off.
     pub witness: bool,
+    /// `part-time`
+    pub part_time: bool,
     /// `s3` and `s3-domain`
     pub s3: S3Settings,
     /// `website`; `None` if it is off.
@@ -184,6 +186,7 @@ impl Config {
             reader.errors.push("tls-cert and tls-key must be set together".into());
         }
         let witness = reader.take("witness", value::boolean).unwrap_or(false);
+        let part_time = reader.take("part-time", value::boolean).unwrap_or(false);
         let memory = reader
             .take("memory", memory)
             .or_else(|| witness.then(MemoryBudget::smallest))
@@ -243,6 +246,7 @@ impl Config {
             tls,
             https,
             witness,
+            part_time,
             s3,
             website,
             website_domains,

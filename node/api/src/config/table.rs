@@ -311,6 +311,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         help: "Vote, but hold no blocks or search index. A witness lets two storage peers fail over. It still holds all metadata and secrets. Default: false.",
     },
     SettingInfo {
+        name: "part-time",
+        value_name: "BOOL",
+        help: "Join as a machine that is regularly off, such as a desktop. After joining, `shoal cluster set` changes this. Default: false.",
+    },
+    SettingInfo {
         name: "ocr",
         value_name: "LANGUAGES",
         help: "Recognise text in scans and pictures in these languages, such as `eng+deu`, or `off`. Applies to buckets whose contents are indexed. Needs `tesseract` with those languages, `pdftotext` and `pdftoppm`. Default: off.",

@@ -11,11 +11,12 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::fetch_stats;
 use protocol_api as api;
+use protocol_base::level::feature;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::accounts::token_file;
 use protocol_metadata::metadata::{
-    Label, Member, MemberState, Op, Outcome, Source, TicketState, query,
+    Label, Member, MemberState, Op, Outcome, SettingOp, Source, TicketState, query,
 };
 
 use super::{PAGE_MAX, documents, id_of, named, proposed};
@@ -67,16 +68,17 @@ async fn shown(api: &Api, peer: PeerId) -> Result<api::Peer, Failure> {
     found.ok_or_else(|| Failure(Fault::new(Kind::NotFound, format!("peer {peer} was removed"))))
 }
 
-/// Updates a peer's zone or capacity.
+/// Updates a peer's zone or capacity, or marks it as part-time.
 ///
 /// Requires an administrator.
 #[utoipa::path(patch, path = "/api/v1/cluster/peers/{id}", request_body = api::SetPeer,
     responses((status = 200, body = api::Peer)))]
 pub(super) async fn set(
     State(api): State<Arc<Api>>,
+    Extension(services): Extension<Arc<Services>>,
     caller: Caller,
     Path(id): Path<String>,
-    headers: HeaderMap,
+    mut headers: HeaderMap,
     Json(set): Json<api::SetPeer>,
 ) -> Result<Json<api::Peer>, Failure> {
     let member = member(&api, &id).await?;
@@ -93,8 +95,21 @@ pub(super) async fn set(
         caller.must_be_admin()?;
         check_may_store(&api, &member).await?;
     }
-    let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
-    proposed(&api, &caller, &headers, op).await?;
+    if set.part_time.is_some() {
+        caller.must_be_admin()?;
+        api.node.meta().require_level(feature::PART_TIME).await?;
+    }
+    if set.part_time.is_none() || zone.is_some() || capacity_bytes.is_some() {
+        let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
+        // A second command with the same idempotency key would count as a retry of this one.
+        proposed(&api, &caller, &std::mem::take(&mut headers), op).await?;
+    }
+    if let Some(is_part_time) = set.part_time {
+        let op = Op::Setting(SettingOp::PartTime { peer: member.peer, is_part_time });
+        proposed(&api, &caller, &headers, op).await?;
+        // The client reads the findings next, to say what will stop at night.
+        services.monitor.expire().await;
+    }
     shown(&api, member.peer).await.map(Json)
 }
 

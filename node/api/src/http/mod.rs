@@ -38,6 +38,7 @@ mod handover;
 mod headers;
 mod health;
 mod health_socket;
+mod holders;
 mod home;
 mod info;
 mod invitations;
@@ -216,6 +217,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(moves::move_many))
         .routes(routes!(late_edits::whereabouts))
         .routes(routes!(reach::reach))
+        .routes(routes!(holders::holders))
         .routes(routes!(listings::public_versions))
         .routes(routes!(content::pins, content::store))
         .routes(routes!(buckets::list))

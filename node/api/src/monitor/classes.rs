@@ -1,4 +1,4 @@
-//! Metrics of the storage classes, measured from local state when Prometheus scrapes them.
+//! Metrics of the storage classes and part-time members, measured from local state when Prometheus scrapes them.
 
 use node_drivers::env::real::RealEnv;
 use node_peer::node::Node;
@@ -7,7 +7,8 @@ use node_services::meta::Freshness;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use protocol_api::{ClassFacts, Peer, PeerStatus, RepairStatus};
+use protocol_api::{Attendance, ClassFacts, Peer, PeerStatus, RepairStatus};
+use protocol_metadata::metadata::Source;
 
 use super::LOCAL_TIMEOUT;
 use super::gauges::gauge;
@@ -19,8 +20,12 @@ pub(super) async fn register(
     peers: &[Peer],
     repair: Option<&RepairStatus>,
 ) {
-    let read = node.meta().read(Freshness::Local, ClassFacts::read);
-    let Ok(facts) = node.env().in_time(LOCAL_TIMEOUT, read).await else { return };
+    let read = |state: &dyn Source| Ok((ClassFacts::read(state)?, Attendance::read(state)?));
+    let read = node.meta().read(Freshness::Local, read);
+    let Ok((facts, attendance)) = node.env().in_time(LOCAL_TIMEOUT, read).await else { return };
+    let resting = peers.iter().filter(|peer| attendance.is_resting(peer)).count() as u64;
+    let help = "Part-time members that are off, and may still be";
+    gauge(registry, "cluster_part_time_peers_off", help, resting);
     let member = |peer: &Peer| PeerStatus { peer: peer.clone(), ..PeerStatus::default() };
     let classes = facts.assess(&peers.iter().map(member).collect::<Vec<_>>());
 
@@ -42,7 +47,7 @@ pub(super) async fn register(
         let copies = node.peers().view().placement().topology().copies();
         let help =
             "Peers that can still be lost with all data readable, in the weakest class in use";
-        let tolerated = classes.losses_tolerated(peers, copies, repair);
+        let tolerated = classes.losses_tolerated_with(&attendance, peers, copies, repair);
         gauge(registry, "cluster_losses_tolerated", help, tolerated);
     }
 }

@@ -73,7 +73,7 @@ pub(super) async fn log_changes(node: Node<RealEnv>, is_stopping: impl Fn() -> b
     let mut failed = 0_u32;
     let mut threshold = FAILED_CHECKS_AT_STARTUP;
     while !is_stopping() {
-        if node.meta().check_quorum_contact().is_ok() {
+        if node.meta().check_quorum_if_silent().is_ok() {
             if failed >= threshold {
                 info!("quorum restored");
             }

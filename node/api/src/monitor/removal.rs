@@ -32,7 +32,7 @@ pub(super) async fn watch(node: Node<RealEnv>, is_stopping: impl Fn() -> bool) {
     let mut round = 0_usize;
     while !is_stopping() {
         node.env().sleep_until(node.env().now().after(PROBE_INTERVAL)).await;
-        if meta.check_quorum_contact().is_err()
+        if meta.check_quorum_if_silent().is_err()
             && !meta.is_removed()
             && was_removed(meta, round).await == Ok(true)
         {

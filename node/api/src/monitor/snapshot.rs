@@ -11,7 +11,8 @@ use node_services::meta::Freshness;
 use node_services::peers::{View, fetch_stats};
 use protocol_api::doctor::FullDisks;
 use protocol_api::{
-    Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus, SafetyFacts, Status,
+    Attendance, Capacity, ClassFacts, Health, Peer, PeerDetails, PeerStatus, RepairStatus,
+    SafetyFacts, Status,
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
@@ -58,8 +59,9 @@ pub(super) async fn take(
         classes.waiting_for =
             node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
-    let capacity = Capacity::assess(&peers, copies);
-    let mut capacity = capacity.map(|capacity| capacity.with_codings(&peers, facts.codings()));
+    let attendance = node.meta().read(Freshness::Local, Attendance::read).await?;
+    let mut capacity = Capacity::assess_with(&attendance, &peers, copies)
+        .map(|capacity| capacity.with_codings_under(&attendance, &peers, facts.codings()));
     if let Some(capacity) = &mut capacity {
         for PeerStatus { peer, stats, .. } in &peers {
             let stats = stats.as_ref().filter(|_| capacity.limited_by.contains(&peer.name));
@@ -76,6 +78,7 @@ pub(super) async fn take(
         Ok(facts)
     };
     let mut safety_facts = node.meta().read(Freshness::Local, read).await?;
+    safety_facts.attendance = attendance.clone();
     safety_facts.is_verified = topology.peers().len() == peers.len()
         && peers
             .iter()
@@ -113,6 +116,7 @@ pub(super) async fn take(
         peers,
         classes,
         peer_details,
+        attendance,
         ..Status::default()
     };
     Ok((status, safety_facts))

@@ -303,6 +303,17 @@ impl Connections {
         rtt
     }
 
+    /// Makes every connection ping at once.
+    pub(super) fn ping_all(&self) {
+        self.lock().values().for_each(|c| c.activity.ping_wanted.notify_one());
+    }
+
+    /// Returns the connections that have received nothing since `time`.
+    pub(super) fn silent_since(&self, time: Instant) -> Vec<ConnectionId> {
+        let is_silent = |c: &Connection| c.worked < time && *lock(&c.activity.read) < Some(time);
+        self.lock().iter().filter(|(_, c)| is_silent(c)).map(|(id, _)| *id).collect()
+    }
+
     /// Records a failed ping, and returns the connections to close.
     ///
     /// On a slow link, pings time out behind queued blocks. A connection therefore stays open while

@@ -9,14 +9,15 @@ use node_runtime::env::LogLimiter;
 use node_runtime::env::{Env, GuestProtocol, GuestRequest, Net};
 use node_services::meta::{Freshness, Meta};
 use protocol_base::invite::{
-    JOIN_ENCRYPTED, JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome, decode_answer,
-    encode_answer, secret_hash,
+    JOIN_ENCRYPTED, JOIN_PART_TIME, JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome,
+    decode_answer, encode_answer, secret_hash,
 };
+use protocol_base::level::feature;
 use protocol_base::limits::SUPPORTED_PEERS_MAX;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_metadata::metadata::{
     Actor, DisplayName, FeatureLevel, Member, MemberState, Op, Outcome, SettingOp, Source,
-    TicketState, query,
+    TicketState, attendance, query,
 };
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -41,7 +42,19 @@ pub(super) async fn request_join<E: Env>(
     ticket: &Ticket,
     request: &JoinRequest,
     options: JoinOptions,
+    is_part_time: bool,
 ) -> Result<Welcome, Fault> {
+    if is_part_time {
+        let encrypted = if env.is_encrypted() { &[JOIN_ENCRYPTED][..] } else { &[] };
+        let question = [&[JOIN_PART_TIME], encrypted, &request.encode_with(options)].concat();
+        return send(env, ticket, question.into()).await.map_err(|mut fault| {
+            if fault.kind == Kind::Invalid {
+                fault.detail +=
+                    "; if the cluster runs an older version, upgrade it or omit --part-time";
+            }
+            fault
+        });
+    }
     if env.is_encrypted() {
         let question = [&[JOIN_ENCRYPTED], &request.encode_with(options)[..]].concat();
         match send(env, ticket, question.into()).await {
@@ -125,6 +138,8 @@ async fn admit<E: Env>(
     from: PeerId,
     question: &[u8],
 ) -> Result<Welcome, Fault> {
+    let part_time = question.strip_prefix(&[JOIN_PART_TIME]);
+    let question = part_time.unwrap_or(question);
     let encrypted = question.strip_prefix(&[JOIN_ENCRYPTED]);
     let (request, options) = JoinRequest::decode_with_options(encrypted.unwrap_or(question))?;
     if request.cluster != cluster {
@@ -152,7 +167,13 @@ async fn admit<E: Env>(
     let secret_hash = secret_hash(&request.secret);
     let raft_id = member.raft_id;
     check_room(meta, from, secret_hash).await?;
+    let mut is_part_time = part_time.is_some();
+    if is_part_time {
+        meta.require_level(feature::PART_TIME).await?;
+    }
     if options.rejoin {
+        let earlier = move |state: &dyn Source| attendance::of(state, from);
+        is_part_time |= meta.read(Freshness::Local, earlier).await?.is_part_time;
         remove_predecessor(meta, secret_hash, &mut member, encrypted.is_some()).await?;
     }
     let is_recordable = encrypted.is_some()
@@ -171,6 +192,10 @@ async fn admit<E: Env>(
             meta.propose(Op::RemoveMember { raft_id }, Actor::System, JOIN_TIMEOUT).await?;
         }
         return Err(fault);
+    }
+    if is_part_time {
+        let op = Op::Setting(SettingOp::PartTime { peer: from, is_part_time });
+        meta.propose(op, Actor::System, JOIN_TIMEOUT).await?;
     }
     let own = meta.env().net().local_peer();
     let (settings, responder, members) = meta

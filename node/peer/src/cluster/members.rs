@@ -1,7 +1,7 @@
 //! Applies the committed member list and topology to the network and the peer table.
 //!
-//! On the leader, this task also proposes a new topology when the members change. Liveness is
-//! tracked separately by the peer table.
+//! On the leader, this task also proposes a new topology when the members change, and records their
+//! absences. Liveness is tracked separately by the peer table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,11 +11,13 @@ use futures::future::join_all;
 use node_runtime::env::{Env, Membership, Net};
 use node_services::meta::{Freshness, Meta, RaftId};
 use node_services::peers::Roster;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::CLUSTER_PEERS_MAX;
 use protocol_base::membership::MemberFacts;
 use protocol_base::placement::Placement;
 use protocol_base::topology::{Epoch, ReplicaCount, Topology};
 use protocol_base::{ClusterId, Fault, PeerId};
+use protocol_metadata::metadata::attendance::{self, Attendance};
 use protocol_metadata::metadata::{
     self, Actor, Effect, Member, MemberState, Op, SourceError, query,
 };
@@ -44,6 +46,8 @@ struct MemberSnapshot {
     replicas: ReplicaCount,
     topology: Option<Topology>,
     earlier: Vec<Topology>,
+    attendance: BTreeMap<PeerId, Attendance>,
+    level: FeatureLevel,
     /// Raft members from the local log or reported by other peers, excluding known removals. A
     /// lagging peer must admit them, or it could lock out the leader and never catch up.
     raft_peers: BTreeSet<PeerId>,
@@ -82,6 +86,8 @@ async fn read_members<E: Env>(
             replicas: settings.map_or(ReplicaCount::MIN, |settings| settings.replicas),
             topology: topologies.next(),
             earlier: topologies.collect(),
+            attendance: attendance::all(state)?,
+            level: query::level(state)?,
             raft_peers,
         })
     };
@@ -143,6 +149,11 @@ pub(crate) async fn follow_members<E: Env>(
             && context.meta.status().is_leader
         {
             update_topology(&context, known).await;
+            if known.level >= feature::PART_TIME
+                && let Err(err) = super::attendance::record(&context, &known.attendance).await
+            {
+                debug!(%err, "cannot record which members are offline; will retry");
+            }
         }
         // Keep the reported members until the leader appears in the local log.
         let leader_in_log = matches!(context.meta.status().leader, Some((_, Some(_))));
@@ -205,6 +216,9 @@ async fn update_peer_table<E: Env>(context: &ClusterContext<E>, snapshot: &Membe
         .clone()
         .unwrap_or_else(|| Topology::new(Epoch(0), snapshot.replicas, Vec::new()));
     let roster = Roster { members: facts.collect(), topology, earlier: snapshot.earlier.clone() };
+    let excused = snapshot.attendance.iter().filter(|(_, record)| record.is_excused());
+    let excused = excused.map(|(peer, _)| *peer).collect();
+    context.peers.set_committed(excused, snapshot.level >= feature::GOSSIP_COUNTERS).await;
     context.peers.set_members(roster).await;
 }
 

@@ -2,6 +2,7 @@
 //! peers.
 
 mod adoption;
+mod attendance;
 mod context;
 mod disks;
 mod join;

@@ -15,7 +15,7 @@ use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Fault, Kind, PeerId};
 use protocol_federation::catalog::{ClusterKey, ClusterSeed};
 use protocol_metadata::metadata::{
-    Actor, Command, ControlOp, DisplayName, Member, MemberState, Op, RequestId, query,
+    Actor, Command, ControlOp, DisplayName, Member, MemberState, Op, RequestId, SettingOp, query,
 };
 use tracing::info;
 
@@ -56,6 +56,7 @@ pub(crate) struct LocalMember {
     pub(crate) zone: Zone,
     pub(crate) capacity_bytes: u64,
     pub(crate) rejoin: bool,
+    pub(crate) is_part_time: bool,
     /// The cluster's timeout preset. Used only if this peer founds the cluster.
     pub(crate) timeouts: TimeoutPreset,
 }
@@ -155,7 +156,7 @@ pub(crate) async fn ensure_member<E: Env>(
     entry: &StartMode,
     local: LocalMember,
 ) -> Result<MembershipRecord, Fault> {
-    let LocalMember { peer, name, zone, capacity_bytes, rejoin, timeouts } = local;
+    let LocalMember { peer, name, zone, capacity_bytes, rejoin, is_part_time, timeouts } = local;
     // The peer publishes its addresses later, once it knows them.
     let addresses = Vec::new();
     let raft_id = meta.raft_id().0;
@@ -196,6 +197,10 @@ pub(crate) async fn ensure_member<E: Env>(
             if let Some(op) = meta.plan_upgrade().await? {
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
+            if is_part_time {
+                let op = Op::Setting(SettingOp::PartTime { peer, is_part_time });
+                meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
+            }
             if timeouts != meta.timeouts() {
                 let op = Op::Control(ControlOp::SetTimeouts { preset: timeouts });
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
@@ -216,7 +221,7 @@ pub(crate) async fn ensure_member<E: Env>(
                 addresses,
             };
             let options = JoinOptions { level: meta.supported_level(), rejoin };
-            let welcome = request_join(env, ticket, &request, options).await?;
+            let welcome = request_join(env, ticket, &request, options, is_part_time).await?;
             let record = MembershipRecord::joined(record.cluster, &welcome);
             record.save(env).await?;
             info!(cluster = %welcome.cluster_name, "joined");

@@ -35,6 +35,7 @@ mod provide;
 mod pull;
 mod registry;
 mod remote_summary;
+mod saved_contacts;
 mod server;
 mod sources;
 
@@ -63,6 +64,7 @@ pub(crate) use local_catalog::announce_catalog;
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
+pub(crate) use saved_contacts::keep_contacts;
 pub(crate) use server::{PublicSearch, serve};
 
 use node_services::index::Index;

@@ -1,10 +1,10 @@
-//! The measurements behind the status's safety sentence.
+//! The measurements behind the status's safety sentence, and the holders of one file.
 
 use std::collections::BTreeMap;
 
 use node_runtime::env::Env;
-use protocol_api::{CopyCount, CopyReport};
-use protocol_base::PeerId;
+use protocol_api::{CopyCount, CopyReport, FileHolders};
+use protocol_base::{Cid, Fault, PeerId};
 
 use super::Node;
 use crate::repair;
@@ -34,5 +34,11 @@ impl<E: Env> Node<E> {
     #[doc(hidden)]
     pub async fn count_copies(&self, reports: &BTreeMap<PeerId, CopyReport>) -> Option<CopyCount> {
         repair::count_copies(&self.subsystems.repair, reports).await
+    }
+
+    /// Returns the members that hold the blocks of the file `root`.
+    #[doc(hidden)]
+    pub async fn holders_of(&self, root: Cid) -> Result<FileHolders, Fault> {
+        Box::pin(repair::holders_of(self.objects(), root)).await
     }
 }

@@ -69,6 +69,9 @@ pub struct StartOptions {
     /// Whether the peer is a witness. Its settings must then have no capacity and no index.
     #[doc(hidden)]
     pub witness: bool,
+    /// Whether the peer marks itself as part-time when it founds or joins a cluster.
+    #[doc(hidden)]
+    pub part_time: bool,
     /// The number of volumes with a rescue copy. The store starts with a hold for each.
     #[doc(hidden)]
     pub rescue_copies: usize,
@@ -82,6 +85,7 @@ impl Default for StartOptions {
             memory: MemoryBudget::default(),
             timeouts: TimeoutPreset::Lan,
             witness: false,
+            part_time: false,
             rescue_copies: 0,
         }
     }

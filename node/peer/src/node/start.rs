@@ -80,6 +80,7 @@ pub async fn start<E: Env>(
         zone: settings.zone.clone(),
         capacity_bytes: settings.store.capacity_bytes,
         rejoin: options.rejoin,
+        is_part_time: options.part_time,
         timeouts: options.timeouts,
     };
     let record = cluster::ensure_member(&env, &meta, record, &settings.entry, local).await?;
@@ -216,6 +217,7 @@ impl<E: Env> Node<E> {
         };
         let catalogs = self.catalogs();
         env.spawn("friends", federation::run_friends(context.clone(), catalogs.clone()));
+        env.spawn("overlay.contacts", federation::keep_contacts(env.clone()));
         env.spawn("catalog.provide", federation::provide(context.clone()));
         env.spawn("catalog.tell", federation::announce_catalog(context.clone(), catalogs.clone()));
         let registry = federation::run_registry(context.clone(), catalogs.clone(), limits, gossip);

@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use futures::future::join_all;
 use node_runtime::env::Env;
+use node_services::peers::View;
 use protocol_api::FsckState;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_blocks::repair::{ContentRoots, DagBlock, DagWalk};
+use protocol_blocks::transfer::Margin;
 
 use crate::objects::presence::{Holders, probe};
 use crate::objects::{ObjectContext, replica};
@@ -60,6 +62,19 @@ impl DagFindings {
 pub(super) struct LocatedBlock {
     pub(super) block: DagBlock,
     pub(super) holders: Holders,
+}
+
+impl LocatedBlock {
+    /// Returns the margin, key and holders of the form that survives the most losses.
+    pub(super) fn best_form(&self, view: &View) -> Option<(Margin, Cid, &[PeerId])> {
+        let zone_of = |peer: &PeerId| view.peers().get(peer).map_or("", |info| info.zone.name());
+        let forms =
+            self.holders.readable_forms(self.block.cid).into_iter().map(|(key, holders)| {
+                let needed = key.class().coding().map_or(1, |coding| coding.needed());
+                (Margin::of(holders.iter().map(zone_of).collect(), needed), key, holders)
+            });
+        forms.max()
+    }
 }
 
 /// A survey in progress.

@@ -12,6 +12,7 @@ use node_services::meta::Meta;
 use node_services::peers::StatsSource;
 use node_services::store::Store;
 use node_services::work::Work;
+use protocol_base::membership::Counters;
 use protocol_base::wire::PeerRequest::{self, Basic};
 use protocol_base::wire::{Reply, Request};
 use protocol_base::{Cid, Fault, Kind, PeerId};
@@ -69,6 +70,11 @@ impl<E: Env> PeerHandler<E> {
 
 impl<E: Env> Handler for PeerHandler<E> {
     fn work(&self, from: PeerId, body: Bytes) {
+        if let Some(counters) = body.strip_prefix(Counters::PREFIX) {
+            // A peer that is still starting misses only a round of gossip.
+            let peers = self.joined.get().map(|joined| &joined.objects.peers);
+            return peers.into_iter().for_each(|peers| peers.deliver_counters(from, counters));
+        }
         let queue = WorkQueue::of(&body);
         let message = body.slice(queue.prefix().len()..);
         match (queue, self.joined.get()) {

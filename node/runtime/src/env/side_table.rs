@@ -18,6 +18,8 @@ pub enum SideTable {
     Jobs = b'j',
     /// One row with the limit of the reserved job numbers.
     JobNumbers = b'n',
+    /// One row with addresses of other clusters' peers, one on each line.
+    OverlayContacts = b'o',
     /// The state and size of each row of [`Self::Texts`], under the same key.
     TextHeaders = b's',
     /// The compressed texts of documents, by extractor version and root.
@@ -55,6 +57,7 @@ mod tests {
         assert_eq!(SideTable::Jobs.key(&[0, 7]), b"j\0\x07"[..]);
         assert_eq!(SideTable::Jobs.end(), "k");
         assert_eq!(SideTable::JobNumbers.key(&[]), "n");
+        assert_eq!(SideTable::OverlayContacts.key(&[]), "o");
         assert_eq!(SideTable::TextHeaders.key(&[]), "s");
         assert_eq!(SideTable::Texts.key(&[]), "t");
         assert_eq!(SideTable::ThumbnailHeaders.key(&[]), "u");

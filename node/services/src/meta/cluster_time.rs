@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use node_runtime::env::Env;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use protocol_base::fault_injection::Bug;
-use protocol_metadata::metadata::{ClockReading, Effect, FeatureLevel, query};
+use protocol_base::{Fault, WallTime};
+use protocol_metadata::metadata::{ClockReading, ClusterClock, Effect, FeatureLevel, query};
 use tracing::warn;
 
 use super::handle::Meta;
@@ -24,6 +25,17 @@ impl<E: Env> Meta<E> {
         let term = self.raft().metrics().borrow_watched().current_term;
         let millis = self.env().now().as_nanos() / 1_000_000;
         Some(ClockReading { leader: self.clock_id(), term, millis })
+    }
+
+    /// Returns the cluster time that a command would get now. Only a leader that has committed a
+    /// command in its term knows it.
+    #[doc(hidden)]
+    pub async fn cluster_time(&self) -> Result<Option<WallTime>, Fault> {
+        let clock = self.read(Freshness::Local, query::cluster_clock).await?;
+        let advanced = |(clock, reading): (ClusterClock, ClockReading)| {
+            Some(clock.now.after_millis(reading.since(clock.reading?)?))
+        };
+        Ok(clock.zip(self.clock_reading()).and_then(advanced))
     }
 
     /// Enables readings now or as soon as the cluster reaches their feature level.

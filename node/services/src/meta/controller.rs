@@ -12,9 +12,9 @@ use node_runtime::env::Env;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Instant};
 use protocol_metadata::metadata::voters::{
-    VoterView, is_confirmed, next_change_down_to, voters_min,
+    VoterRules, VoterView, is_confirmed, next_change_under, voters_min,
 };
-use protocol_metadata::metadata::{Member, MemberState, Source, SourceError, query};
+use protocol_metadata::metadata::{Member, MemberState, Source, SourceError, attendance, query};
 use tracing::{debug, info};
 
 use super::due;
@@ -85,8 +85,10 @@ async fn step<E: Env>(
         meta.finish_change().await?;
         return Ok(true);
     }
-    let read = |source: &dyn Source| Ok((all_members(source)?, query::settings(source)?));
-    let (members, settings) = meta.read(Freshness::Latest, read).await?;
+    let read = |source: &dyn Source| {
+        Ok((all_members(source)?, query::settings(source)?, attendance::part_time(source)?))
+    };
+    let (members, settings, part_time) = meta.read(Freshness::Latest, read).await?;
     let Some(settings) = settings.filter(|_| !members.is_empty()) else {
         // The cluster is not founded yet, and the founder is the only voter.
         return Ok(false);
@@ -115,8 +117,10 @@ async fn step<E: Env>(
     let mut views = views(&status, &wanted, silence);
     views.iter_mut().for_each(|view| view.away /= factor);
     let voters: BTreeSet<u64> = status.voters().iter().map(|id| id.0).collect();
-    let change =
-        next_change_down_to(voters_min(settings.replicas), &views, &voters, status.raft_id.0);
+    let part_time = members.iter().filter(|member| part_time.contains(&member.peer));
+    let part_time = part_time.map(|member| member.raft_id).collect();
+    let rules = VoterRules { voters_min: voters_min(settings.replicas), part_time };
+    let change = next_change_under(&rules, &views, &voters, status.raft_id.0);
     let Some(change) = change else { return Ok(false) };
     let now = meta.env().now();
     // Compare only the demoted voter, because its replacement can differ between rounds.

@@ -172,8 +172,10 @@ impl<E: Env> Meta<E> {
             log.clone(),
         );
         let host = MetaHost::new(env.clone(), pace);
+        let shared_metrics = Arc::clone(&clients.metrics);
         let raft = Raft::new(identity.raft_id, config, clients, log.clone(), machine);
         let raft = host.scope(raft).await.map_err(unreadable)?;
+        shared_metrics.get_or_init(|| raft.metrics());
         let (role_sender, role) = channel(Role::of(&raft.metrics().borrow_watched()));
         let inner = Inner {
             receiver: Receiver::new(env.clone(), view.clone()),

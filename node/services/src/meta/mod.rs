@@ -25,6 +25,7 @@ mod encryption;
 mod flusher;
 mod handle;
 mod identity;
+mod learner_heartbeats;
 mod leases;
 mod level;
 mod lifecycle;

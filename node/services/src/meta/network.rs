@@ -36,6 +36,7 @@ use tokio::sync::Semaphore;
 
 use super::commit_notice::CommitNotices;
 use super::convert;
+use super::learner_heartbeats::{HeartbeatPace, SharedMetrics};
 use super::log::Log;
 use super::pace::Pace;
 use super::pause::ReplicationPause;
@@ -129,6 +130,7 @@ pub(super) struct MemberClients<E: Env> {
     retention: LogRetention,
     transfers: Arc<Semaphore>,
     log: Log<E>,
+    pub(super) metrics: SharedMetrics,
 }
 
 impl<E: Env> MemberClients<E> {
@@ -150,6 +152,7 @@ impl<E: Env> MemberClients<E> {
             retention,
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
             log,
+            metrics: SharedMetrics::default(),
         }
     }
 }
@@ -173,7 +176,13 @@ impl<E: Env> RaftNetworkFactory<Types> for MemberClients<E> {
             transfers: Arc::clone(&self.transfers),
             log: self.log.clone(),
             is_spare: Arc::default(),
+            heartbeat_pace: None,
         }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &RaftNode) -> MemberClient<E> {
+        let heartbeat_pace = Some(HeartbeatPace::new(Arc::clone(&self.metrics)));
+        MemberClient { heartbeat_pace, ..self.new_client(target, node).await }
     }
 }
 
@@ -192,6 +201,8 @@ pub(super) struct MemberClient<E: Env> {
     log: Log<E>,
     /// Whether the last entries sent were committed before this member acknowledged them.
     is_spare: Arc<AtomicBool>,
+    /// Set if this client sends only heartbeats.
+    heartbeat_pace: Option<HeartbeatPace>,
 }
 
 impl<E: Env> MemberClient<E> {
@@ -369,6 +380,10 @@ impl<E: Env> RaftNetworkV2<Types> for MemberClient<E> {
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        if let Some(pace) = &mut self.heartbeat_pace {
+            let interval = self.transport.rpc.timeouts().scale(self.heartbeat_timeout);
+            pace.wait(&self.transport.env, self.target, interval).await;
+        }
         let ballot = convert::ballot(request.vote);
         if self.replication_pause.is_paused_in(ballot.term) {
             return Err(RPCError::Unreachable(Unreachable::from_string(

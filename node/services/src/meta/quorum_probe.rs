@@ -64,6 +64,22 @@ impl<E: Env> Meta<E> {
         contact.check(self.timeouts().scale(self.settings().election.1 * ELECTION_TIMEOUTS_MAX))
     }
 
+    /// Like [`Self::check_quorum_contact`], for timers that run on every peer. It starts no probe while
+    /// the leader is heard from, because a leader without a quorum soon pauses its heartbeats.
+    ///
+    /// # Errors
+    /// [`NoQuorum`]
+    #[doc(hidden)]
+    pub fn check_quorum_if_silent(&self) -> Result<(), NoQuorum> {
+        let silence = self.status().quorum_silence().or_else(|| self.leader_silence());
+        let silence_max = self.timeouts().scale(self.settings().election.1) * 3 / 2;
+        let is_probing = self.quorum_probe().lock().since.is_some();
+        if !is_probing && silence.is_some_and(|silence| silence < silence_max) {
+            return Ok(());
+        }
+        self.check_quorum_contact()
+    }
+
     /// Records that this peer lacks a quorum because it was removed from the cluster.
     #[doc(hidden)]
     pub fn note_removal(&self) {

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use node_runtime::env::{Env, NetEvent};
 use node_runtime::rpc::Rpc;
+use protocol_base::membership::Counters;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::wire::Notice;
 use protocol_base::{ClusterId, Fault, PeerId};
@@ -18,6 +19,9 @@ use super::view::View;
 
 /// Capacity of the command queue. Commands are rare.
 const COMMANDS_MAX: usize = 16;
+
+/// Gossiped counters that may wait. More are dropped, because gossip is periodic.
+const COUNTERS_MAX: usize = 64;
 
 /// This peer's description, and the settings of its peer table.
 #[derive(Clone, Debug)]
@@ -40,6 +44,7 @@ pub struct PeersSettings {
 pub struct Peers {
     view: Arc<RwLock<Arc<View>>>,
     commands: mpsc::Sender<Command>,
+    counters: mpsc::Sender<(PeerId, Counters)>,
     placements: Placements,
     stats: StatsSource,
 }
@@ -65,8 +70,9 @@ impl Peers {
         let view = Arc::new(RwLock::new(Arc::new(first)));
         let placements = settings.placements.clone();
         let task = task::Task::new(env.clone(), settings, membership, rpc, Arc::clone(&view));
-        env.spawn("peers", task.run(inbox, events, notices));
-        Ok(Self { view, commands, placements, stats: StatsSource::default() })
+        let (counters, received) = mpsc::channel(COUNTERS_MAX);
+        env.spawn("peers", task.run(inbox, events, notices, received));
+        Ok(Self { view, commands, counters, placements, stats: StatsSource::default() })
     }
 
     /// Attaches the source from which the RPC handler serves this peer's statistics.
@@ -95,6 +101,22 @@ impl Peers {
         let (done, is_done) = oneshot::channel();
         if self.commands.send(Command::Members(roster, done)).await.is_ok() {
             let _has_ended = is_done.await.is_err();
+        }
+    }
+
+    /// Sets the part-time members that may be off now, and whether the cluster's feature level
+    /// allows gossip to send counters. The released [`Roster`] has no fields for either.
+    #[doc(hidden)]
+    pub async fn set_committed(&self, excused: BTreeSet<PeerId>, allows_counters: bool) {
+        drop(self.commands.send(Command::Committed { excused, allows_counters }).await);
+    }
+
+    /// Passes on the counters that a member has gossiped.
+    #[doc(hidden)]
+    pub fn deliver_counters(&self, from: PeerId, bytes: &[u8]) {
+        match Counters::decode(bytes) {
+            Ok(counters) => drop(self.counters.try_send((from, counters))),
+            Err(err) => tracing::debug!(peer = %from, %err, "invalid gossip"),
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, Durability, Env, Map, Net, NetEvent};
 use node_runtime::rpc::Rpc;
-use protocol_base::membership::{Config, Input, Liveness, Membership, Output};
+use protocol_base::membership::{Config, Counters, Input, Liveness, Membership, Output};
 use protocol_base::topology::Topology;
 use protocol_base::wire::{Class, Frame, GossipEntry, GossipState, Message, Notice};
 use protocol_base::{Fault, Kind, PeerId};
@@ -31,6 +31,8 @@ pub(super) enum Command {
     Used(u64),
     /// Starts a new incarnation.
     Renew,
+    /// Applies the committed facts that a roster lacks.
+    Committed { excused: BTreeSet<PeerId>, allows_counters: bool },
     /// Applies a roster, and replies when the view reflects it.
     Members(Roster, oneshot::Sender<()>),
 }
@@ -47,6 +49,7 @@ pub(super) struct Task<E: Env> {
     used_bytes: u64,
     addresses: Vec<String>,
     disconnected: BTreeSet<PeerId>,
+    excused: Arc<BTreeSet<PeerId>>,
     /// The current and earlier topologies, once a roster has arrived.
     topologies: Option<(Topology, Vec<Topology>)>,
 }
@@ -73,6 +76,7 @@ impl<E: Env> Task<E> {
             used_bytes: 0,
             addresses: Vec::new(),
             disconnected: BTreeSet::new(),
+            excused: Arc::default(),
             topologies: None,
         }
     }
@@ -82,6 +86,7 @@ impl<E: Env> Task<E> {
         mut commands: mpsc::Receiver<Command>,
         mut events: mpsc::Receiver<NetEvent>,
         mut notices: mpsc::Receiver<(PeerId, Notice)>,
+        mut counters: mpsc::Receiver<(PeerId, Counters)>,
     ) {
         self.step(Input::Tick).await;
         loop {
@@ -95,6 +100,13 @@ impl<E: Env> Task<E> {
                     }
                     Some(Command::Renew) => {
                         self.membership.renew_incarnation();
+                        self.refresh();
+                    }
+                    Some(Command::Committed { excused, allows_counters }) => {
+                        self.excused = Arc::new(excused);
+                        if allows_counters {
+                            self.membership.enable_counters();
+                        }
                         self.refresh();
                     }
                     Some(Command::Members(roster, done)) => {
@@ -119,6 +131,11 @@ impl<E: Env> Task<E> {
                     }
                     None => return,
                 },
+                Some((from, counters)) = counters.recv() => {
+                    let mut outputs = Vec::new();
+                    self.membership.on_counters(self.env.now(), from, &counters, &mut outputs);
+                    self.perform(outputs).await;
+                }
             }
         }
     }
@@ -194,11 +211,21 @@ impl<E: Env> Task<E> {
     async fn step(&mut self, input: Input) {
         let mut outputs = Vec::new();
         self.membership.handle(self.env.now(), input, &mut outputs);
+        self.perform(outputs).await;
+    }
+
+    async fn perform(&mut self, outputs: Vec<Output>) {
+        for (to, counters) in self.membership.take_counters() {
+            match counters.encode() {
+                Ok(body) => self.send(to, &Message::Work { body }),
+                Err(err) => warn!(peer = %to, %err, "cannot encode a gossip message"),
+            }
+        }
         let mut changed = Vec::new();
         let mut topology_changed = false;
         for output in outputs {
             match output {
-                Output::Send { to, notice } => self.send(to, notice),
+                Output::Send { to, notice } => self.send(to, &Message::Notice(notice)),
                 Output::Changed { peer } => changed.push(peer),
                 Output::Dial { peer, addresses } => self.env.net().dial(peer, addresses),
                 Output::TopologyChanged => topology_changed = true,
@@ -221,9 +248,10 @@ impl<E: Env> Task<E> {
     }
 
     fn publish(&self, view: View) {
+        let view = Arc::new(view.with_excused(Arc::clone(&self.excused)));
         let before = {
             let mut slot = self.view.write().unwrap_or_else(PoisonError::into_inner);
-            std::mem::replace(&mut *slot, Arc::new(view.clone()))
+            std::mem::replace(&mut *slot, Arc::clone(&view))
         };
         for (peer, info) in view.peers() {
             let was = before.peers().get(peer).map(|info| info.liveness);
@@ -236,7 +264,7 @@ impl<E: Env> Task<E> {
                 Liveness::Dead => "dead",
                 Liveness::Left => "removed",
             };
-            if was.is_some() && info.liveness == Liveness::Dead {
+            if was.is_some() && info.liveness == Liveness::Dead && !view.is_excused(*peer) {
                 warn!(%peer, name = %info.name, %state, "peer is offline");
             } else {
                 info!(%peer, name = %info.name, %state, "peer state changed");
@@ -244,8 +272,8 @@ impl<E: Env> Task<E> {
         }
     }
 
-    fn send(&self, to: PeerId, notice: Notice) {
-        let Ok(frame) = Message::Notice(notice).encode() else {
+    fn send(&self, to: PeerId, message: &Message) {
+        let Ok(frame) = message.encode() else {
             warn!(peer = %to, "cannot encode a gossip message");
             return;
         };

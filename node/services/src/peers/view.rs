@@ -22,6 +22,8 @@ pub struct View {
     peers: BTreeMap<PeerId, PeerInfo>,
     // Peers whose connection is down, even if the failure detector has not noticed yet.
     disconnected: BTreeSet<PeerId>,
+    // The part-time peers that may be off now.
+    excused: Arc<BTreeSet<PeerId>>,
     // Transfers identify zones only by these indexes.
     zones: BTreeMap<Zone, ZoneIndex>,
 }
@@ -36,7 +38,18 @@ impl View {
     ) -> Self {
         let names: BTreeSet<&Zone> = peers.values().map(|info| &info.zone).collect();
         let zones = names.into_iter().cloned().zip((0..=u16::MAX).map(ZoneIndex)).collect();
-        Self { own, placement, earlier, peers, disconnected, zones }
+        Self { own, placement, earlier, peers, disconnected, excused: Arc::default(), zones }
+    }
+
+    pub(super) fn with_excused(self, excused: Arc<BTreeSet<PeerId>>) -> Self {
+        Self { excused, ..self }
+    }
+
+    /// Returns whether a peer is part-time, and has not been off for too long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_excused(&self, peer: PeerId) -> bool {
+        self.excused.contains(&peer)
     }
 
     /// Returns this peer's id.
@@ -195,8 +208,10 @@ impl View {
 }
 
 fn assigned(placement: &Placement, cid: &Cid) -> Vec<PeerId> {
-    let count = cid.class().coding().map_or(placement.topology().replicas(), ReplicaCount::from);
-    placement.ranked(Partition::of(cid), count.get())
+    match cid.class().coding() {
+        Some(coding) => placement.fragment_holders(Partition::of(cid), coding),
+        None => placement.replica_set(Partition::of(cid)).collect(),
+    }
 }
 
 #[cfg(test)]

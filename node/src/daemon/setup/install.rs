@@ -81,7 +81,7 @@ pub(super) fn plan(machine: &Machine, request: &SetupRequest) -> anyhow::Result<
     Ok(plan)
 }
 
-/// Moves `--cluster`, `--join` and `--witness` from `flags` to the result, if the file needs them.
+/// Moves `--cluster`, `--join`, `--witness` and `--part-time` from `flags` to the result, if the file needs them.
 fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow::Result<Table> {
     let config = config_file::parse(machine, file, flags)?;
     let data_dir = &config.settings.data_dir;
@@ -89,6 +89,13 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
     let is_member = format::has_cluster_id(data_dir)?;
     let has_started = blocks_dir::holds_a_peer(data_dir);
     let mut changes = Table::new();
+    ensure!(
+        !is_member || flags.get("part-time").is_none_or(|it| file.get("part-time") == Some(it)),
+        "this machine is already a member; change it with `shoal cluster set NAME --part-time`"
+    );
+    if !is_member && config.part_time && !file.contains_key("part-time") {
+        changes.extend(flags.remove("part-time").map(|it| ("part-time".to_owned(), it)));
+    }
     if let Some(ticket) = &config.settings.join {
         let given = flags.remove("join");
         if flags.contains_key("cluster") {

@@ -258,6 +258,7 @@ fn native(row: &Row) -> Template {
         "text-status" => {
             Some(send("GET /api/v1/text-status/{searchable}/seed.txt").shows("indexed"))
         }
+        "holders" => Some(send(row.operation).shows("confirmed")),
         "whereabouts" => Some(request.query("version={key.version}").shows("{key}")),
         "moves" => {
             let moves = [json!({ "from": "{key}", "version": "{key.version}", "to": "{new}/a" })];

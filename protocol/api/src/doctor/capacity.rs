@@ -27,6 +27,7 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
     } else if usable.saturating_sub(free) * 100 >= usable * USED_PERCENT_MAX {
         mark_shortage(check.report(Warning, &capacity.summary, &remedy), facts);
     } else if is_measured
+        && !status.attendance.0.values().any(|member| member.part_time)
         && 2 * usable * u128::from(capacity.replicas) < u128::from(capacity.raw_bytes)
     {
         let raw = bytes(capacity.raw_bytes);

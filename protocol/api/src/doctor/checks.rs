@@ -28,7 +28,16 @@ pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
     let (online, voters) = (status.health.voters_online, status.health.voters);
     let count = format!("{online} of {voters} voters online");
     let remedy = match names(status, |member| member.peer.is_voter() && !member.peer.is_online()) {
+        Some(offline) if lacks_majority(online, voters) && voters > 2 => {
+            format!(
+                "Start or reconnect {} of the offline voters: {offline}.",
+                voters / 2 + 1 - online
+            )
+        }
         Some(offline) => format!("Start or reconnect the offline voters: {offline}."),
+        None if status.health.quorum && status.attendance.0.values().any(|it| it.part_time) => {
+            "Keep at least two machines always on, and do not mark them as part-time.".to_owned()
+        }
         None if status.health.quorum => {
             "Run at least three peers; `shoal cluster invite` creates a join ticket.".to_owned()
         }
@@ -60,7 +69,11 @@ pub(super) fn quorum(check: &mut Check, status: &Status, _: &Facts) {
 }
 
 pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
-    let is_missing = |member: &&PeerStatus| !member.reachable && !member.peer.drained;
+    let is_missing = |PeerStatus { peer, reachable, .. }: &&PeerStatus| {
+        // The failure detector takes seconds to notice a part-time machine that has just left.
+        let record = status.attendance.of(peer);
+        !reachable && !peer.drained && (!record.part_time || record.overdue)
+    };
     let missing = || status.peers.iter().filter(is_missing).map(|member| &member.peer);
     let safety = facts.safety.as_ref();
     let mut needed: Vec<_> =
@@ -72,7 +85,18 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
         health::list(needed.into_iter().map(|peer| name(peer).to_owned()).collect(), "and");
     // A replacement needs a quorum, and cannot bring back files that are out of reach.
     let has_outage = safety.is_some_and(|it| it.outage(status).is_some());
-    let advice = format!("{} {needed}", if has_outage { "turn on" } else { "turn on or replace" });
+    let mut advice =
+        format!("{} {needed}", if has_outage { "turn on" } else { "turn on or replace" });
+    let (online, voters) = (status.health.voters_online, status.health.voters);
+    let offline_voters = missing().filter(|peer| peer.is_voter());
+    let offline_voters: Vec<String> = offline_voters.map(|peer| name(peer).to_owned()).collect();
+    if lacks_majority(online, voters) && offline_voters.len() as u64 > voters / 2 + 1 - online {
+        // Only voters bring the quorum back, and not all of them are needed.
+        advice = match voters / 2 + 1 - online {
+            1 => format!("turn on {}", health::list(offline_voters, "or")),
+            count => format!("turn on {count} of {}", health::list(offline_voters, "and")),
+        };
+    }
     for peer in missing() {
         let argument = peer_argument(status, peer);
         let remedy = format!(
@@ -93,7 +117,12 @@ pub(super) fn reachability(check: &mut Check, status: &Status, facts: &Facts) {
                 .on(&member.peer);
         }
     }
-    check.or_pass("every peer is reachable");
+    let is_complete = status.peers.iter().all(|it| it.reachable || it.peer.drained);
+    check.or_pass(if is_complete {
+        "every peer is reachable"
+    } else {
+        "every always-on peer is reachable"
+    });
 }
 
 pub(super) fn drains(check: &mut Check, status: &Status, _: &Facts) {
@@ -122,6 +151,7 @@ pub(super) fn replication(check: &mut Check, status: &Status, _: &Facts) {
             "too few storage peers are online to accept writes",
             "Start the offline peers, or add a peer with capacity. Meanwhile, `shoal upload --replicas N` stores a file with fewer copies, and repair adds the rest later.",
         );
+        finding.follows_from(Cause::RestingMachines);
         if storing == 0 {
             finding.advise(Rank::Urgent, "add a machine that has storage");
         }

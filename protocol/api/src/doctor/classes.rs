@@ -2,15 +2,16 @@
 
 use super::Severity::{Failure, Warning};
 use super::text::conversion;
-use super::{Check, Facts, Rank};
-use crate::Status;
+use super::{Cause, Check, Facts, Rank};
+use crate::{Peer, Status};
 
 pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     let classes = &status.classes;
-    let peers = status.peers.iter().map(|member| &member.peer);
-    let holders = peers.filter(|peer| !peer.drained && (peer.capacity > 0 || peer.used > 0));
-    let offline = holders.filter(|peer| !peer.is_online()).count() as u64;
+    let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
+    let mut absent = peers.iter().filter(|peer| !peer.is_online()).peekable();
+    let is_night = absent.peek().is_some() && absent.all(|it| status.attendance.is_resting(it));
     for coded in &classes.coded {
+        let offline = status.attendance.offline_holders(&peers, coded.width());
         let class = &coded.class;
         if let Some(unmet) = &coded.unmet {
             let remedy = "Add a peer, correct the zones, or give its buckets another class, which may tolerate fewer losses. `shoal bucket classes` lists the choices.";
@@ -22,8 +23,9 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
         if offline > coded.peers_tolerated {
             check
                 .report(Failure, format!("some data of class {class} may be unreadable"), remedy)
-                .about(class);
-        } else if offline > 0 && offline == coded.peers_tolerated {
+                .about(class)
+                .follows_from(Cause::RestingMachines);
+        } else if !is_night && offline > 0 && offline == coded.peers_tolerated {
             check
                 .report(Warning, format!("class {class} may not survive another loss"), remedy)
                 .about(class);
@@ -31,7 +33,7 @@ pub(super) fn check(check: &mut Check, status: &Status, _: &Facts) {
     }
     if let Some(message) = conversion(classes).filter(|_| classes.waiting_for.is_some()) {
         let remedy = "Remove the cause, and the conversion resumes. The data stays readable in its old class meanwhile.";
-        check.report(Warning, message, remedy);
+        check.report(if is_night { super::Severity::Ok } else { Warning }, message, remedy);
     }
     if classes.coded.is_empty() {
         return;

@@ -18,6 +18,7 @@ mod https;
 mod links;
 mod machines;
 mod newer_names;
+mod part_time;
 mod reclaimable;
 mod relays;
 mod rules;

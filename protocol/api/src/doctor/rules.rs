@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Severity::{self, Failure, Warning};
 use super::{
     Check, Facts, alert_path, capacity, checks, classes, copies, disks, features, follows, https,
-    links, machines, newer_names, reclaimable, space, timeouts,
+    links, machines, newer_names, part_time, reclaimable, space, timeouts,
 };
 use crate::Status;
 
@@ -82,6 +82,10 @@ pub const RULES: &[Rule] = &[
     Rule::new("reachability", checks::reachability, "machines cannot reach each other")
         .disruptive(),
     Rule::new("quorum", checks::quorum, "too few machines can vote"),
+    Rule::new("part-time", part_time::check, "some machines are not always on")
+        .never_alerts(CHOSEN),
+    Rule::new("voters", part_time::voters, "machines without files have most of the votes")
+        .never_alerts(CHOSEN),
     Rule::new("links", links::check, "a link is slow").never_alerts("it only informs"),
     Rule::new("disks", disks::check, "a disk needs attention").disruptive(),
     Rule::new("disk-errors", disks::errors, "a disk keeps failing").disruptive(),

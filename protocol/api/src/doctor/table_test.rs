@@ -49,6 +49,20 @@ const ROWS: &[Row] = &[
         stats(s).unreachable_peers.push("id-c".into());
     }),
     ("quorum", Failure, "no quorum", ALERTS, |s, _| s.health.quorum = false),
+    ("part-time", Warning, "b was off on 5 nights", SILENT, |s, _| {
+        s.attendance.0.entry("id-b".into()).or_default().nights_off = 5;
+    }),
+    ("part-time", Warning, "(b and c), uploads stop", SILENT, |s, _| {
+        for id in ["id-b", "id-c"] {
+            s.attendance.0.entry(id.into()).or_default().part_time = true;
+        }
+    }),
+    ("voters", Warning, "2 of 3 voters store no files (b, c)", SILENT, |s, _| {
+        for member in &mut s.peers[1..] {
+            member.peer.capacity = 0;
+            s.peer_details.entry(member.peer.peer_id.clone()).or_default();
+        }
+    }),
     ("disks", Failure, "/usb on b is failed", ALERTS, |s, _| {
         let (path, error) = ("/usb".into(), Some("I/O error".into()));
         let disk = DiskStatus { path, error, state: DiskState::Failed, ..DiskStatus::default() };

@@ -15,29 +15,33 @@ struct TestCluster {
     facts: SafetyFacts,
 }
 
-/// One letter per peer: `s` stores, `w` is a witness; upper case is online.
+/// One letter per peer: `s` stores, `w` is a witness, `d` is a part-time desktop; upper case is online.
 fn cluster(layout: &str) -> TestCluster {
     let mut status = Status::default();
     for (index, letter) in layout.chars().enumerate() {
         let reachable = letter.is_uppercase();
+        let part_time = "dD".contains(letter);
+        status.attendance.0.entry(format!("id{index}")).or_default().part_time = part_time;
         let peer = Peer {
             peer_id: format!("id{index}"),
             name: format!("a{index}"),
-            zone: format!("a{index}"),
-            capacity: "sS".contains(letter).into(),
+            zone: if layout.contains(['d', 'D']) { String::new() } else { format!("a{index}") },
+            capacity: "sSdD".contains(letter).into(),
             state: if reachable { "alive" } else { "dead" }.to_owned(),
-            raft: if layout.len() == 2 && index == 1 { "learner" } else { "voter" }.to_owned(),
+            raft: if part_time || (layout.len() == 2 && index == 1) { "learner" } else { "voter" }
+                .to_owned(),
             ..Peer::default()
         };
         status.peers.push(PeerStatus { peer, reachable, ..healthy().peers.remove(0) });
     }
-    let copies = u8::try_from(layout.matches(['s', 'S']).count().min(3)).unwrap();
+    let copies = u8::try_from(layout.matches(['s', 'S', 'd', 'D']).count().min(3)).unwrap();
     status.replicas = copies.into();
     let target = Margin::new(u64::from(copies) - 1, 0);
     let counted = Some(CopyCount { margin: target, target, ..CopyCount::default() });
     let facts = SafetyFacts {
         is_verified: true,
         counted,
+        attendance: status.attendance.clone(),
         ..SafetyFacts::new(ReplicaCount::new(copies).unwrap())
     };
     TestCluster { status, facts }
@@ -76,11 +80,36 @@ fn each_layout_gets_its_margin_and_advice() {
         ("SSw", "safe", 1, "would interrupt service; turn on or replace a2"),
         ("SSS", "safe", 2, "nothing to do"),
         ("SSs", "safe", 1, "1 more machine"),
-        ("Sss", "unavailable", 0, "turn on a1 and a2"),
+        ("Sss", "unavailable", 0, "turn on a1 or a2"),
+        ("SSSssss", "unavailable", 0, "turn on a3, a4, a5 or a6"),
+        ("Sdd", "unavailable", 0, "uploads have stopped; turn on a1 and a2"),
     ] {
         let safety = cluster(layout).check(state, tolerated, words);
         assert_eq!(safety.settled, layout.chars().all(char::is_uppercase), "{layout}");
     }
+}
+
+#[test]
+fn a_night_is_no_fault_until_a_machine_is_overdue() {
+    let mut night = cluster("SSSdddddd");
+    night.facts.is_verified = false;
+    (night.counted().margin, night.counted().target) = (Margin::new(1, 0), Margin::new(1, 0));
+    let words = "at least 2 of 3 copies are online); there is nothing to do";
+    assert!(!night.check("safe", 1, words).settled);
+    let Status { health, findings, .. } = &night.status;
+    assert_eq!((health.state, health.failures_tolerated), (HealthState::Healthy, 1));
+    assert_eq!(findings.as_deref(), Some(&[][..]));
+
+    night.status.attendance.0.get_mut("id4").unwrap().overdue = true;
+    night.facts.attendance = night.status.attendance.clone();
+    night.check("safe", 1, "turn on or replace a4");
+    let alerts =
+        |status: &Status| status.findings.iter().flatten().flat_map(|it| it.topic()).count();
+    assert_eq!(alerts(&night.status), 1);
+
+    let mut stopped = cluster("Sdd");
+    stopped.check("unavailable", 0, "uploads have stopped");
+    assert_eq!(alerts(&stopped.status), 0, "the owner was warned of this layout");
 }
 
 #[test]

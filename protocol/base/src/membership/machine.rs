@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::counters::Counters;
 use super::interface::{Config, Input, MemberFacts, Output};
 use super::table::{INCARNATION_MAX, Liveness, MergeResult, PeerInfo, PeerTable};
 use crate::limits::PEER_ADDRESSES_MAX;
@@ -39,6 +40,10 @@ pub struct Membership {
     /// When the next round is due.
     pub(super) round_at: Instant,
     pub(super) last_round: Option<Instant>,
+    /// Whether every member can decode [`Counters`].
+    pub(super) sends_counters: bool,
+    /// The counters that the driver has yet to take. The released [`Output`] has no variant for them.
+    pub(super) counters: Vec<(PeerId, Counters)>,
 }
 
 impl Membership {
@@ -72,6 +77,8 @@ impl Membership {
             cursor,
             round_at,
             last_round,
+            sends_counters: false,
+            counters: Vec::new(),
         })
     }
 

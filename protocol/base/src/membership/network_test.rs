@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Config, Input, Liveness, Membership, Output};
+use super::{Config, Counters, Input, Liveness, MemberFacts, Membership, Output};
 use crate::limits::FRAME_HEAD_BYTES_MAX;
 use crate::topology::{ReplicaCount, Topology, Zone};
 use crate::wire::{GossipEntry, GossipState, Message, Notice};
@@ -37,9 +37,9 @@ fn latency(prng: &mut Prng) -> Duration {
     Duration::from_millis(5 + prng.below(40))
 }
 
-struct Event {
-    to: PeerId,
-    input: Input,
+enum Event {
+    Input { to: PeerId, input: Input },
+    Counters { from: PeerId, to: PeerId, counters: Counters },
 }
 
 pub(super) struct Network {
@@ -97,11 +97,20 @@ impl Network {
     }
 
     fn handle(&mut self, to: PeerId, input: Input) {
+        self.step(to, |machine, now, out| machine.handle(now, input, out));
+    }
+
+    fn step(&mut self, to: PeerId, step: impl FnOnce(&mut Membership, Instant, &mut Vec<Output>)) {
         let Some(machine) = self.machines.get_mut(&to) else { return };
         let mut out = Vec::new();
         self.deadlines.remove(&(machine.next_deadline(), to));
-        machine.handle(self.now, input, &mut out);
+        step(machine, self.now, &mut out);
         self.deadlines.insert((machine.next_deadline(), to));
+        for (target, counters) in machine.take_counters() {
+            let bytes = counters.encode().unwrap();
+            let counters = Counters::decode(&bytes[Counters::PREFIX.len()..]).unwrap();
+            self.transmit(to, target, Event::Counters { from: to, to: target, counters });
+        }
         for output in out {
             match output {
                 Output::Send { to: target, notice } => self.send(to, target, notice),
@@ -123,12 +132,30 @@ impl Network {
             let frame = Message::Notice(notice.clone()).encode().unwrap();
             self.largest_head = self.largest_head.max(frame.head.len());
         }
+        let Notice::Gossip { entries, answer } = notice;
+        self.transmit(
+            from,
+            to,
+            Event::Input { to, input: Input::Gossip { from, entries, answer } },
+        );
+    }
+
+    fn transmit(&mut self, from: PeerId, to: PeerId, event: Event) {
         let lost = self.prng.chance(self.loss_percent, 100) || self.is_cut(from, to);
         if !lost && self.connections.contains(&(from.min(to), from.max(to))) {
-            let Notice::Gossip { entries, answer } = notice;
             let delay = latency(&mut self.prng);
-            self.later(delay, to, Input::Gossip { from, entries, answer });
+            self.schedule(delay, event);
         }
+    }
+
+    /// Gives a peer the list of the first `count` members, and lets it send counters.
+    fn enable_counters(&mut self, number: u32, count: u32) {
+        let facts = |number| {
+            let GossipEntry { peer, name, zone, capacity_bytes, addresses, .. } = entry(number, 0);
+            MemberFacts { peer, name, zone, capacity_bytes, addresses, draining: false }
+        };
+        self.handle(id(number), Input::Members { members: (0..count).map(facts).collect() });
+        self.machines.get_mut(&id(number)).unwrap().enable_counters();
     }
 
     fn dial(&mut self, from: PeerId, to: PeerId) {
@@ -147,8 +174,12 @@ impl Network {
     }
 
     pub(super) fn later(&mut self, delay: Duration, to: PeerId, input: Input) {
+        self.schedule(delay, Event::Input { to, input });
+    }
+
+    fn schedule(&mut self, delay: Duration, event: Event) {
         self.counter += 1;
-        self.events.insert((self.now.after(delay), self.counter), Event { to, input });
+        self.events.insert((self.now.after(delay), self.counter), event);
     }
 
     pub(super) fn run(&mut self, duration: Duration) {
@@ -159,8 +190,12 @@ impl Network {
             match (event, tick) {
                 (Some(at), tick) if at <= end && tick.is_none_or(|(due, _)| at <= due) => {
                     self.now = at;
-                    let (_, event) = self.events.pop_first().unwrap();
-                    self.handle(event.to, event.input);
+                    match self.events.pop_first().unwrap().1 {
+                        Event::Input { to, input } => self.handle(to, input),
+                        Event::Counters { from, to, counters } => {
+                            self.step(to, |it, now, out| it.on_counters(now, from, &counters, out));
+                        }
+                    }
                 }
                 (_, Some((due, peer))) if due <= end => {
                     self.now = self.now.max(due);
@@ -269,6 +304,43 @@ fn frozen_peer_is_detected_within_the_timeouts() {
         assert!(network.machines.values().all(|m| m.topology(three()).peers().len() == 20));
         assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
     }
+}
+
+#[test]
+fn counters_detect_as_fast_and_entries_travel_only_after_a_change() {
+    let mut network = settled(1, 48, 10);
+    (0..48).for_each(|number| network.enable_counters(number, 48));
+    // Each new connection starts with whole entries.
+    (0..48).for_each(|one| (0..one).for_each(|other| network.dial(id(one), id(other))));
+    let assert_quiet = |network: &mut Network| {
+        network.run(secs(5));
+        let messages = network.messages;
+        network.run(secs(10));
+        assert_eq!(network.messages, messages, "no whole entries are sent");
+    };
+    assert_quiet(&mut network);
+
+    network.freeze(7);
+    network.run_until(secs(6), |network| network.all_report(7, Liveness::Suspect));
+    network.run_until(secs(8), |network| network.all_report(7, Liveness::Dead));
+    let addresses = vec!["/ip4/10.9.9.9/tcp/1".to_owned()];
+    let moved = Input::Own { capacity_bytes: 1, used_bytes: 5, addresses: addresses.clone() };
+    network.handle(id(3), moved);
+    let knows = |machine: &Membership| machine.get(id(3)).unwrap().addresses == addresses;
+    network.run_until(secs(5), |network| network.machines.values().all(knows));
+    assert_quiet(&mut network);
+
+    // The peer returns with its clock set back.
+    network.start(7, 50, Some(8));
+    network.enable_counters(7, 48);
+    network.run_until(secs(10), |network| network.all_know_all(48));
+    assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
+}
+
+#[test]
+fn counters_keep_their_encoding() {
+    let golden = [1, 143, 1, 1, 1, 1, 2, 3, 4, 5, 6, 7, 8, 0x80, 1, 9];
+    assert_eq!(Counters::decode(&golden[2..]).unwrap().encode().unwrap(), golden[..]);
 }
 
 /// Runs a healthy cluster with 10% message loss, and returns the number of false deaths.

@@ -55,19 +55,18 @@ impl Membership {
         out.extend(changed.into_iter().map(|peer| Output::Changed { peer }));
 
         let targets = self.targets();
-        let entries = self.select(now, targets.len());
+        let entries = (!self.uses_counters()).then(|| self.select(now, targets.len()));
         for (index, to) in targets.into_iter().enumerate() {
             let is_unidentified = self.unidentified.contains(&to);
-            if is_unidentified || self.table.records.get(&to).is_some_and(|record| record.connected)
-            {
-                // Request one response per round, so that updates also travel the other way.
-                let notice = Notice::Gossip {
-                    entries: entries.clone(),
-                    answer: index == 0 || is_unidentified,
-                };
-                out.push(Output::Send { to, notice });
-            } else {
+            let is_connected = self.table.records.get(&to).is_some_and(|record| record.connected);
+            // Request one response per round, so that updates also travel the other way.
+            let answer = index == 0 || is_unidentified;
+            if !is_unidentified && !is_connected {
                 self.dial(now, to, out);
+            } else if let Some(entries) = entries.clone() {
+                out.push(Output::Send { to, notice: Notice::Gossip { entries, answer } });
+            } else {
+                self.send_counters(to, answer);
             }
         }
     }

@@ -44,7 +44,8 @@ impl Placement {
         let has_capacity = peer.capacity_bytes > 0;
         peers.insert(at, peer);
         weights.insert(at, crate::topology::Weight(0));
-        let topology = Topology::new(epoch, tuned.replicas(), peers);
+        let topology =
+            Topology::new(epoch, tuned.replicas(), peers).with_part_time(tuned.part_time());
         let before = self.rendezvous.members.len();
         if self.has_wrapping_weight() || (has_capacity && before <= tuned.replicas().get()) {
             // If every member holds every partition, there are no weights worth keeping.
@@ -58,7 +59,7 @@ impl Placement {
             let moved = admit(&mut rendezvous, &mut table, newcomer);
             enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self { topology, rendezvous, table }.tuned()
+        Self::of(topology, rendezvous, table).tuned()
     }
 
     /// Returns the placement without a peer. If the peer is unknown, only the epoch changes.
@@ -73,7 +74,8 @@ impl Placement {
         let kept = || tuned.peers().iter().zip(tuned.weights()).filter(|(peer, _)| peer.id != id);
         let peers = kept().map(|(peer, _)| peer.clone()).collect();
         let weights = kept().map(|(_, weight)| *weight).collect();
-        let topology = Topology::new(epoch, tuned.replicas(), peers);
+        let topology =
+            Topology::new(epoch, tuned.replicas(), peers).with_part_time(tuned.part_time());
         let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
         if self.has_wrapping_weight() || rendezvous.copies < self.rendezvous.copies {
             return Self::new(&topology);
@@ -91,16 +93,12 @@ impl Placement {
             let moved = fill_vacancies(&rendezvous, &mut table);
             enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self { topology, rendezvous, table }.tuned()
+        Self::of(topology, rendezvous, table).tuned()
     }
 
     /// Whether an earlier version committed a weight that overflows scores. No change can build on it.
     fn has_wrapping_weight(&self) -> bool {
         self.rendezvous.members.iter().any(|m| m.weight.unsigned_abs() > 1 << 30)
-    }
-
-    fn tuned(self) -> Self {
-        Self { topology: self.tuned_topology(), ..self }
     }
 }
 

@@ -20,6 +20,8 @@
 //!    their weights, so only that peer's share moves. Members that end up over the 5% then shed
 //!    replicas, which may move about an eleventh more. A change of zone or capacity counts as a leave
 //!    and a join. The new weights are committed with the topology.
+//! 5. **Limit** (`part_time`). A replica set that has too many *part-time* members, which are
+//!    regularly off, swaps them for the next always-on members that keep its spread over zones.
 //!
 //! Every peer computes the same table from the same topology, so the table is never sent, and a
 //! read knows where to ask first. Placement ignores liveness and free space: it says where blocks
@@ -34,6 +36,7 @@ mod candidates;
 mod capacity;
 mod evolve;
 mod movement;
+mod part_time;
 mod partition;
 mod rendezvous;
 mod score;
@@ -41,7 +44,8 @@ mod share;
 mod table;
 mod tuning;
 
-pub use capacity::fit;
+pub use capacity::{Fit, fit};
 pub use movement::{Move, Movement, moved};
+pub use part_time::{Width, most_on_part_time};
 pub use partition::Partition;
 pub use table::Placement;

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::part_time::Width;
 use super::score::{draw, log_wait_time, partition_key, peer_seed};
 use super::share::{fair_shares, zone_bounds};
 use crate::PeerId;
@@ -27,6 +28,7 @@ pub(super) struct Member {
     /// Earlier versions committed `i32::MIN` for the first peer of a new zone. Its scores must wrap as
     /// they do there, so that all peers compute one table.
     pub(super) weight: i32,
+    pub(super) is_part_time: bool,
 }
 
 /// A member's score for one partition, ordered by score and then by member.
@@ -86,6 +88,7 @@ pub(super) struct Rendezvous {
     pub(super) zone_sizes: Vec<usize>,
     /// Replicas per partition: the replica count, or the number of members if that is lower.
     pub(super) copies: usize,
+    pub(super) width: Width,
 }
 
 impl Rendezvous {
@@ -112,10 +115,12 @@ impl Rendezvous {
                 seed: peer_seed(peer.id),
                 zone,
                 weight,
+                is_part_time: topology.part_time().contains(&peer.id),
             });
         }
         let copies = topology.replicas().get().min(members.len());
-        Self { members, zone_sizes, copies }
+        let width = topology.coding().map_or(Width::of_replicas(copies), Width::of_coding);
+        Self { members, zone_sizes, copies, width }
     }
 
     /// Returns the fair share of each member.
@@ -147,7 +152,7 @@ impl Rendezvous {
         self.members.get(usize::from(index)).invariant(MEMBER_EXISTS)
     }
 
-    fn zone(&self, member: u16) -> u16 {
+    pub(super) fn zone(&self, member: u16) -> u16 {
         self.member(member).map_or(0, |m| m.zone)
     }
 

@@ -1,9 +1,11 @@
 //! The placement table, which gives the replica set of every partition in one topology.
 
 use super::candidates::{CandidateFilter, Source};
+use super::part_time::Width;
 use super::partition::Partition;
 use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember, Selection};
 use super::tuning;
+use crate::erasure::Coding;
 use crate::invariant::Invariant;
 use crate::limits::PARTITIONS;
 use crate::topology::{ReplicaCount, Topology, Weight};
@@ -20,6 +22,8 @@ pub struct Placement {
     pub(super) rendezvous: Rendezvous,
     /// One row of `rendezvous.copies` member indexes per partition, best first.
     pub(super) table: Vec<u16>,
+    /// The table in force if some members are part-time. Changes build on `table` alone.
+    limited: Option<Vec<u16>>,
 }
 
 impl Placement {
@@ -37,7 +41,21 @@ impl Placement {
         } else {
             table_of(&rendezvous)
         };
-        Self { topology: topology.clone(), rendezvous, table }
+        Self::of(topology.clone(), rendezvous, table)
+    }
+
+    pub(super) fn of(topology: Topology, rendezvous: Rendezvous, table: Vec<u16>) -> Self {
+        let limited = rendezvous.limited_table(&table);
+        Self { topology, rendezvous, table, limited }
+    }
+
+    /// Returns this placement with its weights in its topology.
+    pub(super) fn tuned(self) -> Self {
+        Self { topology: self.tuned_topology(), ..self }
+    }
+
+    fn table_in_force(&self) -> &[u16] {
+        self.limited.as_deref().unwrap_or(&self.table)
     }
 
     #[must_use]
@@ -64,6 +82,7 @@ impl Placement {
         let tuned = self.tuned_topology();
         Topology::new(tuned.epoch(), count, tuned.peers().to_vec())
             .with_weights(tuned.weights().to_vec())
+            .with_part_time(tuned.part_time())
     }
 
     /// Returns the peers assigned a partition, best first and in distinct zones where possible.
@@ -91,10 +110,28 @@ impl Placement {
         if count <= self.rendezvous.copies {
             return self.replica_set(partition).take(count).collect();
         }
-        let mut scored = Vec::new();
-        self.rendezvous.score_all(partition_number(partition), &mut scored);
-        self.rendezvous.sort_by_zone_round(&mut scored);
-        scored.iter().take(count).map(|entrant| self.id(entrant.member)).collect()
+        let order = self.rendezvous.rank_order(partition_number(partition), self.rendezvous.width);
+        order.into_iter().take(count).map(|member| self.id(member)).collect()
+    }
+
+    /// Like [`Self::widened_topology`], with the class's own limit on part-time members.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn coded_topology(&self, coding: Coding) -> Topology {
+        self.widened_topology(coding.into()).with_coding(coding)
+    }
+
+    /// Returns a partition's replica set in [`Self::coded_topology`], without computing its table.
+    /// These are the first peers in rank order, unless some members are part-time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fragment_holders(&self, partition: Partition, coding: Coding) -> Vec<PeerId> {
+        if self.limited.is_none() {
+            return self.ranked(partition, coding.holders());
+        }
+        let order =
+            self.rendezvous.rank_order(partition_number(partition), Width::of_coding(coding));
+        order.into_iter().take(coding.holders()).map(|member| self.id(member)).collect()
     }
 
     /// Returns the partitions assigned to `peer`, in order. Cost: O(partitions).
@@ -107,7 +144,7 @@ impl Placement {
     /// Returns the actual and fair share of each peer with capacity. Cost: O(peers + partitions).
     #[must_use]
     pub fn loads(&self) -> Vec<Load> {
-        let held = held(&self.table, self.rendezvous.members.len());
+        let held = held(self.table_in_force(), self.rendezvous.members.len());
         let members = self.rendezvous.members.iter().zip(held).zip(self.rendezvous.shares());
         members
             .map(|((member, copies), share)| Load {
@@ -121,7 +158,7 @@ impl Placement {
     pub(super) fn row(&self, partition: Partition) -> &[u16] {
         let copies = self.rendezvous.copies;
         let start = partition.index() * copies;
-        self.table.get(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default()
+        self.table_in_force().get(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default()
     }
 
     pub(super) fn id(&self, member: u16) -> PeerId {

@@ -3,6 +3,8 @@
 //! A [`Topology`] is immutable, and each change creates one with a higher epoch. Liveness changes
 //! far more often and is tracked separately, by [`crate::membership`].
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::PeerId;
@@ -125,6 +127,13 @@ pub struct Topology {
     peers: Vec<TopologyPeer>,
     /// One placement weight per peer in the order of `peers`, or empty if placement must compute them.
     weights: Vec<Weight>,
+    /// The storage peers that are regularly off. The encoding is frozen, so the metadata keeps
+    /// them in a row of their own.
+    #[serde(skip)]
+    part_time: BTreeSet<PeerId>,
+    /// Set in a topology that was widened to place fragments. Those are never stored or sent.
+    #[serde(skip)]
+    coding: Option<Coding>,
 }
 
 /// A decoded topology, before [`Topology::new`] normalises it.
@@ -151,7 +160,14 @@ impl Topology {
     pub fn new(epoch: Epoch, replicas: ReplicaCount, mut peers: Vec<TopologyPeer>) -> Self {
         peers.sort_by_key(|peer| peer.id);
         peers.dedup_by_key(|peer| peer.id);
-        Self { epoch, replicas, peers, weights: Vec::new() }
+        Self {
+            epoch,
+            replicas,
+            peers,
+            weights: Vec::new(),
+            part_time: BTreeSet::new(),
+            coding: None,
+        }
     }
 
     /// Sets the weights, in the order of [`Self::peers`]. A list of the wrong length is dropped,
@@ -167,6 +183,30 @@ impl Topology {
     #[must_use]
     pub fn weights(&self) -> &[Weight] {
         &self.weights
+    }
+
+    /// Sets the part-time peers. Those without capacity here are ignored.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_part_time(mut self, peers: &BTreeSet<PeerId>) -> Self {
+        let stores = |id: &PeerId| self.peer(*id).is_some_and(|peer| peer.capacity_bytes > 0);
+        self.part_time = peers.iter().copied().filter(stores).collect();
+        self
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn part_time(&self) -> &BTreeSet<PeerId> {
+        &self.part_time
+    }
+
+    pub(crate) fn with_coding(self, coding: Coding) -> Self {
+        // Only the limit on part-time peers depends on it, and equal topologies share a placement.
+        Self { coding: (!self.part_time.is_empty()).then_some(coding), ..self }
+    }
+
+    pub(crate) const fn coding(&self) -> Option<Coding> {
+        self.coding
     }
 
     #[must_use]

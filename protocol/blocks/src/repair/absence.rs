@@ -5,7 +5,7 @@
 //! long, or if its downtime exceeds its uptime by that much. All times come from the local clock.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::limits::{CLUSTER_PEERS_MAX, REPAIR_ABSENT_MAX, REPAIR_AWAY};
 use protocol_base::topology::Epoch;
@@ -83,15 +83,22 @@ impl Absences {
     /// peers, replaced ones first. Any others count as online, and requests to them fail.
     #[must_use]
     pub fn scope(&self, now: Instant, epoch: Epoch) -> Scope {
+        self.scope_excusing(now, epoch, &BTreeSet::new())
+    }
+
+    /// Like [`Self::scope`], but never replaces the offline peers in `excused`. The metadata keeps
+    /// the longer grace period of part-time peers, because it must survive restarts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scope_excusing(&self, now: Instant, epoch: Epoch, excused: &BTreeSet<PeerId>) -> Scope {
         let absence = |deadline| if now >= deadline { Absence::Replaced } else { Absence::Brief };
         let mut absent: BTreeMap<PeerId, Absence> =
             self.deadlines.iter().map(|(peer, deadline)| (*peer, absence(*deadline))).collect();
         absent.extend(self.crash_looping(now).map(|peer| (peer, Absence::Replaced)));
-        let mut absent: Vec<_> =
-            absent.into_iter().map(|(peer, absence)| (absence, peer)).collect();
-        absent.sort_unstable();
-        let absent = absent.into_iter().take(REPAIR_ABSENT_MAX);
-        Scope { epoch, absent: absent.map(|(absence, peer)| (peer, absence)).collect() }
+        absent.extend(excused.iter().map(|peer| (*peer, Absence::Brief)));
+        let mut absent = Vec::from_iter(absent);
+        absent.sort_unstable_by_key(|(peer, absence)| (*absence, excused.contains(peer), *peer));
+        Scope { epoch, absent: absent.into_iter().take(REPAIR_ABSENT_MAX).collect() }
     }
 
     /// Returns when the next grace period ends.

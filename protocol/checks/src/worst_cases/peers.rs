@@ -77,7 +77,11 @@ pub(super) fn members(world: &mut World) {
     for _ in 1..MEMBER_SESSIONS_MAX {
         world.run(open.clone());
     }
-    let mut base = Epoch(1);
+    for peer in candidates().take(SUPPORTED_PEERS_MAX - 1).map(|it| it.peer) {
+        world.run(Op::Setting(SettingOp::PartTime { peer, is_part_time: true }));
+    }
+    // Marking the founder, who is in the first topology, made the second.
+    let mut base = Epoch(2);
     for _ in 0..=TOPOLOGIES_KEPT {
         let peers = candidates().take(SUPPORTED_PEERS_MAX).map(|it| TopologyPeer {
             id: it.peer,
@@ -88,6 +92,9 @@ pub(super) fn members(world: &mut World) {
         world.measure_and_run(Actor::System, Op::SetTopology { base, topology });
         base.0 += 1;
     }
+    let peer = candidates().nth(1).expect("there are enough points").peer;
+    world.measure(admin(), [Op::Setting(SettingOp::PartTime { peer, is_part_time: false })]);
+    world.measure(Actor::System, [Op::Setting(SettingOp::Presence { peer, is_online: false })]);
     world.measure_and_run(Actor::System, Op::Setting(SettingOp::Encrypts { raft_id }));
     for peer in candidates().take(SUPPORTED_PEERS_MAX - 1).map(|it| it.peer) {
         world.measure_and_run(Actor::System, AccountOp::BindTokenFile { token: 1, peer }.into());

@@ -210,6 +210,8 @@ impl SettingOp {
             Self::Friend(op) => op.rules(),
             Self::Follow(op) => op.rules(),
             Self::Alert(AlertOp::Add(_) | AlertOp::Remove { .. }) => (feature::ALERTS, ByHandler),
+            Self::PartTime { .. } => (feature::PART_TIME, Verbatim),
+            Self::Presence { .. } => (feature::PART_TIME, Never),
         }
     }
 }

@@ -60,6 +60,18 @@ pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
 /// The audience of published content, absent until it is first set.
 pub(super) const AUDIENCE: &[u8] = &[table::OPTION, 6];
 
+/// The prefix of the members' records of attendance.
+pub(super) const ATTENDANCE: &[u8] = &[table::OPTION, 32];
+
+pub(super) fn attendance(peer: PeerId) -> Vec<u8> {
+    [ATTENDANCE, peer.public_key()].concat()
+}
+
+/// The part-time peers of a topology, absent if it has none.
+pub(super) fn part_time_peers(epoch: Epoch) -> Vec<u8> {
+    Key::of(table::OPTION).bytes(&[33]).number(epoch.0).end()
+}
+
 /// The certificates with which earlier roots vouch for their successors.
 pub(super) const CROSS_CERTIFICATES: &[u8] = &[table::OPTION, 16];
 /// The prefix of the ACME keys that await revocation.

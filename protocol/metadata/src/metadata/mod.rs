@@ -15,6 +15,7 @@ mod actor;
 pub mod address;
 pub mod alerts;
 mod apply;
+pub mod attendance;
 mod audit;
 mod class;
 mod clock;

@@ -59,6 +59,10 @@ pub enum SettingOp {
     Follow(FollowOp),
     /// Changes the receivers of alerts.
     Alert(AlertOp),
+    /// Sets whether a member is part-time. For administrators.
+    PartTime { peer: PeerId, is_part_time: bool },
+    /// Records whether the leader sees a member online. For peers.
+    Presence { peer: PeerId, is_online: bool },
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.

@@ -8,6 +8,9 @@
 //! A learner replaces an absent voter. If none can, absent voters are demoted in the steps that lower
 //! the quorum, from seven to five and from five to three. They are promoted again when they return.
 //!
+//! Only always-on members count towards the target. A part-time member votes as the third beside
+//! exactly two of them, or if there are none. It never replaces an always-on voter that is absent.
+//!
 //! The choice is a pure function of the leader's view. No change may leave the live voters without
 //! a majority, and [`is_confirmed`] checks liveness again before each change.
 
@@ -108,27 +111,39 @@ pub fn voters_min(replicas: ReplicaCount) -> usize {
     (2 * replicas.write_quorum() - 1).max(3)
 }
 
-/// Like [`next_change_down_to`], but an absent voter keeps its vote until a learner can replace it.
-#[must_use]
-pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
-    next_change_down_to(usize::MAX, members, voters, leader)
+/// What the cluster's settings say about the voters.
+#[derive(Clone, Debug)]
+pub struct VoterRules {
+    /// Absent voters are demoted without a replacement only if at least this many remain.
+    pub voters_min: usize,
+    /// The Raft ids of the part-time members.
+    pub part_time: BTreeSet<u64>,
 }
 
-/// Returns the next change, or `None` if none is needed or none is safe now. Absent voters are demoted
-/// without a replacement only if at least `voters_min` remain.
+/// Like [`next_change_under`], but no member is part-time, and an absent voter keeps its vote until
+/// a learner can replace it.
+#[must_use]
+pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
+    let rules = VoterRules { voters_min: usize::MAX, part_time: BTreeSet::new() };
+    next_change_under(&rules, members, voters, leader)
+}
+
+/// Returns the next change, or `None` if none is needed or none is safe now.
 ///
 /// `members` includes the leader. A voter that is no longer a member is demoted as soon as the
 /// quorum allows. Among otherwise equal voters, `leader` is demoted last. Cost: O(members ·
 /// voters).
 #[must_use]
-pub fn next_change_down_to(
-    voters_min: usize,
+pub fn next_change_under(
+    rules: &VoterRules,
     members: &[VoterView],
     voters: &BTreeSet<u64>,
     leader: u64,
 ) -> Option<Change> {
     let views: BTreeMap<u64, &VoterView> = members.iter().map(|m| (m.raft_id, m)).collect();
-    let plan = VoterPlan { views, voters, leader, voters_min };
+    let staying = members.iter().filter(|view| !view.draining).map(|view| view.raft_id);
+    let always_on = staying.filter(|id| !rules.part_time.contains(id)).collect();
+    let plan = VoterPlan { views, always_on, voters, leader, rules };
     let change = plan.candidates().into_iter().find(|change| plan.is_safe(*change));
     change.inspect(|change| plan.check_invariants(*change))
 }
@@ -171,9 +186,11 @@ pub fn may_leave(raft_id: u64, live: &BTreeSet<u64>, voters: &BTreeSet<u64>) -> 
 
 struct VoterPlan<'a> {
     views: BTreeMap<u64, &'a VoterView>,
+    /// The members that are neither part-time nor draining.
+    always_on: BTreeSet<u64>,
     voters: &'a BTreeSet<u64>,
     leader: u64,
-    voters_min: usize,
+    rules: &'a VoterRules,
 }
 
 /// The order in which voters are demoted, highest first: by status ([`REMOVED`] to [`HEALTHY`]), then by
@@ -185,13 +202,29 @@ impl VoterPlan<'_> {
     /// draining.
     fn wanted(&self) -> usize {
         let staying = self.views.values().filter(|view| !view.draining).count();
-        voter_count(if staying == 0 { self.views.len() } else { staying })
+        voter_count(match self.always_on.len() {
+            0 if staying == 0 => self.views.len(),
+            0 => staying,
+            2 => staying.min(3),
+            always_on => always_on,
+        })
+    }
+
+    /// Returns whether more of `voters` are part-time than have a seat.
+    fn has_too_many_part_time(&self, voters: &BTreeSet<u64>) -> bool {
+        let part_time = voters.intersection(&self.rules.part_time).count();
+        match self.always_on.len() {
+            0 => false,
+            // The third seat is useless without the other two: its holder's absence would stop the cluster.
+            2 if self.always_on.is_subset(voters) => part_time > 1,
+            _ => part_time > 0,
+        }
     }
 
     /// Returns the possible changes, most preferred first.
     fn candidates(&self) -> Vec<Change> {
         let wanted = self.wanted();
-        let best = self.best_learner();
+        let best = self.best_learner(None);
         let worst = self.worst_voter();
         let mut changes = Vec::new();
         if self.voters.len() < wanted {
@@ -220,7 +253,7 @@ impl VoterPlan<'_> {
         let (_, demote) = self.worst_voter().filter(|(rank, _)| rank.0 == OFFLINE)?;
         let target = self.voters.len().checked_sub(2)? | 1;
         let live = self.voters.iter().filter(|voter| self.is_live(voter)).count();
-        (live <= target && target >= self.voters_min).then_some(Change::Demote(demote))
+        (live <= target && target >= self.rules.voters_min).then_some(Change::Demote(demote))
     }
 
     fn is_live(&self, raft_id: &u64) -> bool {
@@ -231,7 +264,7 @@ impl VoterPlan<'_> {
     /// voter.
     fn replacement(&self) -> Option<Change> {
         let (rank, demote) = self.worst_voter()?;
-        let promote = self.best_learner();
+        let promote = self.best_learner(Some(demote));
         if rank.0 == HEALTHY {
             return self.spread();
         }
@@ -249,10 +282,10 @@ impl VoterPlan<'_> {
     fn spread(&self) -> Option<Change> {
         let zones = self.votes_by_zone(self.voters);
         let count = |zone: &Zone| zones.get(zone).copied().unwrap_or(0);
-        let promote = self.best_learner()?;
+        let (_, demote) = self.worst_voter()?;
+        let promote = self.best_learner(Some(demote))?;
         let to = self.views.get(&promote).invariant("a learner is a member");
         let to = to.filter(|view| !view.draining)?;
-        let (_, demote) = self.worst_voter()?;
         let from = self.views.get(&demote).invariant("a healthy voter is a member")?;
         (count(&from.zone) >= count(&to.zone) + 2).then_some(Change::Replace { promote, demote })
     }
@@ -265,11 +298,19 @@ impl VoterPlan<'_> {
         zones
     }
 
-    /// Returns the ready learner to promote. It prefers one that is not draining, then the zone
-    /// with the fewest voters, then the lowest lag.
-    fn best_learner(&self) -> Option<u64> {
+    /// Returns the ready learner to promote, in place of `demote` if that is given. It prefers one
+    /// that is not draining, then the zone with the fewest voters, then the lowest lag.
+    fn best_learner(&self, demote: Option<u64>) -> Option<u64> {
         let zones = self.votes_by_zone(self.voters);
-        let learners = self.views.values().filter(|view| !self.voters.contains(&view.raft_id));
+        let has_seat = |promote: u64| {
+            let replace = |demote| Change::Replace { promote, demote };
+            let change = demote.map_or(Change::Promote(promote), replace);
+            !self.rules.part_time.contains(&promote)
+                || !self.has_too_many_part_time(&change.applied(self.voters))
+        };
+        let learners = self.views.values();
+        let learners =
+            learners.filter(|it| !self.voters.contains(&it.raft_id) && has_seat(it.raft_id));
         let preference = |view: &&&VoterView| {
             let votes = zones.get(&view.zone).copied().unwrap_or(0);
             (view.draining, votes, view.lag, view.raft_id)
@@ -280,11 +321,15 @@ impl VoterPlan<'_> {
     /// Returns the voter to demote first, and its rank.
     fn worst_voter(&self) -> Option<(DemotionRank, u64)> {
         let zones = self.votes_by_zone(self.voters);
+        let has_too_many_part_time = self.has_too_many_part_time(self.voters);
         let rank = |voter: &u64| match self.views.get(voter) {
             None => (REMOVED, 0, true, *voter),
             Some(view) => {
                 let votes = zones.get(&view.zone).copied().unwrap_or(0);
+                let lacks_seat = has_too_many_part_time && self.rules.part_time.contains(voter);
                 let status = match (view.is_live(), view.draining) {
+                    (false, _) if lacks_seat => OFFLINE_WITHOUT_SEAT,
+                    (true, _) if lacks_seat => WITHOUT_SEAT,
                     (false, _) => OFFLINE,
                     (true, true) => DRAINING,
                     (true, false) => HEALTHY,
@@ -321,7 +366,11 @@ impl VoterPlan<'_> {
 }
 
 /// The voter is no longer a member.
-const REMOVED: u8 = 3;
+const REMOVED: u8 = 5;
+/// The voter is both [`OFFLINE`] and [`WITHOUT_SEAT`].
+const OFFLINE_WITHOUT_SEAT: u8 = 4;
+/// The voter is part-time, and too many are.
+const WITHOUT_SEAT: u8 = 3;
 /// The voter has been unreachable for [`VOTER_AWAY`].
 const OFFLINE: u8 = 2;
 /// The voter is draining or drained.

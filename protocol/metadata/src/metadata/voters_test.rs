@@ -9,8 +9,8 @@ use protocol_base::limits::VOTER_AWAY;
 use protocol_base::topology::{ReplicaCount, Zone};
 
 use super::voters::{
-    Change, VoterView, is_confirmed, may_leave, next_change, next_change_down_to, voter_count,
-    voters_min,
+    Change, VoterRules, VoterView, is_confirmed, may_leave, next_change, next_change_under,
+    voter_count, voters_min,
 };
 
 fn view(raft_id: u64, zone: &str) -> VoterView {
@@ -26,11 +26,15 @@ fn draining(view: VoterView) -> VoterView {
     VoterView { draining: true, ..view }
 }
 
+fn rules(voters_min: usize) -> VoterRules {
+    VoterRules { voters_min, part_time: BTreeSet::new() }
+}
+
 /// Applies changes until none is left. Returns the final voters and the changes.
 fn converge(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
     let mut voters: BTreeSet<u64> = voters.iter().copied().collect();
     let mut changes = Vec::new();
-    while let Some(change) = next_change_down_to(3, members, &voters, leader) {
+    while let Some(change) = next_change_under(&rules(3), members, &voters, leader) {
         voters = change.applied(&voters);
         changes.push(change);
         assert!(changes.len() < 100, "the voters do not converge: {changes:?}");
@@ -98,7 +102,7 @@ fn absent_voters_are_demoted_only_in_steps_that_lower_the_quorum() {
         let members: Vec<VoterView> = (1..=count).map(member).collect();
         let mut voters: BTreeSet<u64> = (1..=count).collect();
         let floor = voters_min(ReplicaCount::new(replicas).unwrap());
-        while let Some(change) = next_change_down_to(floor, &members, &voters, 1) {
+        while let Some(change) = next_change_under(&rules(floor), &members, &voters, 1) {
             voters = change.applied(&voters);
         }
         assert_eq!(
@@ -181,7 +185,7 @@ proptest! {
         let had_majority = live(&voters) > voters.len() / 2;
         let mut changes = 0;
         let floor = [3, 5, 7, usize::MAX][prng.index(4).unwrap()];
-        while let Some(change) = next_change_down_to(floor, &members, &voters, 1) {
+        while let Some(change) = next_change_under(&rules(floor), &members, &voters, 1) {
             let after = change.applied(&voters);
             // The live voters are a majority before and after each change.
             prop_assert!(live(&voters) > voters.len() / 2 && live(&after) > after.len() / 2);
@@ -260,5 +264,40 @@ fn only_a_learner_that_answers_now_is_promoted() {
         let change = next_change(&members, &voters, 1).expect("three members need three voters");
         assert_eq!(change, Change::Promote(2));
         assert_eq!(is_confirmed(change, &members, &voters, seconds(wanted_for)), expected);
+    }
+}
+
+#[test]
+fn part_time_members_vote_only_as_the_third_or_alone() {
+    // `S` is a server and `D` a part-time desktop. Lower case is offline, and `X` is a draining server.
+    for (layout, before, after) in [
+        ("SSSDDDD", "1234567", "123"),
+        ("SSsDDDD", "123", "123"),
+        ("SSSSSDD", "16", "12345"),
+        ("SSSssDD", "12345", "123"),
+        ("SSDD", "1", "123"),
+        ("SSdD", "123", "124"),
+        ("SsDD", "1", "1"),
+        ("SsDD", "123", "123"),
+        ("SSXD", "123", "124"),
+        ("SDD", "123", "1"),
+        ("SSSD", "124", "123"),
+        ("DDD", "1", "123"),
+    ] {
+        let mut rules = rules(3);
+        let member = |(id, letter): (u64, char)| {
+            rules.part_time.extend("Dd".contains(letter).then_some(id));
+            let member = VoterView { draining: letter == 'X', ..view(id, "z") };
+            if letter.is_lowercase() { offline(member) } else { member }
+        };
+        let members: Vec<VoterView> = (1..).zip(layout.chars()).map(member).collect();
+        let ids = |text: &str| BTreeSet::from_iter(text.bytes().map(|it| u64::from(it - b'0')));
+        let mut voters = ids(before);
+        for _ in 0..10 {
+            let change = next_change_under(&rules, &members, &voters, 1);
+            voters = change.map_or(voters.clone(), |change| change.applied(&voters));
+        }
+        assert_eq!(voters, ids(after), "{layout} from {before}");
+        assert_eq!(next_change_under(&rules, &members, &voters, 1), None, "{layout}");
     }
 }

@@ -113,8 +113,10 @@ impl Holding {
         };
         for host in &hosts {
             let (device, peer, number) = (host.machine.device(), host.machine.peer(), host.number);
-            let is_assigned =
-                |key: &Cid| placement.ranked(Partition::of(key), wanted(key)).contains(&peer);
+            let is_assigned = |key: &Cid| match key.class().coding() {
+                Some(it) => placement.fragment_holders(Partition::of(key), it).contains(&peer),
+                None => placement.replica_set(Partition::of(key)).any(|it| it == peer),
+            };
             let held = device.keys_of(self.upload);
             if let Some(key) = held.iter().find(|key| !keys.contains(key) || !is_assigned(key)) {
                 return Err(format!("n{number} has a surplus reference to {key}"));

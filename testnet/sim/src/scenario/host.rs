@@ -123,6 +123,12 @@ impl Host {
         lock(&self.state).options.witness = true;
     }
 
+    /// Makes the peer join as a part-time member.
+    #[doc(hidden)]
+    pub fn set_part_time(&self) {
+        lock(&self.state).options.part_time = true;
+    }
+
     pub(super) fn is_witness(&self) -> bool {
         lock(&self.state).options.witness
     }

@@ -19,6 +19,7 @@ mod idle;
 mod late_leader;
 mod late_responses;
 mod loss;
+mod part_time;
 mod partitioned_join;
 mod paused_download;
 mod recovery;

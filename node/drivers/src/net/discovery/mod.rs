@@ -24,7 +24,8 @@
 //! 6. If a dial to a member fails, [`member_lookups`] asks the DHT for that member's current addresses.
 //!
 //! The DHT also finds content: [`provider_queries`] announces and looks up the providers of a key,
-//! and [`provider_store`] holds the records. Nothing here is saved to disk.
+//! and [`provider_store`] holds the records. Nothing here is saved to disk. A peer that federates
+//! saves a sample of its overlay peers (`saved_contacts` in `node-peer`), and contacts them at a start.
 //!
 //! Source: Maymounkov and Mazières, "Kademlia: a peer-to-peer information system based on the XOR
 //! metric", 2002.

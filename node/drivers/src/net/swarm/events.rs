@@ -25,6 +25,9 @@ use crate::net::transport::is_block_socket;
 /// A second connection to a friend's peer closes after this long without a transfer.
 const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
 
+/// How long a connection has to respond to a ping after this peer has lost an address.
+const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Returns whether an event recurs on an idle peer, and leaves no work for the next tick.
 pub(super) fn is_routine(event: &SwarmEvent<ShoalBehaviourEvent>) -> bool {
     let SwarmEvent::Behaviour(event) = event else { return false };
@@ -114,7 +117,10 @@ impl SwarmTask {
                 self.review_interfaces();
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
-                self.reachability.listening.remove(&address);
+                if self.reachability.listening.remove(&address) {
+                    self.address_lost_at = Some(Instant::now());
+                    self.parts.connections.ping_all();
+                }
                 self.advertise();
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
@@ -239,6 +245,19 @@ impl SwarmTask {
                         self.dead.insert(failed);
                     }
                 }
+            }
+        }
+    }
+
+    /// Closes the connections that have gone silent since this peer lost an address. The kernel keeps
+    /// them open, and they would block new dials until two pings had timed out.
+    pub(super) fn close_orphaned(&mut self, now: Instant) {
+        let Some(lost_at) = self.address_lost_at.take_if(|at| now >= *at + ORPHAN_TIMEOUT) else {
+            return;
+        };
+        for orphan in self.parts.connections.silent_since(lost_at) {
+            if self.swarm.close_connection(orphan) {
+                self.dead.insert(orphan);
             }
         }
     }

@@ -133,6 +133,8 @@ pub(super) struct SwarmTask {
     next_direct_dial: Instant,
     /// Connections that are closing because a ping failed.
     dead: BTreeSet<ConnectionId>,
+    /// When an address of this machine went away, until the connections have been checked.
+    address_lost_at: Option<Instant>,
     backlog: VecDeque<NetEvent>,
     pending_connects: PendingConnects,
     stream_tasks: StreamTasks,
@@ -246,6 +248,7 @@ impl SwarmTask {
             relay_peers: BTreeSet::new(),
             next_direct_dial: Instant::now(),
             dead: BTreeSet::new(),
+            address_lost_at: None,
             backlog: VecDeque::new(),
             pending_connects: PendingConnects::new(),
             stream_tasks,
@@ -341,6 +344,7 @@ impl SwarmTask {
 
     fn on_tick(&mut self) {
         let now = Instant::now();
+        self.close_orphaned(now);
         self.discovery.dial_bootstrap(&mut self.swarm, self.stream_tasks.is_empty(), now);
         self.discovery.providers.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
         self.swarm.behaviour_mut().sessions.dial_due(now);

@@ -235,7 +235,7 @@ pub(super) async fn placement_of<E: Env>(
 ) -> Arc<Placement> {
     let Some(coding) = class.coding() else { return replicas };
     let placements = context.placements.clone();
-    context.env.compute(move || placements.of(&replicas.widened_topology(coding.into()))).await
+    context.env.compute(move || placements.of(&replicas.coded_topology(coding))).await
 }
 
 /// Returns a page of local rows from the given partitions.

@@ -26,6 +26,8 @@ struct LivenessSnapshot {
     /// Online peers and their incarnations.
     present: BTreeMap<PeerId, u64>,
     absent: BTreeSet<PeerId>,
+    /// The absent peers that are part-time, and within their allowance.
+    excused: BTreeSet<PeerId>,
 }
 
 impl LivenessSnapshot {
@@ -64,6 +66,7 @@ impl LivenessTracker {
                 seen.present.insert(peer, info.incarnation);
             } else {
                 seen.absent.insert(peer);
+                seen.excused.extend(view.is_excused(peer).then_some(peer));
             }
         }
         self.take(now, seen)
@@ -87,7 +90,7 @@ impl LivenessTracker {
                 has_returned = true;
             }
         }
-        let scope = self.absences.scope(now, seen.epoch);
+        let scope = self.absences.scope_excusing(now, seen.epoch, &seen.excused);
         let before = std::mem::replace(&mut self.scope, scope);
         self.seen = seen;
         before.epoch != self.scope.epoch
@@ -121,7 +124,7 @@ mod tests {
         let peer = |byte| PeerId::from_public_key([byte; 32]);
         let present = present.iter().map(|(byte, start)| (peer(*byte), *start)).collect();
         let absent = absent.iter().copied().map(peer).collect();
-        let seen = LivenessSnapshot { epoch: Epoch(epoch), present, absent };
+        let seen = LivenessSnapshot { epoch: Epoch(epoch), present, absent, excused: [].into() };
         tracker.take(Instant::from_millis(1000 * seconds), seen)
     }
 

@@ -26,12 +26,7 @@ struct UploadCopies {
 impl UploadCopies {
     fn add(&mut self, view: &View, located: &LocatedBlock) {
         let zone_of = |peer: &PeerId| view.peers().get(peer).map_or("", |info| info.zone.name());
-        let forms = located.holders.readable_forms(located.block.cid).into_iter();
-        let best = forms.map(|(key, holders)| {
-            let needed = key.class().coding().map_or(1, |coding| coding.needed());
-            (Margin::of(holders.iter().map(zone_of).collect(), needed), key, holders)
-        });
-        let Some((margin, key, holders)) = best.max() else { return };
+        let Some((margin, key, holders)) = located.best_form(view) else { return };
         self.margin = self.margin.and(margin);
         if margin.zones > 0 {
             return;

@@ -6,14 +6,16 @@
 
 mod count;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
+use node_services::peers::View;
 use protocol_api::{CopyCount, CopyReport, UploadMargin};
 use protocol_base::erasure::StorageClass;
 use protocol_base::fault_injection::Bug;
+use protocol_base::placement::{Width, most_on_part_time};
 use protocol_base::topology::Epoch;
 use protocol_base::{Instant, PeerId};
 use protocol_blocks::transfer::Margin;
@@ -62,6 +64,8 @@ struct Conditions {
     /// The incarnation of each member, and whether it is online.
     members: BTreeMap<PeerId, (u64, bool)>,
     stamps: BTreeMap<PeerId, String>,
+    /// The part-time members that are off as expected.
+    resting: BTreeSet<PeerId>,
 }
 
 impl Conditions {
@@ -74,6 +78,7 @@ impl Conditions {
                 .map(|(id, info)| (*id, (info.incarnation, view.is_online(*id))))
                 .collect(),
             stamps: reports.iter().map(|(id, report)| (*id, report.stamp.clone())).collect(),
+            resting: resting(&view).collect(),
         }
     }
 }
@@ -103,7 +108,9 @@ impl CensusState {
         // A member that does not report may accept uploads or lose blocks unnoticed.
         let is_final = current.margin == current.target
             && !current.has_unreadable
-            && last.conditions.members.keys().all(|peer| last.reports.contains_key(peer));
+            && last.conditions.members.keys().all(|peer| {
+                last.reports.contains_key(peer) || last.conditions.resting.contains(peer)
+            });
         now >= last.rests_until.after(if is_final { REFRESH_INTERVAL } else { Duration::ZERO })
     }
 }
@@ -129,7 +136,9 @@ pub(crate) async fn count_copies<E: Env>(
     context: &RepairContext<E>,
     reports: &Reports,
 ) -> Option<CopyCount> {
-    let target = context.meta.read(Freshness::Local, target).await.ok()?;
+    let view = context.peers.view();
+    let target =
+        context.meta.read(Freshness::Local, move |state| target(state, &view)).await.ok()?;
     let conditions = Conditions::observe(context, reports);
     let state = &context.census.0;
     let has_quorum = context.meta.check_quorum_contact().is_ok();
@@ -162,12 +171,24 @@ async fn run<E: Env>(context: RepairContext<E>, conditions: Conditions, reports:
     context.census.0.send_replace(CensusState { is_counting: false, last });
 }
 
-/// Returns the margin that placement gives the weakest class in use.
-fn target(state: &dyn Source) -> Result<Margin, SourceError> {
+fn resting(view: &View) -> impl Iterator<Item = PeerId> {
+    view.peers().keys().copied().filter(|peer| view.is_excused(*peer) && !view.is_online(*peer))
+}
+
+/// Returns the margin that placement gives the weakest class in use, without the resting members.
+fn target(state: &dyn Source, view: &View) -> Result<Margin, SourceError> {
     let layout = query::layout(state)?;
-    let margin = |class| {
+    let topology = view.placement().topology();
+    let storage = topology.peers().iter().filter(|peer| peer.capacity_bytes > 0);
+    let members: Vec<(&str, bool)> =
+        storage.map(|peer| (peer.zone.name(), topology.part_time().contains(&peer.id))).collect();
+    let resting = resting(view).filter(|peer| topology.part_time().contains(peer)).count();
+    let margin = |class: StorageClass| {
+        let width = class.coding().map_or(Width::of_replicas(layout.copies()), Width::of_coding);
+        let off = resting.min(most_on_part_time(&members, width));
         let tolerance = layout.tolerance(class);
-        Margin::new(tolerance.peers as u64, tolerance.zones as u64)
+        let [peers, zones] = [tolerance.peers, tolerance.zones].map(|it| it.saturating_sub(off));
+        Margin::new(peers as u64, zones as u64)
     };
     let coded = query::codings(state)?.into_iter().map(StorageClass::Coded).map(margin);
     Ok(coded.fold(margin(StorageClass::Replicated), Margin::and))

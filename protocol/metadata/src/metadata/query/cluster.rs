@@ -85,19 +85,24 @@ pub fn tickets(
     Ok(tickets)
 }
 
-/// Returns the current topology, or `None` before the cluster is created. Cost: two reads.
+/// Returns the current topology, or `None` before the cluster is created. Cost: three reads.
 pub fn topology(source: &dyn Source) -> Result<Option<Topology>, SourceError> {
     let epoch: Option<Epoch> = table::get(source, keys::EPOCH)?;
     let Some(epoch) = epoch else { return Ok(None) };
-    Ok(table::get(source, &keys::topology(epoch))?)
+    let stored: Option<Topology> = table::get(source, &keys::topology(epoch))?;
+    stored.map(|topology| with_marks(source, topology)).transpose()
+}
+
+fn with_marks(source: &dyn Source, topology: Topology) -> Result<Topology, SourceError> {
+    let marked = table::get(source, &keys::part_time_peers(topology.epoch()))?;
+    Ok(topology.with_part_time(&marked.unwrap_or_default()))
 }
 
 /// Returns the current topology and the earlier ones that are kept, newest first.
 pub fn topologies(source: &dyn Source) -> Result<Vec<Topology>, SourceError> {
     let limit = TOPOLOGIES_KEPT + 1;
-    let mut kept: Vec<Topology> = table::values(source, &[keys::table::TOPOLOGY], None, limit)?;
-    kept.reverse();
-    Ok(kept)
+    let kept: Vec<Topology> = table::values(source, &[keys::table::TOPOLOGY], None, limit)?;
+    kept.into_iter().rev().map(|topology| with_marks(source, topology)).collect()
 }
 
 /// Returns the entries that are due by the cluster time `now`, earliest first.

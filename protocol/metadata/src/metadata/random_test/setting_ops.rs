@@ -47,7 +47,7 @@ impl Generator {
         let revision = self.pick(&[1, 1, 2]);
         let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
         let holder = member(self.below(3)).peer;
-        match self.below(10) {
+        match self.below(12) {
             0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
             1 => SettingOp::DegradedWrites(is_set),
             2 => {
@@ -57,6 +57,8 @@ impl Generator {
             3 => SettingOp::MarkSingleCopies { holder },
             4 => SettingOp::ClearSingleCopies { holder, index: self.below(100) },
             5 => SettingOp::WaitForZones(is_set),
+            10 => SettingOp::PartTime { peer: holder, is_part_time: is_set },
+            11 => SettingOp::Presence { peer: holder, is_online: is_set },
             6 => SettingOp::Https(HttpsOp::ReplaceAuthority {
                 authority: Box::new(Authority { revision, ..Authority::default() }),
                 cross_certificates: Vec::new(),

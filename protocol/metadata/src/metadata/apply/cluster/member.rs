@@ -128,8 +128,10 @@ impl Step<'_> {
         }
         self.delete(keys::member(raft_id));
         self.delete(keys::member_peer(member.peer));
-        if self.draft_has(&keys::encrypts(raft_id))? {
-            self.delete(keys::encrypts(raft_id));
+        for key in [keys::encrypts(raft_id), keys::attendance(member.peer)] {
+            if self.draft_has(&key)? {
+                self.delete(key);
+            }
         }
         // The id is banned permanently, because its data directory may hold stale votes and log
         // entries.

@@ -1,6 +1,7 @@
 //! Applies the commands on members, the topology, cluster settings, leases and locks.
 
 mod alerts;
+mod attendance;
 mod class_guard;
 mod control;
 mod https;

@@ -89,6 +89,10 @@ impl Step<'_> {
             }
             SettingOp::Follow(op) => return self.change_follow(op),
             SettingOp::Alert(op) => return self.change_alerts(op),
+            SettingOp::PartTime { peer, is_part_time } => {
+                self.set_part_time(*peer, *is_part_time)?
+            }
+            SettingOp::Presence { peer, is_online } => self.record_presence(*peer, *is_online)?,
             SettingOp::CreateHome => self.create_home()?,
             SettingOp::Https(op) => {
                 self.check_cluster_option()?;

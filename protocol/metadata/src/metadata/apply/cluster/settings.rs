@@ -6,6 +6,7 @@ use protocol_base::limits::{GRACE_MS_MAX, TOPOLOGIES_KEPT};
 use protocol_base::topology::{Epoch, Topology, TopologyPeer};
 
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::attendance;
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
 use crate::metadata::keys;
@@ -107,12 +108,26 @@ impl Step<'_> {
     pub(super) fn put_topology(&mut self, topology: &Topology) -> Result<(), Stop> {
         self.set(keys::topology(topology.epoch()), topology)?;
         self.set(keys::EPOCH.to_vec(), &topology.epoch())?;
+        // A topology keeps the marks that it began with, so that reads can consult its placement later.
+        let marked = topology.clone().with_part_time(&attendance::part_time(&self.draft)?);
+        if !marked.part_time().is_empty() {
+            self.set(keys::part_time_peers(topology.epoch()), marked.part_time())?;
+        }
         let kept = table::rows(&self.draft, &[keys::table::TOPOLOGY], None, TOPOLOGIES_KEPT + 2)?;
         let surplus = kept.len().saturating_sub(TOPOLOGIES_KEPT + 1);
         for (key, _) in kept.iter().take(surplus) {
-            self.delete(key.to_vec());
+            self.delete_topology(key)?;
         }
         self.effect(Effect::TopologyChanged);
+        Ok(())
+    }
+
+    fn delete_topology(&mut self, key: &[u8]) -> Result<(), Stop> {
+        self.delete(key.to_vec());
+        let marks = keys::part_time_peers(Epoch(table::number_in(key)?));
+        if self.draft_has(&marks)? {
+            self.delete(marks);
+        }
         Ok(())
     }
 
@@ -122,7 +137,7 @@ impl Step<'_> {
         let rows = table::rows(&self.draft, &[keys::table::TOPOLOGY], None, TOPOLOGIES_KEPT + 1)?;
         for (key, _) in rows {
             if table::number_in(&key)? < until.0 {
-                self.delete(key.to_vec());
+                self.delete_topology(&key)?;
                 self.effect(Effect::TopologyChanged);
             }
         }

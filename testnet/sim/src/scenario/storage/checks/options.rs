@@ -6,7 +6,9 @@ use protocol_base::PeerId;
 use protocol_metadata::metadata::accounts::token_file::Binding;
 use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
 use protocol_metadata::metadata::https::{self, AcmePause, AcmeRecord, Authority, HttpsOp};
-use protocol_metadata::metadata::{Command, Op, SettingOp, Source, SourceError, UserName, query};
+use protocol_metadata::metadata::{
+    Command, Op, SettingOp, Source, SourceError, UserName, attendance, query,
+};
 
 use super::oidc::{self, OidcView};
 use super::states::{self, States};
@@ -18,6 +20,10 @@ pub(in crate::scenario::storage) struct OptionsView {
     url: Option<String>,
     degraded_writes: bool,
     waits_for_zones: bool,
+    part_time: BTreeSet<PeerId>,
+    /// Whether the current topology has exactly the marks of its storage peers.
+    is_topology_marked: bool,
+    members: BTreeSet<PeerId>,
     authority: Authority,
     acme: BTreeMap<String, AcmeRecord>,
     acme_pauses: BTreeMap<String, AcmePause>,
@@ -38,7 +44,13 @@ impl OptionsView {
             acme_pauses.extend(https::acme_pause(state, domain)?.map(|it| (domain.clone(), it)));
         }
         let retired = https::retired_acme(state)?.into_iter();
+        let part_time = attendance::part_time(state)?;
+        let topology = query::topology(state)?;
         Ok(Self {
+            is_topology_marked: topology
+                .is_none_or(|it| it.clone().with_part_time(&part_time) == it),
+            part_time,
+            members: node_peer::cluster::all_members(state)?.iter().map(|it| it.peer).collect(),
             url: query::cluster_url(state)?,
             degraded_writes: query::allows_degraded_writes(state)?,
             waits_for_zones: query::waits_for_zones(state)?,
@@ -73,6 +85,10 @@ pub(in crate::scenario::storage) fn check(
         oidc: after.oidc.clone(),
         states: after.states.clone(),
         token_file: after.token_file.clone(),
+        members: after.members.clone(),
+        part_time: &before.part_time & &after.members,
+        // The leader's next topology drops a removed member.
+        is_topology_marked: after.is_topology_marked,
         ..before.clone()
     };
     if is_accepted && let Op::Setting(op) = &command.op {
@@ -85,6 +101,13 @@ pub(in crate::scenario::storage) fn check(
                 expected.degraded_writes = *allowed;
                 is_admin
             }
+            SettingOp::PartTime { peer, is_part_time } => {
+                expected.part_time.retain(|marked| marked != peer);
+                expected.part_time.extend(is_part_time.then_some(*peer));
+                expected.is_topology_marked |= before.is_topology_marked;
+                is_admin
+            }
+            SettingOp::Presence { .. } => is_peer,
             SettingOp::WaitForZones(waits) => {
                 expected.waits_for_zones = *waits;
                 is_admin

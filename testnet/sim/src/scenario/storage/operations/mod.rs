@@ -125,6 +125,7 @@ operations! {
 operations! {
     ERASURE_OPERATIONS:
     1 options::set_wait_for_zones,
+    1 options::set_part_time,
     7 classes::set_class,
     4 classes::append_to_large,
     14 classes::read_large,

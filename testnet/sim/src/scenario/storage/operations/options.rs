@@ -1,10 +1,11 @@
 //! Requests that change the cluster's options and certificates. `checks::options` judges the results.
 
+use node_peer::cluster::all_members;
 use node_services::meta::Freshness;
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::alerts::{self, AlertOp, Receiver};
 use protocol_metadata::metadata::https::{self, AcmeAccount, AcmePause, Authority, HttpsOp};
-use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, UserName};
+use protocol_metadata::metadata::{Actor, Op, SettingOp, Source, UserName, attendance};
 
 use crate::scenario::storage::client::Client;
 
@@ -32,6 +33,16 @@ pub(super) async fn set_degraded_writes(mut client: Client) -> Result<(), Fault>
 
 pub(super) async fn set_wait_for_zones(mut client: Client) -> Result<(), Fault> {
     let op = SettingOp::WaitForZones(client.one_in(2));
+    send(client, Actor::User(UserName::admin()), op).await
+}
+
+/// Marks one member at a time, and only where enough others keep their votes to survive a lost disk.
+pub(super) async fn set_part_time(mut client: Client) -> Result<(), Fault> {
+    let read = |state: &dyn Source| Ok((all_members(state)?, attendance::part_time(state)?));
+    let (members, marked) = client.node.meta().read(Freshness::Latest, read).await?;
+    let is_part_time = marked.is_empty() && members.len() >= 5;
+    let last = client.pick(members.last())?.peer;
+    let op = SettingOp::PartTime { peer: marked.first().copied().unwrap_or(last), is_part_time };
     send(client, Actor::User(UserName::admin()), op).await
 }
 
