@@ -5,6 +5,7 @@ import { isLoopback } from "../lib/listeners.js";
 import { readStored, store } from "../lib/storage.js";
 import { redraw } from "../lib/view.js";
 import { apiUrl, request } from "./client.js";
+import { getStatus } from "./cluster.js";
 import { currentSession } from "./session.js";
 
 /** @import { Endpoints, Status } from "./types.js" */
@@ -53,7 +54,7 @@ async function loadEndpoints() {
 }
 
 async function loadStatus() {
-  status = await request("GET", apiUrl(["status"]));
+  status = await getStatus();
 }
 
 /** Never fails: after an error, the addresses that are already known stay in use. */
@@ -74,18 +75,24 @@ export function linkOrigin() {
  */
 export function otherAddresses(exceptPeerId = status?.peer_id) {
   if (!endpoints) return [];
-  const peers = endpoints.peers.filter(({ peer_id }) => peer_id !== exceptPeerId);
+  const peers = alwaysOnFirst().filter(({ peer_id }) => peer_id !== exceptPeerId);
   return usable([{ name: "Cluster address", url: endpoints.url }, ...peers]);
 }
 
 /** Returns the other peers, except witnesses. The cluster's URL may lead to a witness. */
 export function storageAddresses() {
-  const peers = endpoints?.peers ?? [];
   return usable(
-    peers.filter(
+    alwaysOnFirst().filter(
       ({ peer_id }) => peer_id !== status?.peer_id && !status?.peer_details?.[peer_id]?.witness,
     ),
   );
+}
+
+/** Returns the peers, with the part-time ones last because they may be off. */
+function alwaysOnFirst() {
+  /** @param {{ peer_id: string }} peer */
+  const rank = ({ peer_id }) => (status?.attendance?.[peer_id]?.part_time ? 1 : 0);
+  return [...(endpoints?.peers ?? [])].sort((a, b) => rank(a) - rank(b));
 }
 
 /** @param {{ name: string, url: string | null }[]} addresses */

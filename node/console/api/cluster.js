@@ -2,7 +2,23 @@
 
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
-/** @import { ClusterOptions, ClusterSettings, FsckPage, Invite, JoinTicket, Listeners, Lock, PageOf, Peer } from "./types.js" */
+/** @import { ClusterOptions, ClusterSettings, FsckPage, Invite, JoinTicket, Listeners, Lock, PageOf, Peer, Status } from "./types.js" */
+
+/**
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Status>}
+ */
+export function getStatus(signal) {
+  return request("GET", apiUrl(["status"]), { signal });
+}
+
+/**
+ * @param {Peer} peer
+ * @param {boolean} part_time
+ */
+export function setPartTime(peer, part_time) {
+  return request("PATCH", apiUrl(["cluster", "peers", peer.peer_id]), { body: { part_time } });
+}
 
 /** @param {Peer} peer */
 export function drainPeer(peer) {
@@ -98,4 +114,41 @@ export function revokeInvite(id) {
  */
 export function listLocks(after, signal) {
   return request("GET", apiUrl(["locks"], { after, limit: 20 }), { signal });
+}
+
+/**
+ * @param {Peer} peer
+ * @param {Status} status
+ */
+export function isPartTime(peer, { attendance }) {
+  return attendance?.[peer.peer_id]?.part_time ?? false;
+}
+
+/**
+ * Whether a part-time peer is off, but not yet for too long. That is no fault. An unreachable peer
+ * counts as off, because the failure detector takes seconds to notice that it has left.
+ * @param {Peer} peer
+ * @param {Status} status
+ */
+export function isResting(peer, status) {
+  const isOff = !isOnline(peer) || !peer.reachable;
+  return isOff && isPartTime(peer, status) && !status.attendance?.[peer.peer_id]?.overdue;
+}
+
+/** @param {Status} status */
+export function restingPeers(status) {
+  return status.peers.filter((peer) => isResting(peer, status));
+}
+
+/**
+ * Returns the peers that are offline although they should be on.
+ * @param {Status} status
+ */
+export function missingPeers(status) {
+  return status.peers.filter((peer) => !isOnline(peer) && !isResting(peer, status));
+}
+
+/** @param {Peer} peer */
+function isOnline({ state }) {
+  return state === "alive" || state === "draining";
 }

@@ -3,7 +3,7 @@
 import { linkOrigin } from "./addresses.js";
 import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js";
 
-/** @import { Bucket, BucketSettings, ClassPreview, Hit, Listing, ObjectName, PageOf, RemoteCatalog, StoredObject, Tags } from "./types.js" */
+/** @import { Bucket, BucketSettings, ClassPreview, FileHolders, Hit, Listing, ObjectName, PageOf, RemoteCatalog, StoredObject, Tags } from "./types.js" */
 /** @import { Query } from "../lib/routes.js" */
 
 /** The most rows that a peer returns at once. */
@@ -316,4 +316,14 @@ export async function importHit({ cid, tags, content_type }, to, replaced, signa
     // An upload that cannot be ended now expires by itself.
     await request("DELETE", apiUrl(["uploads", upload])).catch(() => {});
   }
+}
+
+/**
+ * The peer asks every machine, so do not call this for a listing or on a timer.
+ * @param {StoredObject} object
+ * @param {AbortSignal} signal
+ * @returns {Promise<FileHolders>}
+ */
+export function getHolders({ bucket, key, version }, signal) {
+  return request("GET", apiUrl(["holders", bucket, key], { version }), { signal });
 }

@@ -346,14 +346,44 @@ export interface Status {
   repair: Repair;
   peers: Peer[];
   peer_details?: Record<string, Partial<PeerDetails>>;
+  /** By peer id. Older daemons omit it. */
+  attendance?: Record<string, Attendance>;
   safety?: Safety | null;
   findings?: Finding[] | null;
+}
+
+export interface Attendance {
+  part_time: boolean;
+  /** Whether it has been off for longer than a part-time machine may be. */
+  overdue: boolean;
+  nights_off: number;
+}
+
+export interface FileHolders {
+  blocks: number;
+  /** Whether only the beginning of the file was checked. */
+  partial: boolean;
+  unreadable_blocks: number;
+  /** How many of the confirmed holders can be lost at once. */
+  failures_tolerated: number;
+  zones_tolerated: number;
+  holders: FileHolder[];
+}
+
+export interface FileHolder {
+  peer_id: string;
+  name: string;
+  zone: string;
+  blocks: number;
+  /** False if the machine is off. `blocks` is then what placement assigns to it. */
+  confirmed: boolean;
 }
 
 export interface Finding {
   check: string;
   severity: string;
   subject: string;
+  peer_id?: string | null;
   since_ms: number | null;
   message: string;
   remedy: string | null;
@@ -365,6 +395,7 @@ export interface Safety {
   failures_tolerated: number;
   single_copies: boolean;
   settled: boolean;
+  complete: boolean;
 }
 
 export interface PeerDetails {

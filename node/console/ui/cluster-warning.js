@@ -1,6 +1,6 @@
 // The banner that every page shows while the cluster is degraded or full, or has findings.
 
-import { apiUrl, request } from "../api/client.js";
+import { getStatus, missingPeers } from "../api/cluster.js";
 import { currentSession, isAdmin, isTechnical, sessionEvents } from "../api/session.js";
 import { count } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
@@ -42,14 +42,15 @@ sessionEvents.addEventListener("change", () => {
  * @returns {Promise<Warning | undefined>}
  */
 async function check(signal) {
-  return warningOf(await request("GET", apiUrl(["status"]), { signal }));
+  return warningOf(await getStatus(signal));
 }
 
 /**
  * @param {Status} status
  * @returns {Warning | undefined}
  */
-function warningOf({ health, capacity, safety, findings }) {
+function warningOf(status) {
+  const { health, capacity, safety, findings } = status;
   const detail = isTechnical() ? health.summary : "Tell your administrator if this continues.";
   if (health.state === "unavailable") {
     return { tone: "bad", title: "Changes cannot be saved.", detail };
@@ -76,7 +77,7 @@ function warningOf({ health, capacity, safety, findings }) {
   }
   if (capacity?.state === "reduced") {
     const effect = "New files are stored with less redundancy than configured.";
-    const more = health.peers_online < health.peers ? ` ${detail}` : "";
+    const more = missingPeers(status).length ? ` ${detail}` : "";
     return { tone: "warn", title: "The cluster is running out of space.", detail: effect + more };
   }
   if (health.state === "degraded") {

@@ -1,4 +1,5 @@
 // Uploads keep a file's date, and get a media type even if the browser knows none.
+// The details also say which machines hold the file.
 
 import { expect, test } from "../support/fixtures.js";
 
@@ -55,4 +56,40 @@ test("a drop box keeps a file's details", async ({ ui, page, cluster }) => {
   await choose(page, () => ui.click("Choose files"), { "a.HEIC": 100 });
   await expect(page.getByRole("listitem")).toContainText("Sent");
   expect(await details(cluster, "party")).toEqual([`image/heic ${MTIME}`]);
+});
+
+test("the details say where a file is kept", async ({ ui, page, cluster, expectedErrors }) => {
+  const card = ui.region("Details");
+  await cluster.api("PUT", "buckets/held");
+  await cluster.put("held", "a/b.txt", "Keep this. ".repeat(1000));
+  await ui.signIn("object", { bucket: "held", key: "a/b.txt" });
+  await expect(card.getByRole("listitem")).toHaveText(["a0", "a1", "a2"]);
+  // The three peers share one machine.
+  await expect(card).toContainText("It could be lost if one machine fails.");
+
+  const holders = Array.from({ length: 48 }, (_, index) => ({
+    name: `<b>desk-${index}`,
+    blocks: 9,
+    confirmed: index % 8 > 0,
+  }));
+  const json = { blocks: 90, partial: true, unreadable_blocks: 0, failures_tolerated: 2, holders };
+  let status = 200;
+  await page.route("**/api/v1/holders/**", (route) => route.fulfill({ status, json }));
+  await page.reload();
+  await expect(card).toContainText("any 2 of the machines that are on. Only the beginning");
+  await ui.screenshot("many-holders");
+  await card.getByText("48 machines (6 off)").click();
+  await expect(card.getByRole("listitem").last()).toHaveText("<b>desk-47 (part of it)");
+  await ui.capture("many-holders");
+
+  json.unreadable_blocks = 1;
+  await page.reload();
+  await expect(card).toContainText("cannot be read right now");
+  await expect(card).not.toContainText("survives");
+  await ui.screenshot("unreadable");
+
+  expectedErrors.push(/status of 500.*holders/);
+  status = 500;
+  await page.reload();
+  await expect(card).toContainText(/Size.*Kept on\s*Unknown/s);
 });

@@ -95,6 +95,64 @@ threePeers(
   },
 );
 
+threePeers("a part-time machine that is off is no fault", async ({ ui, page, cluster }) => {
+  await cluster.put("home", "kept", seededBytes("kept", 200_000));
+  const [name, other] = [...(await cluster.followers()), "a0"];
+  const peer = ui.region(`Peer ${name}`);
+  async function mark(label, card) {
+    await ui.click(label, card);
+    await ui.submit(label);
+  }
+  await ui.signIn("cluster", { details: true });
+  await ui.click("Add a machine");
+  await ui.submit("Show the command");
+  await page.getByLabel("Add it as part-time").check();
+  await expect(page.getByLabel("Join command")).toHaveValue(/ --port \d+ --part-time$/);
+  await ui.screenshot("add-part-time");
+  await ui.complete("Done");
+
+  await mark("Mark part-time", peer);
+  await expect(peer.locator(".badge")).toHaveText(["Part-time", "Online"]);
+  await mark("Mark part-time", ui.region(`Peer ${other}`));
+  await expect(ui.dialog).toContainText(/Without the part-time machines.*uploads stop/);
+  await ui.screenshot("night-warning");
+  await ui.complete("Done");
+  // The cluster needs a moment to move its votes, and cannot lose a voter meanwhile.
+  await expect(ui.region("Totals")).toContainText("1 of 1 voter");
+  await mark("Mark always on", ui.region(`Peer ${other}`));
+  await expect(ui.region("Totals")).toContainText("3 of 3 voters");
+  await expect(ui.dialog).toBeHidden();
+
+  await cluster.kill(name);
+  await expect(ui.health).toContainText("Healthy: only 1 part-time peer is off");
+  await expect(peer.locator(".badge.neutral")).toHaveText(["Part-time", "Off"]);
+  await expect(ui.region("Totals")).toContainText("1 part-time machine off");
+  await expect(ui.region("Repair")).not.toContainText(/offline|Reduced/);
+  await ui.capture("night");
+  await ui.screenshot("night", true);
+  await ui.click("Replace", peer);
+  await expect(ui.dialog).toContainText("no reason to replace it");
+  await ui.complete("Start");
+  await ui.click("Show the command");
+  await expect(page.getByLabel("Join command")).toHaveValue(/ --part-time$/);
+  await ui.open("object", { bucket: "home", key: "kept" });
+  await expect(ui.region("Details")).toContainText(`${name} (off, not checked)`);
+  await expect(ui.region("Details")).toContainText("until the others are on");
+  await ui.screenshot("file-at-night");
+});
+
+test("a part-time machine that is off for too long is offline", async ({ ui, page, cluster }) => {
+  const status = await cluster.api("GET", "status");
+  const peer = status.peers.find(({ name }) => name === "a1");
+  Object.assign(peer, { state: "dead", reachable: false, stats: null });
+  status.attendance = { [peer.peer_id]: { part_time: true, overdue: true } };
+  const publish = await controlFeed(page);
+  await ui.signIn("cluster", { details: true });
+  await publish(status);
+  await expect(ui.region("Peer a1").locator(".badge")).toHaveText(["Part-time", "Offline"]);
+  await expect(ui.region("Repair")).toContainText("With 1 peer offline");
+});
+
 test("removing an offline machine needs consent and other copies, and is never forced", async ({
   ui,
   page,
@@ -139,7 +197,7 @@ test("a disk is safe again only once it is swapped and repaired", async ({ ui, p
   const status = await cluster.api("GET", "status");
   const [disk] = status.peers.find(({ name }) => name === "a0").stats.disks;
   disk.path = "/mnt/Ann's disk";
-  Object.assign(status.safety, { settled: true, state: "safe" });
+  Object.assign(status.safety, { complete: true, state: "safe" });
   const publish = await controlFeed(page);
   await ui.signIn("cluster");
   await publish(status);
@@ -153,7 +211,7 @@ test("a disk is safe again only once it is swapped and repaired", async ({ ui, p
   await ui.goTo("Cluster");
   await ui.link("Continue the replacement").click();
   disk.path = "/mnt/new";
-  await publish({ ...status, safety: { ...status.safety, settled: false } });
+  await publish({ ...status, safety: { ...status.safety, complete: false } });
   await expect(ui.region("Restore all copies")).toBeVisible();
   await publish(status);
   await expect(page.getByText("Safe again.")).toBeVisible();
@@ -176,7 +234,7 @@ for (const state of ["failed", "missing"]) {
       state === "missing" ? "Reconnect it, mount it and restart Shoal" : "mount the new disk",
     );
     disk.state = "online";
-    status.safety.settled = true;
+    status.safety.complete = true;
     await publish(status);
     await expect(ui.region("Finished")).toContainText("Leave the disk at /mnt/usb connected");
   });

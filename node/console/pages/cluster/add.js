@@ -46,15 +46,20 @@ function peerPort({ peer_details = {} }) {
 /**
  * @param {JoinTicket} ticket
  * @param {Status} status
- * @param {{ witness: boolean, zone?: string }} role
+ * @param {{ witness: boolean, partTime: boolean, zone?: string }} role
  */
-export function joinInstructions({ ticket, expires, needsKey }, status, { witness, zone }) {
+export function joinInstructions(
+  { ticket, expires, needsKey },
+  status,
+  { witness, partTime, zone },
+) {
   const words = ["sudo", "shoald", "setup", "--join", ticket];
   const port = peerPort(status);
   if (port !== DEFAULT_PORT) words.push("--port", port);
   if (needsKey) words.push("--encryption-key-file", "KEY_FILE");
   if (zone) words.push("--zone", zone);
   if (witness) words.push("--witness");
+  if (partTime) words.push("--part-time");
   const keyHint = needsKey ? KEY_HINT : "";
   return html`<p>Install Shoal on the new machine, and run this in a terminal there. ${keyHint}</p>
     ${copyCommand("Join command", commandLine(...words))}
@@ -92,11 +97,12 @@ export async function addMachineDialog(cluster) {
  * @param {LiveCluster} cluster
  */
 function followJoin(ticket, before, { feed, invites, options }) {
-  let witness = false;
+  const role = { witness: false, partTime: false };
 
   /** @param {Event} event */
   function chooseRole(event) {
-    witness = /** @type {HTMLInputElement} */ (event.target).checked;
+    const { name, checked } = /** @type {HTMLInputElement} */ (event.target);
+    role[/** @type {keyof typeof role} */ (name)] = checked;
     redraw();
   }
 
@@ -123,7 +129,14 @@ function followJoin(ticket, before, { feed, invites, options }) {
           working while one is off.</small
         >
       </div>
-      ${joinInstructions(ticket, status, { witness })}
+      <div @change=${chooseRole}>
+        ${checkbox("Add it as part-time", "partTime", false)}
+        <small
+          >For a desktop or laptop that is often off. It may be off for four days without a
+          warning.</small
+        >
+      </div>
+      ${joinInstructions(ticket, status, role)}
       ${feed.disconnected ? notice("bad", "No connection. Retrying…") : waiting(progress)}`;
   });
 }

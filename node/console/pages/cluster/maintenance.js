@@ -1,6 +1,6 @@
 // Repair and scrub progress.
 
-import { startScrub } from "../../api/cluster.js";
+import { missingPeers, startScrub } from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
 import { bytes, count, duration, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -12,27 +12,29 @@ import { peerName } from "./members.js";
 /** @import { Peer, Scrub, Status } from "../../api/types.js" */
 
 /** @param {Status} status */
-function repairState({ repair, health }) {
+function repairState(status) {
+  const { repair, health } = status;
   if (health.lost_objects) return badge("Data loss", "bad");
   if (repair.copies_given_up) return badge("Needs attention", "bad");
   if (repair.blocks_missing_copies) return badge("Repairing", "warn");
   // Replicas on an offline peer count as missing only once they are reassigned.
-  if (health.peers_online < health.peers) return badge("Reduced redundancy", "warn");
+  if (missingPeers(status).length) return badge("Reduced redundancy", "warn");
   return repair.is_more ? badge("Checking") : badge("Nothing to repair", "good");
 }
 
 /** @param {Status} status */
-function underReplicated({ repair, health }) {
+function underReplicated(status) {
+  const { repair } = status;
   const blocks = repair.blocks_missing_copies;
-  const isPartial = repair.is_more || health.peers_online < health.peers;
+  const isPartial = repair.is_more || missingPeers(status).length > 0;
   if (!isPartial) return count(blocks, "block");
   return blocks ? `At least ${count(blocks, "block")}` : "Not counted yet";
 }
 
 /** @param {Status} status */
-function offlineRisk({ health }) {
-  const offline = health.peers - health.peers_online;
-  if (offline <= 0) return nothing;
+function offlineRisk(status) {
+  const offline = missingPeers(status).length;
+  if (!offline) return nothing;
   const text = `With ${count(offline, "peer")} offline, files have fewer copies or fragments until they are repaired. Some may be unreadable now or after one more failure. Start or replace every offline peer before you stop another.`;
   return html`<div class="padded">${notice("warn", text)}</div>`;
 }

@@ -2,7 +2,13 @@
 // Locks and invitations need a quorum, or stale reads, to load. The search backlog is hidden without
 // a quorum.
 
-import { getOptions, getSettings, listInvites, listLocks } from "../../api/cluster.js";
+import {
+  getOptions,
+  getSettings,
+  listInvites,
+  listLocks,
+  restingPeers,
+} from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
@@ -140,19 +146,25 @@ function sum(peers, valueOf) {
  * @param {Status} status
  * @param {Status[]} [history] Adds the load and the voters.
  */
-function totals({ health, capacity, peers, replicas }, history) {
+function totals(status, history) {
+  const { health, capacity, peers, replicas } = status;
   const used = sum(peers, (peer) => peer.used);
   const charts =
     history &&
     [METRICS.clientRequests, METRICS.throughput].map((metric) =>
       chart(
         metric,
-        history.map((status) => sum(status.peers, ({ stats }) => stats && metric.of(stats))),
+        history.map((sample) => sum(sample.peers, ({ stats }) => stats && metric.of(stats))),
       ),
     );
   const voters = `${health.voters_online} of ${count(health.voters, "voter")}`;
+  const resting = restingPeers(status).length;
+  const notes = [
+    resting ? html`<small>${count(resting, "part-time machine")} off</small> ` : nothing,
+    history && html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`,
+  ];
   return html`<section class="totals" aria-label="Totals">
-    ${figure("Machines online", `${health.peers_online} of ${health.peers}`, history && html`<small>${voters}</small> <small>Replication factor ${replicas}</small>`)}
+    ${figure("Machines online", `${health.peers_online} of ${health.peers}`, notes)}
     ${capacity ? freeSpace(capacity) : figure("Storage used", bytes(used), nothing)} ${charts}
   </section>`;
 }

@@ -1,11 +1,19 @@
-// One peer's state and load, with replace, drain and remove.
+// One peer's state and load, with the actions that an administrator can take on it.
 
-import { drainPeer, removePeer } from "../../api/cluster.js";
+import {
+  drainPeer,
+  getStatus,
+  isPartTime,
+  isResting,
+  removePeer,
+  setPartTime,
+} from "../../api/cluster.js";
 import { isAdmin } from "../../api/session.js";
 import { bytes, count, duration, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { formDialog } from "../../ui/dialog.js";
-import { badge, button, usageBar } from "../../ui/elements.js";
+import { formDialog, infoDialog } from "../../ui/dialog.js";
+import { badge, button, daemonText, notice, usageBar } from "../../ui/elements.js";
+import { toast } from "../../ui/toast.js";
 import { METRICS, chart } from "./charts.js";
 import { storage } from "./disks.js";
 import { REMOVAL_NOTE, distinctName, isWitness, peerName } from "./members.js";
@@ -42,17 +50,17 @@ export function peerCard(peer, status, history) {
         <small>${traits.join(" · ")}</small>
       </div>
       ${stats?.jobs_failed ? badge(count(stats.jobs_failed, "failed job"), "warn") : nothing}
-      ${witness ? badge("Witness") : nothing} ${stateBadge(peer)}
+      ${witness ? badge("Witness") : nothing}
+      ${isPartTime(peer, status) ? badge("Part-time") : nothing}
+      ${isResting(peer, status) ? badge("Off") : stateBadge(peer)}
     </header>
     <div class="padded stack">
       ${witness ? html`<small>Stores no files. It votes, to keep the cluster available.</small>` : usage(peer)}
       ${history && [load(peer, history), links(stats?.links ?? [], status)]}
-      <div class="actions">
-        <small class="grow"
-          >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
-        >
-        ${isAdmin() ? [button("Replace", () => replaceDialog(peer, status), { style: "small" }), control(peer, name, status.health.quorum)] : nothing}
-      </div>
+      <small
+        >${stats ? `Version ${stats.version} · up ${duration(stats.uptime_s * 1000)}` : "No statistics"}</small
+      >
+      ${isAdmin() ? html`<div class="actions">${actions(peer, name, status)}</div>` : nothing}
     </div>
   </section>`;
 }
@@ -109,6 +117,55 @@ function links(list, status) {
   return html`<ul class="peer-links" aria-label="Links" tabindex="0">
     ${rows}
   </ul>`;
+}
+
+/**
+ * @param {Peer} peer
+ * @param {string} name
+ * @param {Status} status
+ */
+function actions(peer, name, status) {
+  const { quorum } = status.health;
+  const partTime = isPartTime(peer, status);
+  const mark = button(
+    partTime ? "Mark always on" : "Mark part-time",
+    () => partTimeDialog(peer, name, !partTime),
+    { style: "small", disabled: !quorum },
+  );
+  return [
+    status.attendance ? mark : nothing,
+    button("Replace", () => replaceDialog(peer, status), { style: "small" }),
+    control(peer, name, quorum),
+  ];
+}
+
+/**
+ * Marks or unmarks a peer, and then says what stops while the part-time machines are off.
+ * @param {Peer} peer
+ * @param {string} name
+ * @param {boolean} partTime
+ */
+async function partTimeDialog(peer, name, partTime) {
+  const role = partTime ? "part-time" : "always on";
+  const effect = partTime
+    ? "A part-time machine, such as a desktop, may be off for four days before Shoal warns you and copies its files to other machines."
+    : "Whenever this machine is off, Shoal will warn you and soon copy its files to other machines.";
+  const isMarked = await formDialog({
+    title: `Mark ${name} as ${role}`,
+    action: `Mark ${role}`,
+    body: () => html`<p>${effect} Some files may move between machines now.</p>`,
+    submit: () => setPartTime(peer, partTime),
+  });
+  if (!isMarked) return;
+  toast(`${name} is marked as ${role}`);
+  // The feed's snapshot may predate the mark. If this request fails, the page lists the finding.
+  const status = await getStatus().catch(() => undefined);
+  const finding = status?.findings?.find(({ check, peer_id }) => check === "part-time" && !peer_id);
+  if (!finding) return;
+  await infoDialog("While part-time machines are off", [
+    notice("warn", daemonText(`${finding.message.replace(/^./, (first) => first.toUpperCase())}.`)),
+    html`<p>${daemonText(finding.remedy ?? "")}</p>`,
+  ]);
 }
 
 /**

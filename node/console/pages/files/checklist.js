@@ -2,7 +2,7 @@
 
 import { listUsers } from "../../api/access.js";
 import { listAlerts } from "../../api/alerts.js";
-import { apiUrl, request } from "../../api/client.js";
+import { getStatus } from "../../api/cluster.js";
 import { currentSession } from "../../api/session.js";
 import { visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -18,21 +18,21 @@ import { badge, card, iconButton, loaded } from "../../ui/elements.js";
  * @returns {Promise<Step[]>}
  */
 async function loadSteps(signal) {
-  /** @type {import("../../api/types.js").Status} */
-  const { health, safety, findings } = await request("GET", apiUrl(["status"]), { signal });
+  const { health, safety, findings, attendance = {} } = await getStatus(signal);
   // The banner reports the outage, and no step could be taken.
   if (!health.quorum) return [];
   const [{ receivers }, { users }] = await Promise.all([
     listAlerts(signal),
     listUsers(undefined, signal),
   ]);
+  const partTime = Object.values(attendance).filter(({ part_time }) => part_time).length;
   const alertProblem = findings?.find(({ check }) => ["alerts", "lone-machine"].includes(check));
   return [
     {
       label: "Add machines",
       route: "cluster",
       isDone: health.voters >= 3,
-      reason: `With three, Shoal keeps working when one fails. You have ${health.peers}.`,
+      reason: `With three, Shoal keeps working when one fails. You have ${health.peers - partTime}${partTime ? " always on" : ""}.`,
     },
     {
       label: "Set up alerts",

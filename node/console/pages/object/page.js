@@ -4,6 +4,7 @@ import { ApiError, ifDenied } from "../../api/client.js";
 import {
   fileDate,
   findObject,
+  getHolders,
   isDownloadable,
   isTree,
   listVersions,
@@ -11,10 +12,10 @@ import {
 } from "../../api/objects.js";
 import { displayPath, openPlace } from "../../api/places.js";
 import { canWrite, isTechnical } from "../../api/session.js";
-import { baseName, bytes, date } from "../../lib/format.js";
+import { baseName, bytes, count, date, errorText, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
-import { PagedResource } from "../../lib/resource.js";
+import { PagedResource, Resource } from "../../lib/resource.js";
 import { folderLink, objectLink } from "../../lib/routes.js";
 import { typeName } from "../../lib/type-names.js";
 import { download, downloadAs } from "../../ui/download.js";
@@ -35,14 +36,18 @@ import { shareButton, sharingCard } from "./sharing.js";
 import { tagsCard } from "./tags.js";
 import { versionTable } from "./versions.js";
 
-/** @import { Bucket, StoredObject } from "../../api/types.js" */
+/** @import { Bucket, FileHolder, FileHolders, StoredObject } from "../../api/types.js" */
 /** @typedef {{ writable: boolean, reload: () => unknown }} Editing */
+
+/** A longer list of machines is collapsed. */
+const HOLDERS_SHOWN_MAX = 6;
 
 /** @type {import("../../lib/routes.js").Page} */
 export function objectPage(params, signal) {
   const name = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
   const preview = createPreview(signal, Number(params.get("page")));
   const searchable = createSearchable(signal);
+  const holders = createHolders(signal);
   const pages = new PagedResource(signal, async (after, signal) => {
     const bucket = await openPlace(name.bucket, name.key, signal);
     // A read-only share allows only current versions, and so may a policy.
@@ -73,7 +78,8 @@ export function objectPage(params, signal) {
       ? html`<div class="object">
           ${card("Preview", isTree(current) ? treeNotice() : preview(current), neighbours.view())}
           <div class="stack">
-            ${detailsCard(current, searchNote)} ${sharing} ${tagsCard(current, editing)}
+            ${detailsCard(current, searchNote, holders(current))} ${sharing}
+            ${tagsCard(current, editing)}
           </div>
         </div>`
       : [notice("warn", `This file was deleted. ${modeOf(bucket).removed}`), sharing];
@@ -150,8 +156,9 @@ function treeNotice() {
 /**
  * @param {StoredObject} object
  * @param {string | undefined} searchNote
+ * @param {Record<string, unknown>} holderFacts
  */
-function detailsCard(object, searchNote) {
+function detailsCard(object, searchNote, holderFacts) {
   const { retention, legal_hold } = object;
   return card(
     "Details",
@@ -162,6 +169,7 @@ function detailsCard(object, searchNote) {
       Modified: date(fileDate(object)),
       Written: date(object.modified),
       ...(searchNote && { Searchable: searchNote }),
+      ...holderFacts,
       ...(isTechnical() && {
         "Media type": object.content_type,
         CID: html`<code>${object.cid}</code>`,
@@ -172,4 +180,65 @@ function detailsCard(object, searchNote) {
       ...(legal_hold && { "Legal hold": "On. This version cannot be removed." }),
     }),
   );
+}
+
+/**
+ * Returns a view of the details that say where a file is. It asks once for each version.
+ * @param {AbortSignal} signal
+ */
+function createHolders(signal) {
+  /** @type {{ version: string, found: Resource<FileHolders> } | undefined} */
+  let shown;
+  return (/** @type {StoredObject} */ object) => {
+    if (shown?.version !== object.version) {
+      const found = new Resource(signal, (signal) => getHolders(object, signal));
+      shown = { version: object.version, found };
+    }
+    const { value, error } = shown.found;
+    if (!value) return { "Kept on": error ? `Unknown: ${errorText(error)}` : "Checking…" };
+    return { "Kept on": holderList(value), Safety: describeSafety(value) };
+  };
+}
+
+/** @param {FileHolders} found */
+function holderList({ holders, blocks }) {
+  if (!holders.length) return "No machine that is on";
+  /** @param {FileHolder} holder */
+  const item = ({ name, peer_id, blocks: held, confirmed }) => {
+    const note = confirmed ? held < blocks && "part of it" : "off, not checked";
+    return html`<li>
+      ${userText(name || peer_id.slice(-8))}
+      ${note ? html`<span class="muted">(${note})</span>` : nothing}
+    </li>`;
+  };
+  const isLong = holders.length > HOLDERS_SHOWN_MAX;
+  const list = html`<ul class="holders" aria-label="Machines" tabindex=${isLong ? 0 : nothing}>
+    ${holders.map(item)}
+  </ul>`;
+  if (!isLong) return list;
+  const off = holders.filter(({ confirmed }) => !confirmed).length;
+  return html`<details>
+    <summary>${count(holders.length, "machine")}${off ? ` (${number(off)} off)` : ""}</summary>
+    ${list}
+  </details>`;
+}
+
+/** @param {FileHolders} found */
+function describeSafety({ holders, partial, unreadable_blocks, failures_tolerated }) {
+  const scope = partial ? " Only the beginning of this large file was checked." : "";
+  const isAnyOff = holders.some(({ confirmed }) => !confirmed);
+  if (unreadable_blocks) {
+    const advice = isTechnical()
+      ? html`Turn on any machine that is off, then run <code class="unbroken">shoal fsck</code>.`
+      : "Tell your administrator.";
+    return html`<b>Some or all of this file cannot be read right now.</b> ${advice}${scope}`;
+  }
+  if (!failures_tolerated) {
+    const risk = isAnyOff
+      ? "If one more machine fails, it may be unreadable until the others are on."
+      : "It could be lost if one machine fails.";
+    return html`<b>${risk}</b>${scope}`;
+  }
+  const machines = isAnyOff ? "the machines that are on" : "these machines";
+  return `It survives losing any ${number(failures_tolerated)} of ${machines}.${scope}`;
 }

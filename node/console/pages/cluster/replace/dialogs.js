@@ -1,7 +1,7 @@
 // The questions of a replacement: what to replace, with which machine, and whether to give up an
 // offline one.
 
-import { checkFiles, drainPeer, removePeer } from "../../../api/cluster.js";
+import { checkFiles, drainPeer, isResting, removePeer } from "../../../api/cluster.js";
 import { count, visible } from "../../../lib/format.js";
 import { html, nothing } from "../../../lib/lit.js";
 import { redraw } from "../../../lib/view.js";
@@ -38,6 +38,9 @@ export function replaceDialog(peer, status) {
     action: "Start",
     body: () => [
       html`<p>Shoal guides you through each step. Nothing changes until you confirm it.</p>`,
+      isResting(peer, status)
+        ? html`<p>This machine is part-time, so being off is no reason to replace it.</p>`
+        : nothing,
       isWitness(peer, status) ? nothing : choice,
     ],
     submit(value) {

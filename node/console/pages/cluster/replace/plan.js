@@ -130,5 +130,5 @@ export function stepOf(plan, status) {
     if (!old.stats?.disks.length || !isSwapped) return "swap";
   }
   // A removed peer no longer learns how the cluster is doing.
-  return status.safety?.settled && findPeer(status.peer_id, status) ? "done" : "repair";
+  return status.safety?.complete && findPeer(status.peer_id, status) ? "done" : "repair";
 }

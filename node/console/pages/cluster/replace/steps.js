@@ -1,7 +1,7 @@
 // The instructions and controls for each step of a replacement. Every change needs a click, so
 // opening a replacement's address changes nothing.
 
-import { createInvite } from "../../../api/cluster.js";
+import { createInvite, isPartTime, isResting } from "../../../api/cluster.js";
 import { commandLine } from "../../../lib/command.js";
 import { bytes, duration } from "../../../lib/format.js";
 import { html, nothing } from "../../../lib/lit.js";
@@ -51,7 +51,11 @@ export function createJoinStep(chooseSuccessor) {
   }
 
   return ({ plan, old, status }) => {
-    const role = { witness: isWitness(old, status), zone: old.zone };
+    const role = {
+      witness: isWitness(old, status),
+      partTime: isPartTime(old, status),
+      zone: old.zone,
+    };
     const successor = findPeer(plan.successor, status);
     let progress = "Waiting for the new machine to join…";
     if (successor) progress = `Waiting for ${distinctName(successor, status)} to come online…`;
@@ -92,7 +96,7 @@ export const removeStep = ({ old, status }) => {
     : "If it still works, turn it on. Otherwise remove it, and Shoal rebuilds its files from their other copies.";
   const state = old.drained
     ? "has moved all its files to the other machines."
-    : `is offline. ${advice}`;
+    : `is ${isResting(old, status) ? "part-time, and may only be off for now" : "offline"}. ${advice}`;
   return html`<p><b>${name}</b> ${state}</p>
     ${mainAction("Remove the old machine", () => dialog(old, name))}`;
 };
@@ -133,7 +137,8 @@ export function createSwapStep() {
 }
 
 /** @param {Status} status */
-export function repairStep({ health, repair }) {
+export function repairStep(status) {
+  const { health, repair } = status;
   if (health.lost_objects) {
     return notice("bad", "Some files cannot be repaired. Do not erase the old disks.");
   }
