@@ -4,16 +4,16 @@
 
 basic_steps=(build tests scenarios simulation)
 ci_steps=(format shellcheck ruff mypy eslint alerts links clippy api surfaces)
-extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends)
-full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc)
+extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends swarm)
+full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
 steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy api sha_lanes releases deny rustdoc fuzz)
 
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
-    "tests long_tests surfaces findings webdav davfs2 mount acme install ipfs oidc"
+    "tests long_tests surfaces findings swarm webdav davfs2 mount acme install ipfs oidc"
     "browser surfaces s3 scenarios more_scenarios https upgrade home friends applications"
-    "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends"
+    "scenarios more_scenarios two_way manual s3 mount webdav davfs2 acme https findings friends swarm"
 )
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
 computing_steps=(
@@ -23,7 +23,7 @@ computing_steps=(
 # These steps may have to compile every dependency, so they have the longest deadline.
 compiling_steps=(build releases clippy api sha_lanes rustdoc deny fuzz)
 # These steps need an idle machine, so they run last.
-lone_steps=(more_scenarios:backlog)
+lone_steps=(more_scenarios:backlog hundred)
 
 # Replication, work stealing and federation.
 basic_scenarios=(heal thieves catalogs)
@@ -310,7 +310,12 @@ step_findings() { e2e machines findings; }
 step_upgrade() {
     export_releases
     e2e machines upgrade
+    e2e swarm upgrade
 }
+
+step_swarm() { e2e swarm night overlay; }
+
+step_hundred() { e2e swarm hundred; }
 
 step_home() { e2e machines home alerts_arrive; }
 

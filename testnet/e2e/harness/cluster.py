@@ -1,6 +1,7 @@
 """A cluster on loopback whose peers can be killed and restarted, and its administrator's clients."""
 
 import json
+import re
 import shutil
 from functools import cached_property
 from pathlib import Path
@@ -135,6 +136,13 @@ class Cluster:
 
     def api(self, method: str, route: str, body: Any = None) -> Any:
         return json.loads(self.http(method, f"/api/v1/{route}", body) or "null")
+
+    def metric(self, name: str, peer: Peer | None = None) -> float:
+        """Returns the sum of a peer's series of that name."""
+        text = self.http("GET", "/metrics", through=peer).decode()
+        values = re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)
+        assert values, f"there is no metric {name}"
+        return sum(map(float, values))
 
     def put(self, name: str, content: bytes) -> None:
         self.api("PUT", f"objects/{name}", content)

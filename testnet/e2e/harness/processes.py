@@ -48,7 +48,7 @@ def wait_until(
         time.sleep(interval_s)
 
 
-def eventually(check: Callable[[], T]) -> T:
+def eventually(check: Callable[[], T], interval_s: float = 0.25) -> T:
     """Repeats a check until it passes, and raises its last failure after the timeout."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:
@@ -57,7 +57,7 @@ def eventually(check: Callable[[], T]) -> T:
         except (AssertionError, OSError):
             if time.monotonic() > deadline:
                 raise
-        time.sleep(0.25)
+        time.sleep(interval_s)
 
 
 def memory_mib(pid: int, field: str = "VmHWM") -> int:

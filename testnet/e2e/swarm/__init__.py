@@ -1,0 +1,1 @@
+"""Tests of clusters with many peers, and of many clusters."""

@@ -1,0 +1,56 @@
+"""A large cluster forms, and repairs itself after each of many deaths."""
+
+import time
+from functools import partial
+
+from harness.files import MIB
+from harness.processes import eventually, wait_until
+
+from swarm.fixture import Swarm
+
+# A request for the status or for a file's holders asks every member.
+POLL_S = 3
+
+
+def assert_dead(cluster, victim):
+    states = {peer["name"]: peer["state"] for peer in cluster.api("GET", "cluster")["peers"]}
+    assert states[victim.name] == "dead", states
+
+
+def assert_three_copies(cluster, name):
+    found = cluster.api("GET", f"holders/{name}")
+    assert found["peers_tolerated"] >= 2, f"{name}: {found}"
+
+
+def full_test_hundred(scope, suite):
+    options, start = suite.options, time.monotonic()
+
+    def report(event):
+        print(f"{time.monotonic() - start:4.0f} s: {event}", flush=True)
+
+    cluster = Swarm(scope, "--memory=128MiB", "--away=10s", f"--timeouts={options.timeouts}", size=options.peers)
+    report(f"{options.peers} peers have joined")
+    cluster.wait_until_settled(POLL_S)
+    names = cluster.store(options.peers) + cluster.store(3, 5 * MIB)
+    holders = {}
+
+    def wait_for_copies(names):
+        for name in names:
+            eventually(partial(assert_three_copies, cluster, name), POLL_S)
+            holders[name] = cluster.holders(name)
+        wait_until("repair to end", lambda: not cluster.api("GET", "repair")["blocks_missing_copies"], POLL_S)
+
+    wait_for_copies(names)
+    report(f"{len(names)} files are stored")
+    for death in range(options.deaths):
+        # After the leader, each victim holds the first file, which therefore survives only through repair.
+        victim = next(it for it in cluster.running() if it.name in holders[names[0]]) if death else cluster.leader()
+        victim.daemon.kill()
+        eventually(partial(assert_dead, cluster, victim), POLL_S)
+        affected = [name for name in names if victim.name in holders[name]]
+        wait_for_copies(affected)
+        report(f"{victim.name} died, and its {len(affected)} files are repaired")
+    assert len(cluster.running()) == options.peers - options.deaths, "a peer exited by itself"
+    wait_for_copies(names)
+    cluster.assert_files()
+    report("every file reads back")
