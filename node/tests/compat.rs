@@ -41,7 +41,7 @@ fn flow_metrics_register_every_counter() {
     metrics.strangers_asked.inc_by(3);
     let mut text = String::new();
     encode(&mut text, &registry).unwrap();
-    assert_eq!(text.matches("# TYPE").count(), 28);
+    assert_eq!(text.matches("# TYPE").count(), 29);
     assert!(text.contains("upload_copies_brought_total 2"), "{text}");
     assert!(text.contains("catalog_questions_total 3"), "{text}");
 }

@@ -315,13 +315,13 @@ step_upgrade() {
 
 step_swarm() { e2e swarm night overlay; }
 
-step_hundred() { e2e swarm hundred; }
+step_hundred() { e2e swarm hundred thirty_readers; }
 
 step_home() { e2e machines home alerts_arrive; }
 
 step_friends() {
     export_releases
-    e2e machines friends two_homes relays discovery
+    e2e machines friends two_homes links relays discovery
 }
 
 step_applications() {

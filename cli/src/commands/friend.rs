@@ -157,7 +157,10 @@ fn print_list(list: FriendList, json: bool) -> Result<(), Failure> {
     let rows: Vec<_> = friends.iter().map(row).collect();
     let if_empty = "No friends yet; `shoal friend invite` invites one";
     listing::named_table(["FRIEND", "ID", "CONNECTION"], &rows, if_empty)?;
-    for FriendInfo { name, connectivity, .. } in &friends {
+    for FriendInfo { name, connectivity, seen, .. } in &friends {
+        if !seen.summary.is_empty() {
+            output::warning(&format!("{name}: {}", seen.summary));
+        }
         if let Some(advice) = &connectivity.advice {
             output::warning(&format!("{name}: {advice}"));
         }

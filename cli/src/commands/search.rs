@@ -1,7 +1,7 @@
 //! `shoal search`: searches names, tags and contents, and prints the hits and any gaps in them.
 
 use cli_base::failure::Failure;
-use cli_base::human::count;
+use cli_base::human::{self, count};
 use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
@@ -229,10 +229,16 @@ fn warnings(found: &SearchPage) -> Vec<String> {
         ));
     }
     let (before, stale_ms) = (warnings.len(), stale_ms(found));
-    let messages = found
-        .clusters
-        .iter()
-        .filter_map(|part| Some((part.state, cluster_warning(part, shown, stale_ms)?)));
+    let messages = found.clusters.iter().filter_map(|part| {
+        let mut warning = cluster_warning(part, shown, stale_ms)?;
+        let hit = found.hits.iter().find(|hit| hit.cluster_id == part.id);
+        if let Some(at) = hit.and_then(|hit| hit.last_heard.as_deref())
+            && part.state == SearchState::Unreachable
+        {
+            warning = format!("{warning}, and it was last heard from {}", human::time(at));
+        }
+        Some((part.state, warning))
+    });
     let mut states: Vec<SearchState> = Vec::new();
     for (state, cluster_warning) in messages {
         if states.iter().filter(|other| **other == state).count() < WARNINGS_PER_STATE_MAX {
@@ -357,6 +363,7 @@ mod tests {
             folder: false,
             file_time: None,
             age_ms: Some(0),
+            last_heard: None,
             marks: vec![
                 Mark { part: Marked::Key, tag: None, start: 0, end: 4 },
                 Mark { part: Marked::TagValue, tag: Some("place".to_owned()), start: 0, end: 4 },

@@ -226,7 +226,9 @@ fn list_holders(found: &FileHolders) -> String {
 fn describe_margin(found: &FileHolders) -> String {
     let online = if found.holders.iter().all(|it| it.confirmed) { "" } else { " that are on" };
     let mut text = match (found.unreadable_blocks, found.failures_tolerated) {
-        (0, 0) if found.peers_tolerated > 0 => "no machine's loss, because its holders share one".to_owned(),
+        (0, 0) if found.peers_tolerated > 0 => {
+            "no machine's loss, because its holders share one".to_owned()
+        }
         (0, 0) if online.is_empty() => "no machine's loss".to_owned(),
         (0, 0) => "no further machine's loss while those are off".to_owned(),
         (0, machines) => format!("the loss of any {machines} of these machines{online}"),

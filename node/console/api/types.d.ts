@@ -243,6 +243,7 @@ export interface Hit extends ObjectFields {
   cluster: string;
   cluster_id: string;
   age_ms: number | null;
+  last_heard?: string;
   marks: Mark[];
   snippet?: Snippet | null;
   /** The places that have this content, starting with the hit's own. */

@@ -179,6 +179,7 @@ pub(super) async fn start_node(
     start_options.timeouts = config.timeouts;
     start_options.witness = config.witness;
     start_options.part_time = config.part_time;
+    start_options.catalog_budget = config.catalog_budget;
     start_options.rescue_copies = blocks_dir::read_records(data_dir)?.len();
     start_options.memory = super::machine_memory::budget(config);
     let started = node_api::peer::start(

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 
+use protocol_base::WallTime;
 use protocol_base::invite::{Ticket, secret_hash};
 
 use super::login::{Laptop, address, assert_fails};
@@ -99,6 +100,7 @@ fn a_reply_links_only_the_inviter_and_only_unaltered() {
     ticket.addresses = vec![format!("{}/p2p/{}", host.unwrap(), id.unwrap())];
     let add = format!("friend add {} --as ann", ticket.to_friend_text());
     ben.fails(&add, 6, "only private addresses");
+    ben.fails(&add, 6, ", before 20");
     let command = String::from_utf8(ben.laptop.run(&add).stdout).unwrap();
     let command = command.trim().strip_prefix("shoal ").unwrap();
     let reply = Ticket::from_reply_text(command.rsplit(' ').next().unwrap()).unwrap().unwrap();
@@ -106,6 +108,8 @@ fn a_reply_links_only_the_inviter_and_only_unaltered() {
     let altered = Ticket { addresses: vec![elsewhere], ..reply.clone() };
     ann.fails(&format!("friend add {}", altered.to_reply_text()), 5, "no open invitation");
     eve.fails(command, 5, "no open invitation");
+    let late = Ticket { expires: WallTime::from_unix_millis(1_000), ..reply.clone() };
+    ann.fails(&format!("friend add {}", late.to_reply_text()), 5, "this reply expired at 1970");
     for secret in [reply.secret, secret_hash(&ticket.secret)] {
         let as_ticket = Ticket { secret, ..reply.clone() }.to_friend_text();
         eve.fails(&format!("friend add {as_ticket} --as ben"), 5, "");

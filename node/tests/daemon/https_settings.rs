@@ -77,6 +77,7 @@ fn printed_settings_are_normalised_and_read_back() {
         ("local-name", "no", "false"),
         ("witness", "yes", "true"),
         ("part-time", "yes", "true"),
+        ("catalog-budget", "1KiB", "1024"),
     ];
     let flags = settings.map(|(name, typed, _)| format!("--{name}={typed}"));
     let (printed, _) = config("true", "", &flags.each_ref().map(String::as_str)).unwrap();

@@ -53,6 +53,32 @@ pub struct FriendInfo {
     /// How the responding peer reaches the friend.
     #[serde(flatten)]
     pub connectivity: Connectivity,
+    /// What the responding peer has seen of the link since it started.
+    #[serde(default)]
+    pub seen: LinkRecord,
+}
+
+/// What a peer has seen of its link with a friend.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LinkRecord {
+    /// The last lookup of the friend's host name; null if it has none.
+    pub lookup: Option<NameLookup>,
+    /// The friend's IP address in the last direct connection that worked.
+    pub last_address: Option<String>,
+    /// Milliseconds by which the friend's clock was ahead; null if it has not told its time.
+    pub clock_offset_ms: Option<i64>,
+    /// The same in words; empty if nothing is known.
+    pub summary: String,
+}
+
+/// A lookup of a host name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NameLookup {
+    pub name: String,
+    /// Its addresses: empty if it does not exist, and null if no name server responded.
+    pub addresses: Option<Vec<String>>,
+    /// When it was looked up (RFC 3339).
+    pub time: String,
 }
 
 /// Response to `GET friends`.

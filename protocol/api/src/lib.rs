@@ -111,7 +111,7 @@ pub use follow::{
 };
 pub use friend::{
     AddFriend, AddedFriend, Audience, Connectivity, Exposure, FriendInfo, FriendList, FriendTicket,
-    InviteFriend, Reach, RenameFriend,
+    InviteFriend, LinkRecord, NameLookup, Reach, RenameFriend,
 };
 pub use fsck::{FsckPage, FsckProblem, FsckState, RepairReport};
 pub use handover::{GivenShare, GivenShares, Handover, HandoverRequest};

@@ -66,6 +66,9 @@ pub struct Hit {
     pub score: f64,
     /// Maximum age of this entry in milliseconds; null if unknown.
     pub age_ms: Option<u64>,
+    /// When the remote cluster last announced its catalog (RFC 3339). Omitted for this cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_heard: Option<String>,
     /// Up to 64 matches to highlight, in order and not overlapping.
     #[serde(default)]
     pub marks: Vec<Mark>,

@@ -106,6 +106,18 @@ pub fn with_host(addresses: &[String], host: &str) -> Vec<String> {
     named.into_iter().chain(addresses.iter().cloned()).collect()
 }
 
+/// Returns the first DNS name among `contacts`, other than a relay's or a multicast name.
+#[must_use]
+pub fn name_in(contacts: &[String]) -> Option<&str> {
+    let named = contacts.iter().filter(|at| at.starts_with("/dns") && !is_relayed(at));
+    named.map(|at| host(at)).find(|name| !name.ends_with(".local"))
+}
+
+/// Returns the IP addresses among `contacts`, other than those of relays.
+pub fn ips_in(contacts: &[String]) -> impl Iterator<Item = IpAddr> {
+    contacts.iter().filter(|at| !is_relayed(at)).filter_map(|at| host(at).parse().ok())
+}
+
 /// How other networks can find a cluster, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AddressKind {

@@ -22,6 +22,7 @@ pub enum Signed {
     Head,
     Entry,
     Roster,
+    Digest,
 }
 
 impl Signed {
@@ -30,6 +31,7 @@ impl Signed {
             Self::Head => b"shoal catalog head 1\0",
             Self::Entry => b"shoal catalog entry 1\0",
             Self::Roster => b"shoal roster 1\0",
+            Self::Digest => b"shoal catalog digest 1\0",
         }
     }
 

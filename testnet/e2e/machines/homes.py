@@ -79,10 +79,11 @@ class Home(Cluster):
     def shoal(self, *arguments, **options):
         return self.attempt(*arguments, **options).stdout
 
-    def http(self, *request):
-        host = self.running()[0].host
+    def http(self, *request, through=None):
+        peer = through or self.running()[0]
+        host = peer.host
         with host.entered():
-            return super().http(*request, host=host.address, root=self.root, source=host.address)
+            return super().http(*request, through=peer, host=host.address, root=self.root, source=host.address)
 
     def open_browser(self):
         """Returns a browser that has accepted the invitation from setup."""

@@ -103,13 +103,14 @@ class Host(Namespace):
         if network.ipv6_prefix:
             self.use_ipv6(network.ipv6_prefix)
 
-    def use_ipv6(self, prefix):
+    def use_ipv6(self, prefix, is_withdrawing=True):
         """Takes a stable address, and a temporary one from which it prefers to send, as a desktop does."""
         number = self.address.split(".")[-1]
         self.set("ipv6/conf/eth0/accept_dad", "0")
         self.set("ipv6/conf/eth0/use_tempaddr", "2")
-        self.ip("-6 address flush dev eth0")
-        self.ip(f"address add fe80::{number}/64 dev eth0")
+        if is_withdrawing:
+            self.ip("-6 address flush dev eth0")
+        self.ip(f"address replace fe80::{number}/64 dev eth0")
         self.ip(f"address add {prefix}::{number}/64 dev eth0 mngtmpaddr valid_lft 86400 preferred_lft 86400")
         self.ip("-6 route replace default via fe80::1 dev eth0")
 
@@ -174,7 +175,7 @@ class Router(Network):
         with self.gateway.entered():
             run("nft", f"add rule inet filter prerouting {rule}")
 
-    def delegate_ipv6(self):
+    def delegate_ipv6(self, is_withdrawing=True):
         """Gives the LAN a new prefix behind a stateful firewall. The kernel forwards IPv6, without delay or loss."""
         self.ipv6_prefix = next(self.ipv6_prefixes)
         provider = self.gateway.network.gateway
@@ -187,7 +188,7 @@ class Router(Network):
         self.gateway.ip(f"route add {self.ipv6_prefix}::/64 dev switch")
         provider.ip(f"route add {self.ipv6_prefix}::/64 via {uplink} dev switch")
         for host in self.hosts:
-            host.use_ipv6(self.ipv6_prefix)
+            host.use_ipv6(self.ipv6_prefix, is_withdrawing)
 
     @contextmanager
     def restarting(self):

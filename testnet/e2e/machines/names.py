@@ -3,6 +3,7 @@
 import socket
 import struct
 import threading
+import time
 from pathlib import Path
 
 from harness.processes import run
@@ -14,15 +15,28 @@ TYPE_A = 1
 class Names:
     """Answers every machine's queries. A name follows the address of its router."""
 
-    def __init__(self, internet):
+    def __init__(self, internet, is_configured=True):
         self.routers = {}
+        # The addresses to which names lead until `lag_ends`.
+        self.stale, self.lag_ends = {}, 0
+        # The router that each query was about, and the address that sent it.
+        self.queries = set()
         with internet.gateway.entered():
             self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((internet.gateway_address, 53))
-        Path("resolv.conf").write_text(f"nameserver {internet.gateway_address}\noptions timeout:1\n")
+        Path("resolv.conf").write_text("")
+        if is_configured:
+            self.configure()
         # The test has a mount namespace of its own.
         run("mount", "--bind", "resolv.conf", "/etc/resolv.conf")
         threading.Thread(target=self.serve, daemon=True).start()
+
+    def configure(self):
+        Path("resolv.conf").write_text(f"nameserver {self.socket.getsockname()[0]}\noptions timeout:1\n")
+
+    def lag(self, seconds):
+        self.stale = {router: router.gateway.address for router in self.routers.values()}
+        self.lag_ends = time.monotonic() + seconds
 
     def add(self, home, router):
         name = f"{home}.example.net"
@@ -34,8 +48,10 @@ class Names:
             query, client = self.socket.recvfrom(1500)
             end = query.index(0, 12)
             router = self.routers.get(query[12:end].lower())
+            self.queries.add((router, client[0]))
             answer = b""
             if router and query[end + 1 : end + 3] == TYPE_A.to_bytes(2):
-                answer = struct.pack(">HHHIH", 0xC00C, TYPE_A, 1, TTL_S, 4) + socket.inet_aton(router.gateway.address)
+                address = self.stale[router] if time.monotonic() < self.lag_ends else router.gateway.address
+                answer = struct.pack(">HHHIH", 0xC00C, TYPE_A, 1, TTL_S, 4) + socket.inet_aton(address)
             header = struct.pack(">5H", 0x8180 if router else 0x8183, 1, bool(answer), 0, 0)
             self.socket.sendto(query[:2] + header + query[12 : end + 5] + answer, client)

@@ -15,7 +15,8 @@ from harness.suite import SKIPPED
 
 from machines import cgroups
 
-GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings", "friends", "two_homes", "relays", "discovery"]
+GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings"]
+GROUPS += ["friends", "two_homes", "links", "relays", "discovery"]
 # When a test's process ends, the kernel removes its children, mounts and network.
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
 

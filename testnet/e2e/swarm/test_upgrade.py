@@ -1,11 +1,14 @@
-"""A rolling upgrade of a cluster that has more peers than replicas, so that blocks could move."""
+"""The last release beside this build: in one cluster with more peers than replicas, and as another cluster."""
 
+import time
 from functools import partial
 
+from harness.cluster import Cluster
 from harness.processes import eventually, wait_until
 from machines.test_upgrade import level, released
 
 from swarm.fixture import Load, Swarm
+from swarm.test_overlay import bootstrap_at, finds, publish
 
 
 def copies_on_disk(cluster, names):
@@ -46,3 +49,24 @@ def test_no_block_moves(scope, suite):
     # A file that was written during a restart may have gone to a substitute, and then moves home.
     for name, copies in copies_on_disk(cluster, old_files).items():
         assert before[name] == copies == cluster.holders(name), f"{name} moved from {before[name]} to {copies}"
+
+
+def test_released_cluster(scope, suite):
+    """Both clusters search and follow each other. The older one passes on catalogs once it has been upgraded."""
+    [daemon] = released(suite, "SHOAL_RELEASED")
+    new = Cluster(scope, prefix="new")
+    old = Cluster(scope, bootstrap_at(new), prefix="old", program=daemon)
+    for origin, reader, word in [(new, old, "almanac"), (old, new, "gazette")]:
+        publish(origin, word, [reader])
+        reader.shoal("bucket", "create", "copies")
+        folder = f"{origin.api('GET', 'cluster')['id']}:shared/"
+        reader.shoal("follow", "add", folder, "--to=copies/theirs", "--max-size=1GiB")
+        publish(origin, f"later-{word}", [reader])
+        assert eventually(partial(reader.get, f"copies/theirs/later-{word}")) == f"later-{word}".encode()
+    old.stop()
+    old.start(bootstrap_at(new))
+    wait_until("the signed copy", lambda: old.metric("shoal_catalog_pulled_bytes_total"), 1)
+    time.sleep(2)
+    new.stop()
+    newcomer = Cluster(scope, bootstrap_at(old), prefix="newcomer")
+    wait_until("the newcomer to find the name", partial(finds, newcomer, "almanac"), 0.5)

@@ -29,7 +29,7 @@ const IMPORTERS: &[(&str, &[&str])] = &[
     ("search", &["compat", "node"]),
     ("texts", &["node", "search", "serve"]),
     ("repair", &["compat", "follow", "node", "serve", "texts"]),
-    ("federation", &["compat", "follow", "node", "search"]),
+    ("federation", &["compat", "follow", "node", "search", "serve"]),
     ("cluster", &["compat", "node", "repair"]),
     ("objects", &["compat", "node", "federation", "follow", "repair", "serve", "texts"]),
 ];

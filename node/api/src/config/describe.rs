@@ -55,6 +55,7 @@ impl Config {
                 "relay" => Some(list(&self.relays)),
                 "relay-for" => Some(list(&self.relay_for)),
                 "part-time" => Some(self.part_time.to_string()),
+                "catalog-budget" => Some(number(self.catalog_budget)),
                 "witness" => Some(self.witness.to_string()),
                 "ocr" => Some(quoted(self.ocr.as_deref().unwrap_or("off"))),
                 "extract-timeout" => Some(quoted(&duration::format(self.extract_timeout))),

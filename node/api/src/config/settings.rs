@@ -11,8 +11,8 @@ use protocol_base::ClusterId;
 use protocol_base::id::IdError;
 use protocol_base::invite::Ticket;
 use protocol_base::limits::{
-    CATALOG_QUOTA, CATALOGS_QUOTA, EXTRACT_CPU_MAX, GUEST_RATE, NAME_BYTES_MAX, REPAIR_AWAY,
-    REPAIR_RATE, REPLICAS_MAX, SCRUB_PASS,
+    CATALOG_BUDGET, CATALOG_QUOTA, CATALOGS_QUOTA, EXTRACT_CPU_MAX, GUEST_RATE, NAME_BYTES_MAX,
+    REPAIR_AWAY, REPAIR_RATE, REPLICAS_MAX, SCRUB_PASS,
 };
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::topology::{ReplicaCount, Zone};
@@ -41,6 +41,8 @@ pub struct Config {
     pub witness: bool,
     /// `part-time`
     pub part_time: bool,
+    /// `catalog-budget`, in bytes per day
+    pub catalog_budget: u64,
     /// `s3` and `s3-domain`
     pub s3: S3Settings,
     /// `website`; `None` if it is off.
@@ -236,6 +238,8 @@ impl Config {
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
         let change_feed_bytes =
             reader.take_bytes("change-feed-size", value::bytes).unwrap_or(Ring::BYTES_DEFAULT);
+        let catalog_budget =
+            reader.take_bytes("catalog-budget", value::bytes).unwrap_or(CATALOG_BUDGET);
         let snapshot_interval =
             reader.take("snapshot-interval", seconds).unwrap_or(SNAPSHOT_INTERVAL);
         if !reader.errors.is_empty() {
@@ -247,6 +251,7 @@ impl Config {
             https,
             witness,
             part_time,
+            catalog_budget,
             s3,
             website,
             website_domains,

@@ -116,6 +116,11 @@ pub const SETTINGS: &[SettingInfo] = &[
         help: "Maximum catalog entries stored for all remote clusters together. Default: 2000000.",
     },
     SettingInfo {
+        name: "catalog-budget",
+        value_name: "BYTES",
+        help: "Maximum bytes per day for passing on other clusters' public catalogs. 0 passes on none. Default: 32MiB.",
+    },
+    SettingInfo {
         name: "allow-clusters",
         value_name: "ID",
         help: "Store catalogs only from these clusters. An empty list allows all. This does not restrict who can read public objects. Default: all clusters.",

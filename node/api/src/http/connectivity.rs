@@ -2,13 +2,14 @@
 //! texts as they are.
 
 use node_peer::federation::{FriendLink, FriendStatus};
-use node_runtime::env;
+use node_runtime::env::{self, Lookup};
 use protocol_api::{Connectivity, Reach};
 use protocol_base::PeerId;
 use protocol_base::address::AddressKind::{self, Lasting, Numeric, Private};
 use protocol_base::invite::Ticket;
 
 use super::documents::time_text;
+use super::link_record::{Evidence, lookup_text};
 
 const OPEN_A_PORT: &str = "Forward Shoal's peer port on the router and give this home's name to \
                            `shoald setup --announce`, run `shoald setup --upnp`, or use a relay.";
@@ -55,9 +56,24 @@ pub(super) fn link_warning(own: AddressKind, theirs: AddressKind, has_met: bool)
 }
 
 /// Explains why a ticket with these addresses could not be redeemed. The text ends with the command
-/// for the inviter.
-pub(super) fn unreachable_inviter(addresses: &[String], reply: &Ticket) -> String {
-    let missing = match (AddressKind::of(addresses), AddressKind::of(&reply.addresses)) {
+/// for the inviter. `name` is the name among the addresses, and what its lookup found.
+pub(super) fn unreachable_inviter(
+    addresses: &[String],
+    name: Option<(&str, Lookup)>,
+    reply: &Ticket,
+) -> String {
+    let unresolved = name.filter(|(_, lookup)| !matches!(lookup, Lookup::Found(_)));
+    let unresolved = unresolved.map(|(name, lookup)| {
+        let fix = match lookup {
+            Lookup::Failed => "Check this machine's name server, and try again",
+            Lookup::Missing | Lookup::Found(_) => {
+                "Ask your friend for an invitation with the right name"
+            }
+        };
+        let fault = lookup_text(name, &lookup);
+        format!("{fault}. {fix}. If your own home can be reached, they can run this instead")
+    });
+    let by_addresses = match (AddressKind::of(addresses), AddressKind::of(&reply.addresses)) {
         (Private, _) => {
             "the invitation has only private addresses. Ask your friend to invite you again with \
              their home's public name: `shoal friend invite --address NAME`. If your own home can \
@@ -70,9 +86,12 @@ pub(super) fn unreachable_inviter(addresses: &[String], reply: &Ticket) -> Strin
         }
         _ => "both routers may be closed. Leave this machine on, and ask your friend to run this",
     };
-    let reply = reply.to_reply_text();
+    let missing = unresolved.as_deref().unwrap_or(by_addresses);
+    let (until, reply) = (time_text(reply.expires), reply.to_reply_text());
     // Clients append their own advice to a detail without a semicolon.
-    format!("cannot reach the inviting cluster; {missing}: shoal friend add {reply}")
+    format!(
+        "cannot reach the inviting cluster; {missing}, before {until}: shoal friend add {reply}"
+    )
 }
 
 /// Explains why the cluster that made `reply` has not been reached yet.
@@ -113,16 +132,18 @@ pub(super) fn of_this_peer(reach: &env::Reach, name_of: impl Fn(PeerId) -> Strin
     Connectivity { state, relays, summary, advice }
 }
 
-/// `own` is the state of this peer. `kinds` says how this cluster and the friend are found.
+/// `own` is the state of this peer.
 pub(super) fn of_friend(
     status: &FriendStatus,
     own: Reach,
-    kinds: (AddressKind, AddressKind),
+    evidence: &Evidence,
     name_of: impl Fn(PeerId) -> String,
 ) -> Connectivity {
     let mut relays = Vec::new();
     let (state, summary, advice) = match status.link {
-        FriendLink::Direct => (Reach::Direct, "connected directly".to_owned(), None),
+        FriendLink::Direct => {
+            (Reach::Direct, "connected directly".to_owned(), evidence.name_advice())
+        }
         FriendLink::Relayed { relay } => {
             relays.push(name_of(relay));
             let advice = "A relay limits the speed. For a direct connection, one of you can forward \
@@ -131,24 +152,15 @@ pub(super) fn of_friend(
         }
         FriendLink::Unreached => {
             let since = status.last_contact.map(|at| format!(" since {}", time_text(at)));
-            let relink = "link the clusters again with `shoal friend invite --address NAME`, using a name from dynamic DNS";
-            let next = match (own, kinds) {
-                (Reach::Direct | Reach::Relayed, (Lasting, _)) => {
-                    "link the clusters again with `shoal friend invite`.".to_owned()
+            let next = evidence.cause().unwrap_or_else(|| match own {
+                Reach::Direct | Reach::Relayed => {
+                    "If so, link the clusters again with `shoal friend invite`.".to_owned()
                 }
-                (_, (Lasting, Lasting)) => format!(
-                    "check that the name of each home leads to its router. If so, one of you must become reachable. {OPEN_A_PORT}"
+                Reach::Unreachable | Reach::Unknown => format!(
+                    "If so, and each name leads to its home, one of you must become reachable. {OPEN_A_PORT}"
                 ),
-                (_, (Lasting, _)) => {
-                    format!(
-                        "their address may have changed, and their home has no name. Ask them to {relink}."
-                    )
-                }
-                _ => format!("an address may have changed, and your home has no name: {relink}."),
-            };
-            let advice = format!(
-                "Shoal keeps trying. Check that both of you are online. If that does not help, {next}"
-            );
+            });
+            let advice = format!("Shoal keeps trying. Check that both of you are online. {next}");
             (
                 Reach::Unreachable,
                 format!("not reachable{}", since.unwrap_or_default()),

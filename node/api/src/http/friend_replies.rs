@@ -12,6 +12,7 @@ use axum::http::HeaderMap;
 use node_peer::federation::reply_hash;
 use node_runtime::env::{Env, Net};
 use node_services::meta::Freshness;
+use protocol_base::address::name_in;
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::limits::TICKET_ADDRESSES_MAX;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
@@ -68,7 +69,11 @@ pub(super) async fn offer(
             FriendOp::Invite { secret_hash: hash, expires, name: (!is_friend).then_some(name) };
         proposed(api, caller, &headers, op.into()).await?;
     }
-    let detail = connectivity::unreachable_inviter(&ticket.addresses, &reply);
+    let name = match name_in(&ticket.addresses) {
+        Some(name) => Some((name, api.node.env().net().look_up(name).await)),
+        None => None,
+    };
+    let detail = connectivity::unreachable_inviter(&ticket.addresses, name, &reply);
     meetings.start(api, hash, wait(Arc::clone(api), ticket, hash));
     Ok(Fault::new(Kind::Unavailable, detail))
 }
@@ -117,6 +122,13 @@ pub(super) async fn accept(
 /// Returns the hash of the open invitation to which `reply` belongs.
 pub(super) async fn invitation_of(api: &Api, reply: &Ticket) -> Result<[u8; 32], Fault> {
     let (reply, now) = (reply.clone(), api.node.env().wall());
+    if now >= reply.expires {
+        let detail = format!(
+            "this reply expired at {}; start again with `shoal friend invite`",
+            time_text(reply.expires)
+        );
+        return Err(Fault::new(Kind::Denied, detail));
+    }
     let read = move |state: &dyn Source| {
         let mut hashes = query::invitations(state)?.into_iter().map(|it| it.secret_hash);
         match hashes.find(|hash| reply.reply_proof(hash) == reply.secret) {

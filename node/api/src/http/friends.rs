@@ -1,15 +1,16 @@
 //! `/api/v1/friends` and `/api/v1/friend-invites`: links this cluster with others.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Json};
 use node_peer::cluster::all_members;
-use node_runtime::env::{Env, Net};
+use node_runtime::env::{Env, Lookup, Net};
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::address::{AddressKind, parse_host};
+use protocol_base::address::{AddressKind, name_in, parse_host};
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::level::feature;
 use protocol_base::{ClusterId, Fault, PeerId};
@@ -22,11 +23,15 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::cluster::ticket_expiry;
 use super::documents::{time_text, unexpected_outcome};
-use super::{connectivity, friend_replies, id_of, named, proposed, relays};
+use super::link_record::{Evidence, lookup_text};
+use super::{connectivity, friend_replies, id_of, link_record, named, proposed, relays};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
 use crate::common::route::routes;
 use crate::common::{Api, Services};
+
+/// How long the request that adds a friend waits to see how the new link works.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -84,23 +89,45 @@ async fn add(
         let op = FriendOp::Add { key, name, roster };
         proposed(&api, &caller, &HeaderMap::new(), op.into()).await?;
     }
+    let read = move |state: &dyn Source| query::friend(state, cluster);
+    if let Some(added) = api.node.meta().read(Freshness::Latest, read).await? {
+        let contact = Box::pin(api.node.contact_friend(&added));
+        api.node.env().within(SURVEY_TIMEOUT, contact).await.transpose()?;
+    }
     let friend = describe(&api, cluster).await?;
-    let warning = connectivity::link_warning(own_kind(&api).await?, theirs, is_reply);
+    let link = &friend.connectivity;
+    let about_names = link.advice.clone().filter(|_| link.state == api::Reach::Direct);
+    let own = own_kind(&api).await?;
+    let warning = about_names.or_else(|| connectivity::link_warning(own, theirs, is_reply));
     Ok((StatusCode::CREATED, Json(api::AddedFriend { friend, warning })))
 }
 
-/// Stores the address that a request gives for this cluster. An empty one clears it.
-async fn set_address(api: &Api, caller: &Caller, given: Option<String>) -> Result<(), Failure> {
-    let Some(given) = given else { return Ok(()) };
+/// Stores the address that a request gives for this cluster. An empty one clears it. Returns a warning
+/// if the address is a name that could not be checked.
+async fn set_address(
+    api: &Api,
+    caller: &Caller,
+    given: Option<String>,
+) -> Result<Option<String>, Failure> {
+    let Some(given) = given else { return Ok(None) };
     let host = Some(given).filter(|host| !host.is_empty());
-    if let Some(Err(why)) = host.as_deref().map(parse_host) {
-        return Err(Failure::invalid(format!("cannot use that address: {why}")));
+    let unusable = |why| Failure::invalid(format!("cannot use that address: {why}"));
+    let parsed = Vec::from_iter(host.as_deref().map(parse_host).transpose().map_err(unusable)?);
+    let mut warning = None;
+    if let Some(name) = name_in(&parsed) {
+        match api.node.env().net().look_up(name).await {
+            Lookup::Found(_) => {}
+            Lookup::Missing => return Err(unusable(lookup_text(name, &Lookup::Missing))),
+            Lookup::Failed => {
+                warning = Some(format!("No name server responded, so {name} was not checked."));
+            }
+        }
     }
     if api.node.meta().read(Freshness::Latest, query::address).await? != host {
         api.node.meta().require_level(feature::FRIEND_ADDRESS).await?;
         proposed(api, caller, &HeaderMap::new(), FriendOp::SetAddress { host }.into()).await?;
     }
-    Ok(())
+    Ok(warning)
 }
 
 /// Returns how friends find this cluster.
@@ -166,7 +193,7 @@ async fn invite(
             return Err(Fault::from(FriendRefusal::AlreadyInvited(name)).into());
         }
     }
-    set_address(&api, &caller, body.address).await?;
+    let unchecked = set_address(&api, &caller, body.address).await?;
     let ticket = api.node.new_friend_ticket(expires).await?;
     let kind = connectivity::own_kind(&ticket.addresses, &api.node.env().net().reach());
     let op = FriendOp::Invite { secret_hash: secret_hash(&ticket.secret), expires, name };
@@ -176,7 +203,7 @@ async fn invite(
     };
     let ticket = ticket.to_friend_text();
     let invited = api::Invited { id: id.to_string(), ticket, expires: time_text(expires) };
-    let warning = connectivity::ticket_warning(kind).map(str::to_owned);
+    let warning = connectivity::ticket_warning(kind).map(str::to_owned).or(unchecked);
     Ok((StatusCode::CREATED, Json(api::FriendTicket { invited, warning })))
 }
 
@@ -259,22 +286,20 @@ pub(super) async fn describe_all(
         friend.map_or_else(|| relays::name_of(&reach, relay), |friend| friend.name.to_string())
     };
     let own = connectivity::of_this_peer(&reach, name_of);
-    let own_kind = own_kind(api).await?;
-    let kinds = |friend: &Friend| (own_kind, AddressKind::of(&friend.roster.contacts));
-    let document = |friend: &Friend| api::FriendInfo {
-        name: friend.name.to_string(),
-        id: friend.cluster.to_string(),
-        audience: audience_document(friend.roster.audience),
-        connectivity: relays::explain(
-            &reach,
-            friend,
-            connectivity::of_friend(
-                &api.node.friend_status(friend),
-                own.state,
-                kinds(friend),
-                name_of,
-            ),
-        ),
+    let own_contacts = &api.node.own_contacts(Freshness::Local).await?;
+    let own_kind = connectivity::own_kind(own_contacts, &reach);
+    let document = |friend: &Friend| {
+        let status = api.node.friend_status(friend);
+        let (survey, contacts) = (&status.survey, &friend.roster.contacts);
+        let evidence = Evidence { survey, contacts, own_contacts, own_kind };
+        let link = connectivity::of_friend(&status, own.state, &evidence, name_of);
+        api::FriendInfo {
+            name: friend.name.to_string(),
+            id: friend.cluster.to_string(),
+            audience: audience_document(friend.roster.audience),
+            connectivity: relays::explain(&reach, friend, link),
+            seen: link_record::document(survey),
+        }
     };
     let friends = friends.iter().map(document).collect();
     Ok(api::FriendList { audience: audience_document(audience), own, friends, address })

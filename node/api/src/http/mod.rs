@@ -43,6 +43,7 @@ mod home;
 mod info;
 mod invitations;
 mod late_edits;
+mod link_record;
 mod listeners;
 mod listings;
 mod locks;

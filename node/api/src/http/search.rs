@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
+use node_peer::federation::Catalogs;
 use node_peer::search::{
     ContentResults, ContentScope, ContentSearch, FoundHit, Part, QueryOutcome, Scope, Searched,
 };
@@ -110,7 +111,8 @@ pub(super) async fn find(
         Box::pin(api.node.search_best(visible, search)).await?
     };
     let took_ms = millis(api.node.env().now().since(begun));
-    Ok(Json(api::SearchPage { took_ms, notice, other_homes, ..document(results, &friends, page) }))
+    let found = document(results, &friends, api.node.catalogs(), page);
+    Ok(Json(api::SearchPage { took_ms, notice, other_homes, ..found }))
 }
 
 /// The valid combinations of the parameters `mode` and `homes`.
@@ -174,7 +176,12 @@ fn own_shared_and_named(
     Ok(((!finds_all).then(|| Visible::of(buckets)), left_out))
 }
 
-fn document(results: ContentResults, friends: &[Friend], page: Page) -> api::SearchPage {
+fn document(
+    results: ContentResults,
+    friends: &[Friend],
+    catalogs: &Catalogs,
+    page: Page,
+) -> api::SearchPage {
     let Searched { hits, total, clusters } = results.searched;
     let end = page.after + hits.len();
     let is_more = !hits.is_empty() && end < SEARCH_DEPTH_MAX && (end as u64) < total;
@@ -219,6 +226,7 @@ fn document(results: ContentResults, friends: &[Friend], page: Page) -> api::Sea
             modified: time_text(WallTime::from_unix_millis(document.modified_ms)),
             score,
             age_ms: part.and_then(|part| part.age).map(millis),
+            last_heard: part.and_then(|part| catalogs.heard_at(part.cluster)).map(time_text),
             marks,
             snippet: snippets.next().flatten().map(snippet_of),
             holders,

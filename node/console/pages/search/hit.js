@@ -115,10 +115,11 @@ export function hitView(hit) {
       : badge([marked("tag_name", name, name), value && "=", marked("tag_value", value, name)]),
   );
   const age = hit.age_ms === null ? "catalog age unknown" : `catalog ${duration(hit.age_ms)} old`;
+  const heard = hit.last_heard ? `Last heard from ${date(hit.last_heard)}` : nothing;
   const name = holder?.friend ? `Friend ${holder.friend}` : `Cluster ${hit.cluster}`;
   const source = isLocal
     ? badge("This cluster", "good")
-    : badge([userText(name), ` · ${age}`], "info");
+    : html`<span title=${heard}>${badge([userText(name), ` · ${age}`], "info")}</span>`;
   const downloads = [
     isTechnical()
       ? button("Download as…", () => downloadAs(hit.key, urlFor), { style: "small" })

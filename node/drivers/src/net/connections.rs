@@ -1,6 +1,7 @@
 //! The open connections, with the route and round-trip time of each.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,7 @@ use tokio::sync::Notify;
 use super::addresses::{ip_of, is_quic, peer_of};
 use super::identity::peer_from_libp2p;
 use super::members::MemberSet;
+use super::transport::numeric;
 
 /// Consecutive ping failures, about five minutes of them, after which a connection closes even
 /// though another one to its peer works.
@@ -241,6 +243,13 @@ impl Connections {
             route.relay = Some(peer_from_libp2p(&best.relay(&table)?)?);
         }
         Some(route)
+    }
+
+    /// Returns the IP address of the newest direct connection to `peer`.
+    pub(super) fn remote_ip(&self, peer: PeerId) -> Option<IpAddr> {
+        let table = self.lock();
+        let direct = table.values().filter(|c| c.peer == peer && !c.endpoint.is_relayed());
+        ip_of(&numeric(direct.max_by_key(|c| c.opened)?.endpoint.get_remote_address())?)
     }
 
     /// Returns whether a circuit to `peer` uses a relay on a private network. The circuit's own

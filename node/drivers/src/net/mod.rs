@@ -28,6 +28,7 @@ mod outboxes;
 mod pending_connects;
 mod pings;
 mod real;
+mod resolver;
 mod sessions;
 mod settings;
 mod silence;

@@ -2,6 +2,9 @@
 //!
 //! The library's behaviour has one interval for all connections. Members need a short one to detect
 //! failures, but at that pace an idle link between two homes would cost 350 MB a month.
+//!
+//! Pings are also most of an idle member's work in a large cluster. Only one end of a connection
+//! between members therefore sends them, and the other takes over when they stop.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -9,6 +12,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -46,6 +50,12 @@ const NON_MEMBER_INTERVAL: Duration = Duration::from_secs(20);
 /// The new one may replace a circuit, or a connection from the peer's previous address.
 const NEW_CONNECTION_TIME: Duration = Duration::from_secs(15);
 
+/// How late a member's ping may be before this end sends its own.
+const LATENESS_MAX: Duration = Duration::from_millis(500);
+
+/// How many of its own pings in a row this end omits. It needs one now and then for the round-trip time.
+const OMITTED_MAX: u32 = 5;
+
 const PAYLOAD_BYTES: usize = 32;
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
@@ -69,6 +79,7 @@ impl Pings {
             is_quic: is_quic(address) && !is_relayed(address),
             members: self.members.clone(),
             connections: self.connections.clone(),
+            last_inbound: LastPing::default(),
         };
         PingHandler { pace, has_failed: false, outbound: Outbound::Due, inbound: None }
     }
@@ -110,6 +121,23 @@ impl NetworkBehaviour for Pings {
     }
 }
 
+/// When the peer's last ping arrived on a connection.
+#[derive(Clone, Default)]
+struct LastPing(Arc<Mutex<Option<Instant>>>);
+
+impl LastPing {
+    fn record(&self, now: Instant) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+    }
+
+    /// Returns how much longer the peer's next ping may take, unless it is overdue. The peer sends
+    /// it only after the echo of the last one, so it shows that both directions work.
+    fn next_within(&self, now: Instant) -> Option<Duration> {
+        let last = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (last + INTERVAL + LATENESS_MAX).checked_duration_since(now)
+    }
+}
+
 #[derive(Clone)]
 struct Pace {
     connection: ConnectionId,
@@ -117,6 +145,7 @@ struct Pace {
     is_quic: bool,
     members: MemberSet,
     connections: Connections,
+    last_inbound: LastPing,
 }
 
 impl Pace {
@@ -127,11 +156,26 @@ impl Pace {
         }
         for _ in 0..NON_MEMBER_INTERVAL.as_secs() / INTERVAL.as_secs() {
             sleep(INTERVAL).await;
-            let age = self.connections.newest_age(self.peer, Instant::now());
-            if self.members.contains(&self.peer) || age < Some(NEW_CONNECTION_TIME) {
+            if self.has_new_connection() {
                 return;
             }
+            if self.members.contains(&self.peer) {
+                return self.wait_while_pinged().await;
+            }
         }
+    }
+
+    async fn wait_while_pinged(&self) {
+        for _ in 0..=OMITTED_MAX {
+            match self.last_inbound.next_within(Instant::now()) {
+                Some(pause) if !self.has_new_connection() => sleep(pause).await,
+                Some(_) | None => return,
+            }
+        }
+    }
+
+    fn has_new_connection(&self) -> bool {
+        self.connections.newest_age(self.peer, Instant::now()) < Some(NEW_CONNECTION_TIME)
     }
 }
 
@@ -165,10 +209,11 @@ async fn ping(mut stream: Stream) -> Result<(Stream, Duration), Failure> {
     Ok((stream, started.elapsed()))
 }
 
-async fn echo(mut stream: Stream) -> io::Result<()> {
+async fn echo(mut stream: Stream, last: LastPing) -> io::Result<()> {
     let mut payload = [0; PAYLOAD_BYTES];
     loop {
         stream.read_exact(&mut payload).await?;
+        last.record(Instant::now());
         stream.write_all(&payload).await?;
         stream.flush().await?;
     }
@@ -232,7 +277,7 @@ impl ConnectionHandler for PingHandler {
     fn on_connection_event(&mut self, event: ConnectionEvent<'_, Upgrade, Upgrade>) {
         if let ConnectionEvent::FullyNegotiatedInbound(mut opened) = event {
             opened.protocol.ignore_for_keep_alive();
-            self.inbound = Some(echo(opened.protocol).boxed());
+            self.inbound = Some(echo(opened.protocol, self.pace.last_inbound.clone()).boxed());
         } else if let ConnectionEvent::FullyNegotiatedOutbound(mut opened) = event {
             opened.protocol.ignore_for_keep_alive();
             self.outbound = Outbound::Pinging(ping(opened.protocol).boxed());

@@ -5,14 +5,15 @@
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
 use node_runtime::env::{
-    FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Membership, Net, NetError, NetEvent,
-    Opaque, Reach, Route,
+    FriendPeers, Gossip, GuestProtocol, GuestRequest, Inbound, Lookup, Membership, Net, NetError,
+    NetEvent, Opaque, Reach, Route,
 };
 use protocol_api::Link;
 use protocol_base::PeerId;
@@ -414,6 +415,14 @@ impl Net for RealNet {
 
     fn route_to(&self, peer: PeerId) -> Option<Route> {
         self.0.connections.route_to(peer_to_libp2p(peer)?)
+    }
+
+    fn remote_ip(&self, peer: PeerId) -> Option<IpAddr> {
+        self.0.connections.remote_ip(peer_to_libp2p(peer)?)
+    }
+
+    async fn look_up(&self, name: &str) -> Lookup {
+        super::resolver::look_up(name).await
     }
 
     fn connection_age(&self, peer: PeerId) -> Option<Duration> {

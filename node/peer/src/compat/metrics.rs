@@ -23,8 +23,9 @@ macro_rules! flow_metrics {
                 Self { $($($flat: $group.$field.clone(),)*)* }
             }
 
-            $(pub(super) fn $group(&self) -> $metrics {
-                $metrics { $($field: self.$flat.clone(),)* }
+            $(#[allow(clippy::needless_update, reason = "only some subsystems have newer metrics")]
+            pub(super) fn $group(&self) -> $metrics {
+                $metrics { $($field: self.$flat.clone(),)* ..Default::default() }
             })*
 
             /// Adds these metrics to a registry.

@@ -128,18 +128,18 @@ impl<E: Env> RemoteDag<E> {
         let env = &context.env;
         let cid = block.cid();
         let mut lacking = BTreeSet::new();
-        let mut failed_rounds = 0;
+        let (started, mut failed_rounds, mut is_silent) = (env.now(), 0, false);
         let mut looked_up = false;
         // Once a source lacks the block, it is probably withdrawn, so offline ones get one round.
         let mut is_withdrawn = false;
         for attempt in 0..ROUNDS_MAX as usize + 2 * CONTENT_SOURCES_MAX {
             let mut from = sources.addresses(attempt > 0);
             from.retain(|peer, _| !lacking.contains(peer));
-            let is_exhausted = from.is_empty() || is_withdrawn;
+            let is_exhausted = from.is_empty() || is_withdrawn || is_silent;
             if !looked_up && (is_exhausted || failed_rounds >= ROUNDS_BEFORE_LOOKUP) {
                 looked_up = true;
                 match sources.find_more_providers(context, catalogs, *root).await {
-                    Ok(()) => is_withdrawn = false,
+                    Ok(()) => (is_withdrawn, is_silent) = (false, false),
                     Err(err) => debug!(%root, %err, "no other provider found"),
                 }
                 continue;
@@ -170,6 +170,7 @@ impl<E: Env> RemoteDag<E> {
                     is_withdrawn = !lacking.is_empty() && busy.is_none();
                     let outcome = busy.map_or(SourceOutcome::Not, SourceOutcome::Busy);
                     let pause = sources.note(from.values(), outcome, failed_rounds);
+                    is_silent = sources.is_hopeless(env.now().since(started));
                     env.sleep_until(env.now().after(pause)).await;
                     continue;
                 }
@@ -177,7 +178,10 @@ impl<E: Env> RemoteDag<E> {
             sources.note(from.get(&peer), outcome, 1);
         }
         let (kind, why) = if lacking.is_empty() {
-            (Kind::Unavailable, "no peer of the publishing cluster responded; retry later")
+            (
+                Kind::Unavailable,
+                "no peer of the publishing cluster responded, and no other cluster has it; retry later",
+            )
         } else {
             (Kind::NotFound, "it was withdrawn or was never public")
         };

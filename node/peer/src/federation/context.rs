@@ -28,9 +28,14 @@ impl<E: Env> FederationContext<E> {
     /// the first online storage peer.
     pub(crate) fn coordinator(&self) -> Option<PeerId> {
         let leader = self.meta.status().leader?.1?;
+        self.storage_members().into_iter().min_by_key(|peer| *peer != leader)
+    }
+
+    /// Returns the online members that store data.
+    pub(super) fn storage_members(&self) -> Vec<PeerId> {
         let view = self.peers.view();
         let storage = view.peers().values().filter(|it| it.capacity_bytes > 0).map(|it| it.id);
-        storage.filter(|peer| view.is_online(*peer)).min_by_key(|peer| *peer != leader)
+        storage.filter(|peer| view.is_online(*peer)).collect()
     }
 
     pub(crate) fn is_coordinator(&self) -> bool {

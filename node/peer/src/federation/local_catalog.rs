@@ -1,37 +1,31 @@
-//! The local catalog: its entries, its signed head, and announcing the head by gossip.
+//! The local catalog: its entries, its signed head and its digest.
 //!
-//! Every member derives the same catalog from the public objects in the replicated metadata, but
-//! only the coordinator gossips it, and only if the audience is everyone.
-//! A cluster that has never published stays silent. The entry list is cached, and follows the rows that
-//! change.
+//! Every member derives the same catalog from the public objects in the replicated metadata. The entry
+//! list is cached, and follows the rows that change.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_runtime::env::{Env, Net};
-use node_services::meta::{ChangedRows, EffectEvent, Freshness};
+use node_runtime::env::Env;
+use node_services::meta::{ChangedRows, Freshness};
+use protocol_base::format::Blob;
 use protocol_base::limits::{
     CLUSTER_PEERS_MAX, LIST_ROWS_MAX, OVERLAY_ENTRIES_BYTES_MAX, OVERLAY_IDS_MAX,
 };
 use protocol_base::{Fault, Instant, Kind, WallTime};
 use protocol_federation::catalog::{
-    CatalogVersion, ClusterKey, Entry, EntryId, Head, Items, RemainingEntries, SIGNATURE_BYTES,
-    SignedEntry, Tally, next_issued, refresh_period,
+    CatalogVersion, ClusterKey, Digest, Entry, EntryId, EntryStub, Head, Items, Range,
+    RangeChanges, RemainingEntries, SIGNATURE_BYTES, SignedEntry, Tally, WantedRange, next_issued,
 };
-use protocol_metadata::metadata::{Catalog, Effect, ObjectVersion, Source, SourceError, query};
-use tokio::sync::Mutex as AsyncMutex;
+use protocol_metadata::metadata::friends::{self, Audience};
+use protocol_metadata::metadata::{Catalog, ObjectVersion, Source, SourceError, query};
+use tokio::sync::{Mutex as AsyncMutex, OnceCell};
 use tracing::debug;
 
+use super::FederationContext;
 use super::local_summary::LocalSummary;
-use super::{Catalogs, FederationContext};
-
-/// How long changes are batched into one announcement.
-const BATCH_DELAY: Duration = Duration::from_secs(1);
-
-/// How often a peer checks whether it has become the coordinator.
-const COORDINATOR_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a signed head is reused in responses.
 const HEAD_TTL: Duration = Duration::from_secs(5);
@@ -42,48 +36,57 @@ const UPDATE_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The memory for changed rows between two requests. After more changes, all entries are read again.
 const CHANGED_BYTES_MAX: usize = 4 << 20;
 
-/// The entries of the local catalog, at 120 bytes of memory each.
+/// The entries of the local catalog, at 136 bytes of memory each.
 #[derive(Debug, Default)]
 pub(super) struct EntryList {
     catalog: Catalog,
+    /// The audience in the same state of the metadata as `catalog`.
+    audience: Audience,
     pub(super) items: Items,
     /// Sorted by sequence number.
-    entries: Vec<(u64, EntryId)>,
-    /// The object version of each entry, in the same order.
-    versions: Vec<u64>,
+    rows: Vec<EntryRow>,
     /// Entry IDs and object versions, sorted by ID.
     by_id: Vec<(EntryId, u64)>,
+    /// Signed on first use. `None` if the catalog cannot have a digest.
+    digest: OnceCell<Option<Digest>>,
 }
 
 /// An entry and the version of its object.
 #[derive(Clone, Copy, Debug)]
 struct EntryRow {
     version: u64,
-    sequence: u64,
-    id: EntryId,
+    stub: EntryStub,
+}
+
+impl EntryRow {
+    fn read(state: &dyn Source, epoch: u64, version: u64) -> Result<Option<Self>, SourceError> {
+        let stub = entry(state, epoch, version)?.map(|it| EntryStub::of(it.sequence, &it.bytes()));
+        Ok(stub.map(|stub| Self { version, stub }))
+    }
+
+    const fn pair(&self) -> (u64, EntryId) {
+        (self.stub.sequence, self.stub.id)
+    }
 }
 
 impl EntryList {
     /// Returns this list with `rows` in place of the entries of the `changed` versions.
     fn updated(
         &self,
-        catalog: Catalog,
+        (catalog, audience): (Catalog, Audience),
         changed: &BTreeMap<u64, bool>,
         mut rows: Vec<EntryRow>,
     ) -> Result<Self, Fault> {
         let stays = |version: u64| !changed.contains_key(&version);
-        let mut by_id: Vec<_> = rows.iter().map(|row| (row.id, row.version)).collect();
+        let mut by_id: Vec<_> = rows.iter().map(|row| (row.stub.id, row.version)).collect();
         by_id.extend(self.by_id.iter().copied().filter(|(_, version)| stays(*version)));
-        let old = self.entries.iter().zip(&self.versions).filter(|(_, version)| stays(**version));
-        rows.extend(old.map(|(&(sequence, id), &version)| EntryRow { version, sequence, id }));
+        rows.extend(self.rows.iter().filter(|row| stays(row.version)));
         // A stable sort merges the old entries, which are in order, in linear time.
         by_id.sort_by_key(|(id, _)| *id);
-        rows.sort_by_key(|row| row.sequence);
-        let entries: Vec<_> = rows.iter().map(|row| (row.sequence, row.id)).collect();
-        let items = Items::of(entries.iter().copied());
+        rows.sort_by_key(|row| row.stub.sequence);
+        let items = Items::of(rows.iter().map(EntryRow::pair));
         let items = items.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-        let versions = rows.iter().map(|row| row.version).collect();
-        Ok(Self { catalog, items, entries, versions, by_id })
+        Ok(Self { catalog, audience, items, rows, by_id, digest: OnceCell::new() })
     }
 
     /// Returns the catalog version. The entries are at least this recent.
@@ -91,20 +94,50 @@ impl EntryList {
         standing(&self.catalog)
     }
 
-    fn known(&self, version: u64, sequence: u64) -> Option<EntryId> {
-        let at = self.entries.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
-        let (_, id) = self.entries.get(at)?;
-        (self.versions.get(at) == Some(&version)).then_some(*id)
+    /// Returns whether these are the entries of exactly that version. A later change would have added
+    /// a higher sequence number, or left fewer entries.
+    fn is_exact(&self) -> bool {
+        self.rows.len() as u64 == self.catalog.entries
+            && self.count_through(self.catalog.sequence) == self.rows.len()
+    }
+
+    fn known(&self, version: u64, sequence: u64) -> Option<EntryRow> {
+        let at = self.rows.binary_search_by_key(&sequence, |row| row.stub.sequence).ok()?;
+        self.rows.get(at).copied().filter(|row| row.version == version)
     }
 
     /// Returns which of the requester's entries, up to sequence number `after`, still exist.
     pub(super) fn left(&self, after: u64, has: Tally) -> RemainingEntries {
-        RemainingEntries::of(has, self.entries.get(..self.count_through(after)).unwrap_or_default())
+        let rows = self.rows.iter().take(self.count_through(after));
+        RemainingEntries::of(has, &Vec::from_iter(rows.map(EntryRow::pair)))
     }
 
     /// Counts the entries up to and including `sequence`.
     fn count_through(&self, sequence: u64) -> usize {
-        self.entries.partition_point(|(other, _)| *other <= sequence)
+        self.rows.partition_point(|row| row.stub.sequence <= sequence)
+    }
+
+    /// Returns what a reader lacks of a range of this list's digest, or `None` if one of those entries
+    /// has since been withdrawn.
+    pub(super) async fn changes<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        wanted: &WantedRange,
+        range: &Range,
+    ) -> Result<Option<RangeChanges>, Fault> {
+        let end = self.count_through(range.last);
+        let rows = &self.rows[end - range.entries..end];
+        let (kept, from) = wanted.compare(&Vec::from_iter(rows.iter().map(|row| row.stub)));
+        let (rows, epoch) = (rows[from..].to_vec(), self.catalog.epoch);
+        let read = move |state: &dyn Source| {
+            let encode = |row: &EntryRow| {
+                let entry = entry(state, epoch, row.version)?;
+                Ok(entry.filter(|it| it.sequence == row.stub.sequence).map(|it| Blob(it.bytes())))
+            };
+            rows.iter().map(encode).collect::<Result<Option<Vec<Blob>>, SourceError>>()
+        };
+        let added = context.meta.read(Freshness::Local, read).await?;
+        Ok(added.map(|added| RangeChanges { kept, added }))
     }
 
     fn version_of(&self, id: &EntryId) -> Option<u64> {
@@ -115,6 +148,10 @@ impl EntryList {
 
 pub(super) const fn standing(catalog: &Catalog) -> CatalogVersion {
     CatalogVersion { epoch: catalog.epoch, sequence: catalog.sequence }
+}
+
+pub(super) fn catalog_and_audience(state: &dyn Source) -> Result<(Catalog, Audience), SourceError> {
+    Ok((query::catalog(state)?, friends::query::audience(state)?))
 }
 
 /// Signing time, catalog version and the signed head.
@@ -141,9 +178,9 @@ impl LocalCatalog {
         let lock = context.env.within(UPDATE_WAIT_MAX, self.changed_rows.lock()).await;
         let mut changed_rows =
             lock.ok_or_else(|| Fault::new(Kind::Busy, "the catalog is being read"))?;
-        let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
+        let current = context.meta.read(Freshness::Local, catalog_and_audience).await?;
         let known = self.listed.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if let Some(known) = known.as_ref().filter(|known| known.catalog == catalog) {
+        if let Some(known) = known.as_ref().filter(|it| (it.catalog, it.audience) == current) {
             return Ok(Arc::clone(known));
         }
         // An error drops the collection, because the changes that were taken from it are lost.
@@ -180,15 +217,53 @@ impl LocalCatalog {
         if let Some((.., head)) = cached.filter(is_fresh) {
             return Ok(Some(head));
         }
-        // Without gossip, the other members cannot follow the coordinator's clock.
-        let uses_own_clock = context.is_coordinator() || !context.is_open().await;
-        let issued = self.issue(context.env.wall(), uses_own_clock);
-        let signed = sign(context, catalog, standing, issued).await?;
+        let signed = sign(context, catalog, self.issue(context).await, contacts(context)).await?;
         if let Some(head) = &signed {
             let mut cached = self.head.lock().unwrap_or_else(PoisonError::into_inner);
             *cached = Some((now, standing, head.clone()));
         }
         Ok(signed)
+    }
+
+    /// Signs the head that tells other clusters that the audience is no longer everyone.
+    pub(super) async fn closing_head<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        catalog: Catalog,
+    ) -> Result<Option<Bytes>, Fault> {
+        // A cached head is older, so it could not open the catalog again.
+        *self.head.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        sign(context, catalog, self.issue(context).await, (0, Vec::new())).await
+    }
+
+    /// Returns the digest of `listed`, or `None` if the catalog cannot have one.
+    ///
+    /// # Errors
+    /// [`Kind::Busy`] if the catalog changed while the list was read.
+    pub(super) async fn digest<'a, E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        listed: &'a Arc<EntryList>,
+    ) -> Result<Option<&'a Digest>, Fault> {
+        if !listed.is_exact() {
+            // The next list is read only after a change, so without one a reader would wait for ever.
+            let current = context.meta.read(Freshness::Local, query::catalog).await?;
+            let busy = Fault::new(Kind::Busy, "the catalog is changing");
+            return if current == listed.catalog { Ok(None) } else { Err(busy) };
+        }
+        let sign_list = async || {
+            let issued = self.issue(context).await;
+            let head = sign(context, listed.catalog, issued, contacts(context)).await?;
+            let Some((head, key)) = head.zip(key_of(context).await?) else { return Ok(None) };
+            let listed = Arc::clone(listed);
+            let digest = context.env.compute(move || {
+                let stubs: Vec<EntryStub> = listed.rows.iter().map(|row| row.stub).collect();
+                Digest::sign(&key, head, listed.audience, &stubs)
+            });
+            let digest = digest.await.inspect_err(|err| debug!(%err, "the catalog has no digest"));
+            Ok::<_, Fault>(digest.ok())
+        };
+        Ok(listed.digest.get_or_try_init(sign_list).await?.as_ref())
     }
 
     /// Records the timestamp of a head signed by another member.
@@ -198,9 +273,11 @@ impl LocalCatalog {
     }
 
     /// Returns the timestamp for a new head.
-    fn issue(&self, wall: WallTime, uses_own_clock: bool) -> WallTime {
+    async fn issue<E: Env>(&self, context: &FederationContext<E>) -> WallTime {
+        // Without gossip, the other members cannot follow the coordinator's clock.
+        let uses_own_clock = context.is_coordinator() || !context.is_open().await;
         let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
-        *issued = next_issued(*issued, wall, uses_own_clock);
+        *issued = next_issued(*issued, context.env.wall(), uses_own_clock);
         *issued
     }
 
@@ -225,11 +302,11 @@ impl LocalCatalog {
     ) -> Result<(Vec<SignedEntry>, Option<u64>), Fault> {
         let from = listed.count_through(after);
         let versions: Vec<u64> =
-            listed.versions.iter().skip(from).take(OVERLAY_IDS_MAX).copied().collect();
+            listed.rows.iter().skip(from).take(OVERLAY_IDS_MAX).map(|row| row.version).collect();
         let (entries, consumed) = signed(context, listed.catalog.epoch, versions).await?;
         let end = from + consumed;
-        let last = listed.entries.get(..end).and_then(<[_]>::last).map(|(sequence, _)| *sequence);
-        Ok((entries, last.filter(|_| end < listed.entries.len())))
+        let last = listed.rows.get(..end).and_then(<[_]>::last).map(|row| row.stub.sequence);
+        Ok((entries, last.filter(|_| end < listed.rows.len())))
     }
 }
 
@@ -285,8 +362,8 @@ async fn read_changes<E: Env>(
     known: Arc<EntryList>,
     rows: &ChangedRows,
 ) -> Result<Option<Arc<EntryList>>, Fault> {
-    let Some(Ok((catalog, changed))) = rows.take().map(|(_, rows)| query::catalog_changes(&rows))
-    else {
+    let rows = rows.take().filter(|(_, rows)| !query::changes_audience(rows));
+    let Some(Ok((catalog, changed))) = rows.map(|(_, rows)| query::catalog_changes(&rows)) else {
         return Ok(None);
     };
     // This is the catalog of exactly these changes. A read could already see a later one.
@@ -305,12 +382,7 @@ async fn read_changes<E: Env>(
         let read = context.meta.read(Freshness::Local, move |state| {
             let mut rows = Vec::new();
             for &version in &page {
-                let entry = entry(state, catalog.epoch, version)?;
-                rows.extend(entry.map(|it| EntryRow {
-                    version,
-                    sequence: it.sequence,
-                    id: it.id(),
-                }));
+                rows.extend(EntryRow::read(state, catalog.epoch, version)?);
             }
             Ok(rows)
         });
@@ -318,9 +390,10 @@ async fn read_changes<E: Env>(
     }
     let update = move || {
         // Withdrawing a folder or bucket lowers the count at once, but removes its rows only later.
-        let kept = known.versions.iter().filter(|version| !changed.contains_key(version)).count();
+        let kept = known.rows.iter().filter(|row| !changed.contains_key(&row.version)).count();
         let is_complete = (kept + added.len()) as u64 == catalog.entries;
-        is_complete.then(|| known.updated(catalog, &changed, rows).map(Arc::new)).transpose()
+        let state = (catalog, known.audience);
+        is_complete.then(|| known.updated(state, &changed, rows).map(Arc::new)).transpose()
     };
     context.env.compute(update).await
 }
@@ -331,8 +404,8 @@ async fn read_all<E: Env>(
     context: &FederationContext<E>,
     known: Option<Arc<EntryList>>,
 ) -> Result<Arc<EntryList>, Fault> {
-    let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
-    let epoch = catalog.epoch;
+    let start = context.meta.read(Freshness::Local, catalog_and_audience).await?;
+    let epoch = start.0.epoch;
     let known = known.filter(|known| known.catalog.epoch == epoch);
     let mut pacer = context.meta.walk_pacer().urgent();
     let mut after = None;
@@ -344,20 +417,18 @@ async fn read_all<E: Env>(
             let last = page.last().map(|(version, _)| *version);
             let mut entries = Vec::with_capacity(page.len());
             for (version, published) in &page {
-                let version = *version;
-                let sequence = published.sequence;
-                let id = match known.as_ref().and_then(|known| known.known(version, sequence)) {
-                    Some(id) => query::is_listed(state, published)?.then_some(id),
-                    None => entry(state, epoch, version)?.map(|entry| entry.id()),
-                };
-                entries.extend(id.map(|id| EntryRow { version, sequence, id }));
+                let row = known.as_ref().and_then(|it| it.known(*version, published.sequence));
+                entries.extend(match row {
+                    Some(row) => query::is_listed(state, published)?.then_some(row),
+                    None => EntryRow::read(state, epoch, *version)?,
+                });
             }
             Ok((entries, last, page.len() == LIST_ROWS_MAX))
         });
         let (page, last, is_more) = page.await?;
         all.extend(page);
         if !is_more {
-            let build = move || EntryList::default().updated(catalog, &BTreeMap::new(), all);
+            let build = move || EntryList::default().updated(start, &BTreeMap::new(), all);
             return context.env.compute(build).await.map(Arc::new);
         }
         after = last;
@@ -375,107 +446,38 @@ pub(super) async fn key_of<E: Env>(
     Ok(seed.map(ClusterKey::from_seed).filter(is_own))
 }
 
+/// Returns the number of peers and the contacts for a head.
+fn contacts<E: Env>(context: &FederationContext<E>) -> (u32, Vec<String>) {
+    let view = context.peers.view();
+    let mut infos: Vec<_> = view.peers().values().collect();
+    // List this peer first, then the other online peers in random order to spread the load.
+    context.env.prng().shuffle(&mut infos);
+    infos.sort_by_key(|info| (info.id != view.own(), !view.is_online(info.id)));
+    let peers = u32::try_from(infos.len().clamp(1, CLUSTER_PEERS_MAX)).unwrap_or(u32::MAX);
+    let infos: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
+    (peers, Head::contacts_of(&infos))
+}
+
 async fn sign<E: Env>(
     context: &FederationContext<E>,
     catalog: Catalog,
-    standing: CatalogVersion,
     issued: WallTime,
+    (peers, contacts): (u32, Vec<String>),
 ) -> Result<Option<Bytes>, Fault> {
     let Some(key) = key_of(context).await?.filter(|_| catalog.sequence > 0) else {
         return Ok(None);
     };
     let settings = context.meta.read(Freshness::Local, query::settings).await?;
     let Some(settings) = settings else { return Ok(None) };
-    let own = context.peers.view().own();
-    let view = context.peers.view();
-    let mut infos: Vec<_> = view.peers().values().collect();
-    // List this peer first, then the other online peers in random order to spread the load.
-    let mut prng = context.env.prng();
-    prng.shuffle(&mut infos);
-    infos.sort_by_key(|info| (info.id != own, !view.is_online(info.id)));
-    let peers = u32::try_from(infos.len().min(CLUSTER_PEERS_MAX)).unwrap_or(u32::MAX);
-    let infos: Vec<_> = infos.iter().map(|info| (info.id, info.addresses.as_slice())).collect();
     let head = Head {
         key: key.public(),
         name: settings.name,
-        standing,
+        standing: standing(&catalog),
         entries: catalog.entries,
         peers,
-        contacts: Head::contacts_of(&infos),
+        contacts,
         issued,
     };
     let signed = context.env.compute(move || head.sign(&key)).await;
     signed.map(Some).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
-}
-
-/// Returns whether every peer that this one has met belongs to a friend. Greetings keep friends
-/// informed, so they need no repeated heads. Any other reader has connected to pull the catalog.
-fn has_only_friends<E: Env>(context: &FederationContext<E>, catalogs: &Catalogs) -> bool {
-    let links = &catalogs.links;
-    let contacts = context.env.net().strangers();
-    let is_friend =
-        |at: &String| super::friends::peer_of(at).is_some_and(|it| links.is_friend_peer(it));
-    !contacts.is_empty()
-        && contacts.iter().all(is_friend)
-        && catalogs.known().iter().all(|known| links.is_friend(known.cluster))
-}
-
-/// Gossips the catalog head shortly after each change and periodically, until the peer stops.
-pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, catalogs: Catalogs) {
-    let own = catalogs.own();
-    let is_relevant = |effect: &Effect| matches!(effect, Effect::ObjectChanged { .. });
-    let mut effects = context.meta.effects(is_relevant);
-    let mut gossiped = None;
-    loop {
-        // Read before announcing, so that any later change triggers another announcement.
-        let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
-        let is_coordinator = context.is_coordinator();
-        if is_coordinator {
-            match own.head(&context).await {
-                Ok(Some(head)) => {
-                    let is_needed = gossiped != standing || !has_only_friends(&context, &catalogs);
-                    if is_needed && context.is_open().await {
-                        context.env.net().gossip(head);
-                        gossiped = standing;
-                    }
-                }
-                Ok(None) => {}
-                Err(err) => debug!(%err, "cannot announce the catalog"),
-            }
-        }
-        let refresh = context.env.now().after(refresh_period(catalogs.clusters()));
-        // Changes to private objects must not cause an announcement.
-        loop {
-            tokio::select! {
-                biased; // prefer events to the timer
-                change = effects.next() => match change {
-                    Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
-                        debounce(&context, &mut effects).await;
-                        let now = context.meta.read(Freshness::Local, query::catalog).await.ok();
-                        if now != standing || context.env.now() >= refresh {
-                            break;
-                        }
-                    }
-                    None => return,
-                },
-                () = context.env.sleep_until(refresh.min(context.env.now().after(COORDINATOR_POLL_INTERVAL))) => {
-                    // The previous coordinator may have stopped before announcing a change.
-                    let has_changed = context.is_coordinator() != is_coordinator;
-                    if has_changed || context.env.now() >= refresh {
-                        break;
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// Sleeps for the batching delay and discards the events that arrived meanwhile. Receiving them one
-/// by one would wake this task on every write.
-async fn debounce<E: Env>(
-    context: &FederationContext<E>,
-    effects: &mut node_services::meta::Effects,
-) {
-    context.env.sleep_until(context.env.now().after(BATCH_DELAY)).await;
-    while effects.try_next().is_some() {}
 }

@@ -12,6 +12,7 @@ pub(crate) struct FederationMetrics {
     pub(crate) heads_refused: Counter,
     pub(crate) requests: Counter,
     pub(crate) response_bytes: Counter,
+    pub(crate) passed_on_bytes: Counter,
     pub(crate) roots_announced: Counter,
     pub(crate) fetches: Counter,
     pub(crate) fetches_failed: Counter,
@@ -44,6 +45,11 @@ impl FederationMetrics {
             ),
             ("catalog_questions", "Requests received from remote clusters", &self.requests),
             ("catalog_told_bytes", "Response bytes sent to remote clusters", &self.response_bytes),
+            (
+                "catalog_passed_on_bytes",
+                "Bytes of other clusters' catalogs sent to remote clusters",
+                &self.passed_on_bytes,
+            ),
             (
                 "catalog_roots_announced",
                 "Provider announcements of public roots, including renewals",

@@ -2,9 +2,11 @@
 //!
 //! A *catalog* lists a cluster's public objects. Its *head* is a signed record of its current version.
 //!
-//! `local_catalog` signs and announces the public entries, `local_summary` condenses them for peers that
-//! cannot store them all, `provide` announces public roots, and `server` handles remote requests. Visibility
-//! itself is decided by the replicated metadata.
+//! `local_catalog` signs the public entries, `announce` gossips their head, and `local_summary` condenses them for
+//! peers that cannot store them all. `provide` announces public roots, and `server` handles remote requests.
+//! Visibility itself is decided by the replicated metadata.
+//!
+//! `copies` keeps remote catalogs in their signed form, and `copy_server` passes them on.
 //!
 //! `registry` tracks remote clusters and schedules a `pull` or a `remote_summary` for each. Its header explains
 //! how catalogs spread. `fetch` downloads remote content from the peers that `sources` finds, `caches` avoids
@@ -14,6 +16,7 @@
 //!
 //! `friends` links this cluster with others, and keeps in contact with them.
 
+mod announce;
 mod block_cache;
 mod block_client;
 mod block_server;
@@ -24,6 +27,8 @@ mod content_client;
 mod content_server;
 mod content_summary;
 mod context;
+mod copies;
+mod copy_server;
 mod fetch;
 mod friends;
 mod head_sync;
@@ -40,27 +45,28 @@ mod server;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
-use protocol_base::ClusterId;
 use protocol_base::limits::PROVIDER_SEARCHES_MAX;
-use protocol_federation::catalog::{ClusterStatus, Heads, StoredVersion};
+use protocol_base::{ClusterId, WallTime};
+use protocol_federation::catalog::{ClusterStatus, Heads, Holding, StoredVersion};
 use protocol_federation::search::{ContentRoutes, Summaries};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 
+pub(crate) use announce::{announce_catalog, announce_closing};
 pub use browse::RemoteListing;
 pub(crate) use browse::{browse, resolve};
 pub(crate) use client::send_request;
 pub(crate) use content_client::{probe_contents, query_contents, query_ranked};
 pub(crate) use context::FederationContext;
+pub(crate) use copy_server::{provide_copies, serve_member};
 pub(crate) use fetch::{fetch, fetch_block};
 pub use friends::reply_hash;
-pub use friends::{FriendLink, FriendStatus, UNPUNCHED_ADVICE};
+pub use friends::{FriendLink, FriendStatus, NameRecord, Survey, UNPUNCHED_ADVICE};
 pub(crate) use friends::{NOTICE_INTERVAL, date_of, is_published_by, send_notice};
-pub(crate) use friends::{new_ticket, own_contacts, redeem, run_friends};
+pub(crate) use friends::{contact_friend, new_ticket, own_contacts, redeem, run_friends};
 pub(crate) use import::{ImportOptions, ImportTarget, import};
-pub(crate) use local_catalog::announce_catalog;
 pub(crate) use metrics::FederationMetrics;
 pub(crate) use provide::provide;
 pub(crate) use registry::run_registry;
@@ -73,8 +79,11 @@ use block_client::BlockClient;
 use block_server::BlockServer;
 use caches::FetchCaches;
 use content_server::ContentServer;
+use copies::Copies;
+use copy_server::Budget;
 use friends::Links;
 use local_catalog::LocalCatalog;
+use registry::RegistryEvent;
 
 /// A shared handle to the local catalog and the known remote catalogs.
 #[derive(Clone, Debug)]
@@ -83,6 +92,10 @@ pub struct Catalogs {
     snapshot: Arc<Mutex<RegistrySnapshot>>,
     pub(crate) links: Links,
     own: LocalCatalog,
+    copies: Copies,
+    budget: Budget,
+    /// The registry's inbox, once its task runs.
+    registry: Arc<OnceLock<mpsc::Sender<RegistryEvent>>>,
     caches: FetchCaches,
     /// Limits concurrent provider lookups.
     lookups: Arc<Semaphore>,
@@ -107,11 +120,13 @@ struct RegistrySnapshot {
     /// All heads, for reconciliation. `None` until the first snapshot.
     all: Option<Arc<Heads>>,
     stored: BTreeMap<ClusterId, StoredVersion>,
+    holdings: BTreeMap<ClusterId, Holding>,
 }
 
 impl Catalogs {
     /// Creates an empty handle. `index` holds remote entries, and `None` disables federation.
-    pub(crate) fn over(index: Option<Index>) -> Self {
+    /// `budget` is the bytes per day for serving them to other clusters.
+    pub(crate) fn over(index: Option<Index>, budget: u64) -> Self {
         let snapshot = Arc::default();
         let own = LocalCatalog::default();
         let used = Arc::default();
@@ -122,6 +137,9 @@ impl Catalogs {
             snapshot,
             links: Links::default(),
             own,
+            copies: Copies::default(),
+            budget: Budget::new(budget),
+            registry: Arc::default(),
             caches: FetchCaches::new(),
             lookups,
             block_client: BlockClient::default(),
@@ -153,6 +171,17 @@ impl Catalogs {
     /// before the entries change, so equal results around a scan prove that it was consistent.
     pub(crate) fn stored_version(&self, cluster: ClusterId) -> Option<StoredVersion> {
         self.snapshot().stored.get(&cluster).copied()
+    }
+
+    fn holding(&self, cluster: ClusterId) -> Option<Holding> {
+        self.snapshot().holdings.get(&cluster).cloned()
+    }
+
+    /// Returns when a remote cluster issued its latest known head, by its own clock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn heard_at(&self, cluster: ClusterId) -> Option<WallTime> {
+        self.holding(cluster).map(|holding| holding.heard_at)
     }
 
     /// Returns whether federation is enabled.

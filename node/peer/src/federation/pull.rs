@@ -1,11 +1,15 @@
-//! Pulls a remote catalog into the index, incrementally if possible and otherwise by set
-//! reconciliation.
+//! Pulls a remote catalog into the index.
 //!
-//! Every entry is verified against its cluster's key before it is indexed. Progress survives a
-//! failure, so the next pull has less to do. A pull stays within its quota and holds one page of
-//! entries in memory.
+//! A catalog with a digest is copied by `ranges`, from any of its `sources`. An older origin signs only
+//! single entries, so it must be asked itself: for the changes (`incremental`) if possible, and
+//! otherwise by set reconciliation.
+//!
+//! Every entry is verified before it is indexed. Progress survives a failure, so the next pull has less
+//! to do. A pull stays within its quota and holds one batch of entries in memory.
 
 mod incremental;
+mod ranges;
+mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,17 +21,18 @@ use node_services::index::{Document, Id, Index, IndexChange, guarded};
 use protocol_base::fault_injection::Bug;
 use protocol_base::format::FormatError;
 use protocol_base::limits::{LIST_ROWS_MAX, OVERLAY_IDS_MAX};
-use protocol_base::{ClusterId, Fault, WallTime};
+use protocol_base::{ClusterId, Fault, PeerId, WallTime};
 use protocol_federation::catalog::{
-    CatalogError, CatalogVersion, Entry, EntryId, Head, Items, OverlayRequest, OverlayResponse,
-    Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
+    CatalogError, CatalogVersion, Entry, EntryId, Head, Holding, Items, OverlayRequest,
+    OverlayResponse, Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
 };
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::Mutex;
 use tracing::{debug, warn};
 
-use super::FederationContext;
+use self::ranges::Progress;
 use super::client::{PullMeter, RequestError, send_pull_request};
-use super::registry::RegistryEvent;
+use super::registry::record_head;
+use super::{Catalogs, FederationContext};
 
 /// Attempts per request, rotating through the contacts.
 const ATTEMPTS_MAX: u32 = 4;
@@ -42,7 +47,7 @@ const SCAN_COST_BYTES: u64 = 4;
 /// Entries per index commit. A commit takes about 15 ms, and an entry up to 16 KiB of memory.
 const BATCH_MAX: usize = 512;
 
-/// A digest of a catalog's indexed entries. It makes a pull's cost proportional to the changes.
+/// The end of a catalog's indexed entries, and their tally.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PullCursor {
     /// Sequence number of the last entry, or 0 if there is none.
@@ -50,12 +55,33 @@ pub(super) struct PullCursor {
     tally: Tally,
 }
 
+/// What a complete pull left in the index. It makes the next one's cost proportional to the changes.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum IndexState {
+    /// The entries of the complete signed copy.
+    Copy,
+    Entries(PullCursor),
+}
+
+/// What a pull needs from the registry.
+pub(super) struct PullPlan {
+    pub(super) pull: Pull,
+    pub(super) holding: Holding,
+    /// The peers that passed on the catalog's head.
+    pub(super) neighbours: Vec<PeerId>,
+    /// `None` if the index must be read.
+    pub(super) state: Option<IndexState>,
+}
+
 /// The result of a pull and the last head that it saw.
 pub(super) struct PullResult {
     pub(super) cluster: ClusterId,
-    pub(super) pulled: PullOutcome,
+    /// `None` if another member is still fetching the catalog.
+    pub(super) pulled: Option<PullOutcome>,
+    /// The time of the version's head, if the pull completed without a response from the origin.
+    pub(super) relayed: Option<WallTime>,
     /// The new index state, if known.
-    pub(super) cursor: Option<PullCursor>,
+    pub(super) state: Option<IndexState>,
     /// Entries now stored, if known.
     pub(super) held: Option<u64>,
     /// Entries received.
@@ -66,16 +92,27 @@ pub(super) struct PullResult {
 }
 
 impl PullResult {
-    /// Returns the result for a cluster that did not respond.
-    pub(super) const fn silent(cluster: ClusterId) -> Self {
-        let pulled = PullOutcome::Unreached;
-        Self { cluster, pulled, cursor: None, held: None, taken: 0, bytes: 0, head: None }
+    /// Returns the result of a pull that stored no entries.
+    pub(super) const fn new(cluster: ClusterId, pulled: PullOutcome, bytes: u64) -> Self {
+        let pulled = Some(pulled);
+        Self {
+            cluster,
+            pulled,
+            relayed: None,
+            state: None,
+            held: None,
+            taken: 0,
+            bytes,
+            head: None,
+        }
     }
 }
 
 /// Why a pull stopped.
 enum PullError {
     Unreached,
+    /// Another member is still fetching the catalog.
+    Deferred,
     /// The catalog exceeds its reserved quota. The next pull reserves the size in the new head.
     OverQuota,
     Lied(String),
@@ -94,57 +131,62 @@ impl From<Fault> for PullError {
     }
 }
 
-/// Pulls a catalog into the index. `write_lock` serialises index writes across pulls. `cursor` is
-/// the state left by the previous pull, and is read from the index if absent.
+/// Pulls a catalog into the index. `write_lock` serialises index writes across pulls.
 pub(super) async fn pull<E: Env>(
     context: FederationContext<E>,
+    catalogs: Catalogs,
     index: Index,
     write_lock: Arc<Mutex<()>>,
-    registry: mpsc::Sender<RegistryEvent>,
-    pull: Pull,
-    cursor: Option<PullCursor>,
+    PullPlan { pull, holding, neighbours, state }: PullPlan,
 ) -> PullResult {
     let cluster = pull.cluster;
-    let meter = PullMeter::new(context.env.now());
-    let held = cursor.map(|cursor| cursor.tally.count);
-    let pending = Vec::new();
+    let held = state.and_then(|state| match state {
+        IndexState::Copy => Some(catalogs.copies.digests(cluster).complete?.head.entries),
+        IndexState::Entries(cursor) => Some(cursor.tally.count),
+    });
     let mut puller = CatalogPull {
+        meter: PullMeter::new(context.env.now()),
         context,
+        catalogs,
         index,
         write_lock,
-        registry,
         pull,
-        cursor,
+        holding,
+        neighbours,
+        state,
         held,
         taken: 0,
-        pending,
-        meter,
+        pending: Vec::new(),
+        progress: Progress::default(),
+        has_reached_origin: false,
         last_head: None,
     };
-    let ended = puller.run().await;
-    let held = puller.held;
+    let ended = Box::pin(puller.run()).await;
     let pulled = match ended {
-        Ok(standing) => PullOutcome::Whole { standing, entries: held.unwrap_or(0) },
-        Err(PullError::Unreached) => PullOutcome::Unreached,
+        Ok(standing) => Some(PullOutcome::Whole { standing, entries: puller.held.unwrap_or(0) }),
+        Err(PullError::Deferred) => None,
+        Err(PullError::Unreached) => Some(PullOutcome::Unreached),
         Err(PullError::OverQuota) => {
             debug!(%cluster, "remote catalog is larger than announced");
-            PullOutcome::Unreached
+            Some(PullOutcome::Unreached)
         }
         Err(PullError::Lied(why)) => {
             warn!(%cluster, why, "remote cluster sent an invalid catalog");
-            PullOutcome::Lied
+            Some(PullOutcome::Lied)
         }
         Err(PullError::Failed(err)) => {
             warn!(%cluster, %err, "cannot store remote catalog");
-            PullOutcome::Unreached
+            Some(PullOutcome::Unreached)
         }
     };
-    let cursor = puller.cursor.filter(|_| matches!(pulled, PullOutcome::Whole { .. }));
+    let is_relayed =
+        !puller.has_reached_origin && matches!(pulled, Some(PullOutcome::Whole { .. }));
     PullResult {
         cluster,
         pulled,
-        cursor,
-        held,
+        relayed: puller.progress.digest.filter(|_| is_relayed).map(|digest| digest.head.issued),
+        state: puller.state,
+        held: puller.held,
         taken: puller.taken,
         bytes: puller.meter.bytes,
         head: puller.last_head,
@@ -153,25 +195,40 @@ pub(super) async fn pull<E: Env>(
 
 struct CatalogPull<E: Env> {
     context: FederationContext<E>,
+    catalogs: Catalogs,
     index: Index,
     write_lock: Arc<Mutex<()>>,
-    registry: mpsc::Sender<RegistryEvent>,
     pull: Pull,
-    /// The index state before the pull, replaced when the pull completes.
-    cursor: Option<PullCursor>,
+    holding: Holding,
+    neighbours: Vec<PeerId>,
+    /// `None` from before the first change of the index until the pull completes.
+    state: Option<IndexState>,
     /// Entries in the index, once counted.
     held: Option<u64>,
     /// Entries received.
     taken: u64,
     /// Changes for the next index commit.
     pending: Vec<IndexChange>,
+    progress: Progress,
     meter: PullMeter,
+    has_reached_origin: bool,
     /// The last head seen.
     last_head: Option<Bytes>,
 }
 
 impl<E: Env> CatalogPull<E> {
     async fn run(&mut self) -> Result<CatalogVersion, PullError> {
+        let copied = self.pull_ranges().await;
+        // The ranges that were verified stay, even if the pull failed.
+        let flushed = self.flush().await;
+        self.catalogs.copies.abandon(self.pull.cluster);
+        if let Some(version) = copied? {
+            return Ok(version);
+        }
+        flushed?;
+        self.progress = Progress::default();
+        // A copy that no pull updates would keep withdrawn names.
+        self.catalogs.copies.remove(&self.context.env, self.pull.cluster).await?;
         if let Some(standing) = self.pull_changes().await? {
             return Ok(standing);
         }
@@ -221,17 +278,20 @@ impl<E: Env> CatalogPull<E> {
     /// contact could resurrect the entries that this pull removes.
     async fn persist_head(&self) -> Result<(), PullError> {
         let Some(head) = self.last_head.clone() else { return Ok(()) };
-        let (synced, is_synced) = oneshot::channel();
-        let received = self.registry.send(RegistryEvent::HeadSeen { head, synced }).await;
-        if received.is_err() || is_synced.await.is_err() {
-            return Err(PullError::Unreached);
-        }
-        Ok(())
+        if record_head(&self.catalogs, head).await { Ok(()) } else { Err(PullError::Unreached) }
     }
 
     /// Returns the cluster's indexed entries in sequence order.
     async fn held(&mut self) -> Result<Vec<(u64, EntryId)>, PullError> {
-        let (mut all, (mut after, last)) = (Vec::new(), Id::range_of(self.pull.cluster));
+        let (after, last) = Id::range_of(self.pull.cluster);
+        let all = self.indexed(after, last).await?;
+        self.held = Some(all.len() as u64);
+        Ok(all)
+    }
+
+    /// Returns the indexed entries with `after < id <= last`, in sequence order.
+    async fn indexed(&mut self, mut after: Id, last: Id) -> Result<Vec<(u64, EntryId)>, PullError> {
+        let mut all = Vec::new();
         let mut pacer = self.context.meta.walk_pacer().urgent();
         loop {
             let index = self.index.clone();
@@ -248,7 +308,6 @@ impl<E: Env> CatalogPull<E> {
             pacer.rest().await;
         }
         self.meter.bytes += all.len() as u64 * SCAN_COST_BYTES;
-        self.held = Some(all.len() as u64);
         Ok(all)
     }
 
@@ -394,6 +453,9 @@ impl<E: Env> CatalogPull<E> {
 
     /// Commits the pending changes.
     async fn flush(&mut self) -> Result<(), PullError> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
         let pending = std::mem::take(&mut self.pending);
         let less = pending.iter().filter(|change| matches!(change, IndexChange::Remove(_)));
         let less = less.count() as u64;
@@ -402,14 +464,11 @@ impl<E: Env> CatalogPull<E> {
         self.meter.bytes += COMMIT_COST_BYTES;
         self.write(pending).await?;
         self.held = self.held.map(|held| (held + more).saturating_sub(less));
-        Ok(())
+        self.enforce_quota().await
     }
 
     /// Durably commits a batch of changes.
     async fn write(&self, changes: Vec<IndexChange>) -> Result<(), PullError> {
-        if changes.is_empty() {
-            return Ok(());
-        }
         self.context.metrics.indexed_entries.inc_by(changes.len() as u64);
         write(&self.context, &self.index, &self.write_lock, changes)
             .await
@@ -417,7 +476,7 @@ impl<E: Env> CatalogPull<E> {
     }
 }
 
-/// Durably commits changes to the catalog index under the write lock.
+/// Durably commits changes to the catalog index under the write lock. No added entry may be in it.
 pub(super) async fn write<E: Env>(
     context: &FederationContext<E>,
     index: &Index,
@@ -426,7 +485,8 @@ pub(super) async fn write<E: Env>(
 ) -> Result<(), Fault> {
     let _permit = write_lock.lock().await;
     let index = index.clone();
-    let commit = move || guarded(|| index.change(changes).and_then(|()| index.commit(0)));
+    let commit =
+        move || guarded(|| index.change_without_replacing(changes).and_then(|()| index.commit(0)));
     context.env.compute(commit).await
 }
 

@@ -1,12 +1,12 @@
 //! The registry of remote clusters: how their catalogs reach this peer.
 //!
 //! A *catalog* lists a cluster's public objects as signed entries. Its *head* is a small signed
-//! record of the catalog's version and size, and of some of the cluster's addresses. Heads spread
-//! from peer to peer, but entries come only from the cluster that published them, their *origin*.
-//! Each peer runs its own registry and keeps its own index.
+//! record of the catalog's version and size, and of some of the cluster's addresses. The cluster that
+//! publishes a catalog is its *origin*. Heads spread from peer to peer, and so do the entries of a
+//! catalog that is for everyone. Each peer runs its own registry and keeps its own index.
 //!
 //! 1. One peer of the origin gossips the head shortly after a change, and repeats it unless it
-//!    knows only friends ([`local_catalog`](super::local_catalog)). A cluster that publishes only
+//!    knows only friends ([`announce`](super::announce)). A cluster that publishes only
 //!    to friends sends its head in greetings instead ([`friends`](super::friends)).
 //! 2. `on_gossip` validates each head and gives gossipsub a verdict. It *accepts* new heads, and
 //!    gossipsub forwards those. The heads of each remote cluster are accepted at a limited rate,
@@ -18,11 +18,14 @@
 //!    unknown.
 //! 3. Gossip is lossy, so the registry also compares heads with a random known peer at intervals,
 //!    and requests the newer ones ([`head_sync`](super::head_sync)).
-//! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull
-//!    requests the changes from the origin, or reconciles the two sets of entries if that is not
-//!    enough. It verifies each entry against the origin's key and writes it to the index, so a
-//!    search of that catalog is a local query.
-//! 5. The index has quotas. Before a pull, less useful catalogs may be evicted to make room. For a
+//! 4. A head that is newer than the stored catalog makes a [`pull`](mod@super::pull) due. The pull gets
+//!    the origin's signed *digest* of that version, and then the ranges of entries that differ from it.
+//!    One member fetches them from the origin or from another cluster's copy, and the other members
+//!    from that member. The pull writes the entries to the index, so a search of that catalog is a
+//!    local query. An older origin has no digest, and each member asks it for the changes.
+//! 5. The peer keeps the signed entries, and [serves them](super::copy_server) in turn. Other clusters
+//!    get only a catalog that is for everyone, and only while the peer's own audience is everyone.
+//! 6. The index has quotas. Before a pull, less useful catalogs may be evicted to make room. For a
 //!    catalog that does not fit, the peer keeps at most a [summary](super::remote_summary), which
 //!    tells a search whether to query the origin.
 //!
@@ -38,7 +41,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lru::LruCache;
-use node_runtime::env::{Batch, Disk, DiskError, Durability, Env, Gossip, GossipVerdict, Map, Net};
+use node_runtime::env::{Batch, Disk, Durability, Env, Gossip, GossipVerdict, Map, Net};
 use node_services::index::{Index, IndexChange};
 use protocol_base::format::{Blob, FORMAT_VERSION, FormatError};
 use protocol_base::limits::{
@@ -51,10 +54,10 @@ use protocol_federation::catalog::{
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
 
-use super::client::first_responsive;
+use super::copies::failed;
 use super::friends::peer_of;
 use super::head_sync::{FriendSyncs, sync_heads};
-use super::pull::{PullCursor, PullResult, clusters_of, pull, write};
+use super::pull::{IndexState, PullPlan, PullResult, clusters_of, pull, write};
 use super::remote_summary::fetch_summary;
 use super::{Catalogs, FederationContext, RegistrySnapshot};
 
@@ -73,10 +76,13 @@ const INITIAL_SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// Peers contacted concurrently.
 const HEAD_SYNCS_MAX: usize = 5;
 
+/// Peers that are remembered as likely holders, because they passed on a head lately.
+const NEIGHBOURS_MAX: NonZeroUsize = NonZeroUsize::new(4).expect("4 is not zero");
+
 /// A message from one of the registry's subtasks.
 pub(super) enum RegistryEvent {
     Pulled(PullResult),
-    /// A pull saw this head. It must be durable before any entry of that version is indexed.
+    /// A pull or a member saw this head. It must be durable before any entry of that version is indexed.
     HeadSeen {
         head: Bytes,
         /// Signalled once the head is durable, or dropped on failure.
@@ -84,8 +90,15 @@ pub(super) enum RegistryEvent {
     },
     /// The entries of evicted clusters have been removed.
     Evicted,
-    /// The result of a head sync.
-    Heads(Vec<Blob>),
+    /// The result of a head sync with a peer.
+    Heads(Option<PeerId>, Vec<Blob>),
+}
+
+/// Gives the registry a head, and returns whether it is now durable and visible to readers.
+pub(super) async fn record_head(catalogs: &Catalogs, head: Bytes) -> bool {
+    let Some(registry) = catalogs.registry.get() else { return false };
+    let (synced, is_synced) = oneshot::channel();
+    registry.send(RegistryEvent::HeadSeen { head, synced }).await.is_ok() && is_synced.await.is_ok()
 }
 
 /// Runs the registry until the peer stops.
@@ -100,13 +113,15 @@ pub(crate) async fn run_registry<E: Env>(
     index.monitor(&context.env);
     // Each subtask has at most one message outstanding: a pull waits for the reply to its head.
     let (events, mut inbox) = mpsc::channel(2 * CATALOG_PULLS_MAX + HEAD_SYNCS_MAX + 1);
+    catalogs.registry.get_or_init(|| events.clone());
     let mut registry = RegistryTask {
         catalog_registry: CatalogRegistry::new(limits.clone()),
         limits,
         write_lock: Arc::new(Mutex::new(())),
         events,
         pulls: 0,
-        cursors: BTreeMap::new(),
+        index_states: BTreeMap::new(),
+        neighbours: LruCache::new(NEIGHBOURS_MAX),
         is_evicting: false,
         to_evict: Vec::new(),
         head_syncs: 0,
@@ -135,7 +150,8 @@ struct RegistryTask<E: Env> {
     events: mpsc::Sender<RegistryEvent>,
     pulls: usize,
     /// Index state of each cluster pulled since startup. Bounded by the size of the registry.
-    cursors: BTreeMap<ClusterId, PullCursor>,
+    index_states: BTreeMap<ClusterId, IndexState>,
+    neighbours: LruCache<PeerId, ()>,
     is_evicting: bool,
     to_evict: Vec<ClusterId>,
     head_syncs: usize,
@@ -181,6 +197,15 @@ impl<E: Env> RegistryTask<E> {
         }
         self.context.env.disk().write(unwanted, Durability::Buffered).await.map_err(failed)?;
         self.to_evict = found.difference(&known).copied().collect();
+        // An empty catalog has no entries, but its digest still tells others that it is empty.
+        known.extend(self.catalog_registry.stored_versions().into_keys());
+        let copies = &self.catalogs.copies;
+        copies.load(&self.context.env, &known).await?;
+        let stored = self.catalog_registry.stored_versions();
+        self.catalog_registry.want_copies(now, |cluster| {
+            let copy = copies.digests(cluster).complete.map(|digest| digest.version());
+            copy == stored.get(&cluster).map(|stored| stored.version)
+        });
         // Sync first. After a power cut, a partial new pull must not pass for the complete old
         // catalog.
         let changed = self.catalog_registry.take_changed();
@@ -193,7 +218,7 @@ impl<E: Env> RegistryTask<E> {
     async fn repair_index(&mut self) {
         self.catalogs.snapshot().stored.clear();
         self.index.repair(&self.context.env).await;
-        self.cursors.clear();
+        self.index_states.clear();
         self.catalog_registry = CatalogRegistry::new(self.limits.clone());
         if let Err(err) = self.open().await {
             warn!(%err, "cannot reload the catalog registry; clusters will be rediscovered");
@@ -252,31 +277,22 @@ impl<E: Env> RegistryTask<E> {
                 continue;
             }
             let Some(mut next) = self.catalog_registry.next_pull(now) else { return };
+            let Some(holding) = self.catalog_registry.holding(next.cluster) else { return };
             self.pulls += 1;
-            let context = self.context.clone();
-            let index = self.index.clone();
-            let cursor = self.cursors.remove(&next.cluster);
-            let write_lock = Arc::clone(&self.write_lock);
-            let registry = self.events.clone();
-            let catalogs = self.catalogs.clone();
+            // A friend's first contact is the one that responded last.
+            if !self.catalogs.links.is_friend(next.cluster) {
+                self.context.env.prng().shuffle(&mut next.contacts);
+            }
+            let state = self.index_states.remove(&next.cluster);
+            let neighbours = self.neighbours.iter().map(|(peer, ())| *peer).collect();
+            let (context, catalogs) = (self.context.clone(), self.catalogs.clone());
+            let (index, write_lock) = (self.index.clone(), Arc::clone(&self.write_lock));
             self.spawn("catalog.pull", async move {
-                // A friend's first contact is the one that responded last.
-                if !catalogs.links.is_friend(next.cluster) {
-                    context.env.prng().shuffle(&mut next.contacts);
-                }
-                // Probe first, so that an unresponsive cluster does not hold a pull slot for long.
-                if next.is_unproven {
-                    let found = first_responsive(&context.env, next.contacts.clone()).await;
-                    let Some(found) = found else {
-                        return RegistryEvent::Pulled(PullResult::silent(next.cluster));
-                    };
-                    next.contacts.retain(|contact| *contact != found);
-                    next.contacts.insert(0, found);
-                }
                 RegistryEvent::Pulled(if next.is_too_large {
                     fetch_summary(context, catalogs, next).await
                 } else {
-                    pull(context, index, write_lock, registry, next, cursor).await
+                    let plan = PullPlan { pull: next, holding, neighbours, state };
+                    pull(context, catalogs, index, write_lock, plan).await
                 })
             });
         }
@@ -306,7 +322,10 @@ impl<E: Env> RegistryTask<E> {
                 self.flush_at = Some(self.context.env.now());
             }
             RegistryEvent::Evicted => self.is_evicting = false,
-            RegistryEvent::Heads(heads) => {
+            RegistryEvent::Heads(from, heads) => {
+                if let Some(from) = from.filter(|_| !heads.is_empty()) {
+                    self.neighbours.put(from, ());
+                }
                 self.head_syncs = self.head_syncs.saturating_sub(1);
                 heads.iter().for_each(|head| self.on_fetched_head(&head.0));
             }
@@ -336,7 +355,10 @@ impl<E: Env> RegistryTask<E> {
             }
         } else {
             match self.on_gossiped_head(&bytes) {
-                HeadOutcome::New(_) => GossipVerdict::ACCEPT,
+                HeadOutcome::New(_) => {
+                    self.neighbours.put(from, ());
+                    GossipVerdict::ACCEPT
+                }
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
                 HeadOutcome::Soon
                 | HeadOutcome::Old
@@ -375,13 +397,18 @@ impl<E: Env> RegistryTask<E> {
         self.publish();
         let gone = std::mem::take(&mut self.to_evict);
         // This includes clusters that lost their entries but remain registered.
-        self.cursors.retain(|cluster, _| !gone.contains(cluster));
+        self.index_states.retain(|cluster, _| !gone.contains(cluster));
         let context = self.context.clone();
         let index = self.index.clone();
         let write_lock = Arc::clone(&self.write_lock);
+        let copies = self.catalogs.copies.clone();
         self.spawn("catalog.forget", async move {
+            let mut removed = Ok(());
+            for cluster in &gone {
+                removed = removed.and(copies.remove(&context.env, *cluster).await);
+            }
             let changes = gone.into_iter().map(IndexChange::RemoveCluster).collect();
-            if let Err(err) = write(&context, &index, &write_lock, changes).await {
+            if let Err(err) = removed.and(write(&context, &index, &write_lock, changes).await) {
                 warn!(%err, "cannot remove entries of evicted clusters; will retry at the next startup");
             }
             RegistryEvent::Evicted
@@ -420,16 +447,22 @@ impl<E: Env> RegistryTask<E> {
 
     fn on_pull_finished(
         &mut self,
-        PullResult { cluster, pulled, cursor, held, taken, bytes, head }: PullResult,
+        PullResult { cluster, pulled, relayed, state, held, taken, bytes, head }: PullResult,
     ) {
-        self.cursors.extend(cursor.map(|cursor| (cluster, cursor)));
+        self.index_states.extend(state.map(|state| (cluster, state)));
         if let Some(head) = head {
             self.on_fetched_head(&head);
         }
         debug!(%cluster, ?pulled, "catalog pull finished");
         let now = (self.context.env.now(), self.context.env.wall());
         self.catalog_registry.charge(now.0, cluster, bytes);
-        self.catalog_registry.pulled(now, cluster, pulled, (held, taken));
+        match pulled {
+            Some(pulled) => self.catalog_registry.pulled(now, cluster, pulled, (held, taken)),
+            None => self.catalog_registry.defer(now.0, cluster, held),
+        }
+        if let Some(issued) = relayed {
+            self.catalog_registry.note_relayed(now.1, cluster, issued);
+        }
         // Persist now, because the index already holds this version.
         self.flush_at = Some(self.context.env.now());
     }
@@ -473,7 +506,7 @@ impl<E: Env> RegistryTask<E> {
         self.head_syncs += 1;
         let env = self.context.env.clone();
         self.spawn("catalog.greet", async move {
-            RegistryEvent::Heads(sync_heads(&env, one, heads).await)
+            RegistryEvent::Heads(peer_of(&one), sync_heads(&env, one, heads).await)
         });
     }
 
@@ -538,11 +571,8 @@ impl<E: Env> RegistryTask<E> {
             heads: Arc::new(latest),
             all: Some(Arc::new(self.catalog_registry.all_heads())),
             stored: self.catalog_registry.stored_versions(),
+            holdings: self.catalog_registry.holdings(),
         };
         *self.catalogs.snapshot() = snapshot;
     }
-}
-
-fn failed(error: DiskError) -> Fault {
-    Fault::new(Kind::Internal, error.to_string())
 }

@@ -16,7 +16,7 @@ use protocol_federation::catalog::{
 use protocol_federation::search::{Summaries, Summary};
 use tracing::{debug, info, warn};
 
-use super::client::{PullMeter, send_pull_request};
+use super::client::{PullMeter, first_responsive, send_pull_request};
 use super::pull::PullResult;
 use super::{Catalogs, FederationContext};
 
@@ -30,9 +30,16 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) async fn fetch_summary<E: Env>(
     context: FederationContext<E>,
     catalogs: Catalogs,
-    pull: Pull,
+    mut pull: Pull,
 ) -> PullResult {
     let cluster = pull.cluster;
+    // Probe first, so that an unresponsive cluster does not hold a pull slot for long.
+    if pull.is_unproven {
+        let Some(found) = first_responsive(&context.env, pull.contacts.clone()).await else {
+            return PullResult::new(cluster, PullOutcome::Unreached, 0);
+        };
+        pull.contacts.sort_by_key(|contact| *contact != found);
+    }
     let mut meter = PullMeter::new(context.env.now());
     let mut pulled = PullOutcome::Unreached;
     for contact in &pull.contacts {
@@ -42,15 +49,7 @@ pub(super) async fn fetch_summary<E: Env>(
         }
     }
     catalogs.summaries().settle(cluster);
-    PullResult {
-        cluster,
-        pulled,
-        cursor: None,
-        held: None,
-        taken: 0,
-        bytes: meter.bytes,
-        head: None,
-    }
+    PullResult::new(cluster, pulled, meter.bytes)
 }
 
 /// Fetches from one contact. Returns `None` if the next contact should be tried.

@@ -16,7 +16,8 @@ use node_services::meta::Freshness;
 use protocol_base::format::Blob;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::catalog::{
-    Allowance, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry, Tally,
+    Allowance, CopyRequest, Head, OverlayRequest, OverlayResponse, RemainingEntries, SignedEntry,
+    Tally,
 };
 use protocol_federation::follow::FollowerRequest;
 use protocol_federation::search::{ContentRequest, Query};
@@ -26,6 +27,7 @@ use protocol_metadata::metadata::{Source, query};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
+use super::copy_server::{serve_copy, serve_own};
 use super::local_catalog::{EntryList, LocalCatalog, signed};
 use super::{Catalogs, FederationContext, friends};
 use crate::objects::block_at_path;
@@ -173,15 +175,45 @@ async fn respond<E: Env>(
     if is_behind || is_disconnected {
         return Ok(OverlayResponse::Busy { retry_after_ms: BUSY_MS });
     }
-    let is_admitted = move |state: &dyn Source| {
-        Ok(friends_query::audience(state)? == Audience::Everyone
-            || friends_query::is_friend_peer(state, from)?)
+    let admission = move |state: &dyn Source| {
+        let is_open = friends_query::audience(state)? == Audience::Everyone;
+        Ok((is_open, friends_query::is_friend_peer(state, from)?))
     };
-    let has_ticket = matches!(question, OverlayRequest::Befriend { .. });
-    if !has_ticket && !context.meta.read(Freshness::Local, is_admitted).await? {
+    let (is_open, is_friend) = context.meta.read(Freshness::Local, admission).await?;
+    let is_invited = is_friend || matches!(question, OverlayRequest::Befriend { .. });
+    if !is_open && !is_invited {
         return Ok(OverlayResponse::NotFound);
     }
+    let requester = Requester { peer: from, is_friend };
+    let response = dispatch(context, catalogs, search, capacity, requester, question).await?;
+    // The response may hold what was published after the audience was narrowed.
+    Ok(if is_invited || context.is_open().await { response } else { OverlayResponse::NotFound })
+}
+
+#[derive(Clone, Copy)]
+struct Requester {
+    peer: PeerId,
+    is_friend: bool,
+}
+
+async fn dispatch<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    search: &impl PublicSearch,
+    capacity: &Capacity,
+    Requester { peer: from, is_friend }: Requester,
+    question: OverlayRequest,
+) -> Result<OverlayResponse, Fault> {
     let env = &context.env;
+    let copy_request = CopyRequest::from_overlay(&question)
+        .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
+    if let Some(request) = copy_request {
+        return if request.cluster == context.meta.cluster() {
+            capacity.run(env, serve_own(context, catalogs, &request, is_friend)).await
+        } else {
+            capacity.run(env, serve_copy(context, catalogs, &request)).await
+        };
+    }
     let follower_request = FollowerRequest::from_overlay(&question)
         .map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;
     if let Some(request) = follower_request {

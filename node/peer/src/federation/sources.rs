@@ -4,6 +4,7 @@
 //! looked up only if none lists it or none delivers it in full. The lookup key hides the CID from
 //! the peers that store provider records, but the providers themselves see it.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ use super::{Catalogs, FederationContext};
 /// lookup.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a download waits for the first response from a cluster that is believed to be online.
+const SILENCE_MAX: Duration = Duration::from_secs(8);
+
 /// Catalog entries examined per root.
 const LISTED_MAX: usize = 64;
 
@@ -33,6 +37,11 @@ pub(super) struct SharedSources {
     sources: Arc<Mutex<Sources>>,
     /// Set once a lookup has found additional providers.
     others: Arc<OnceCell<()>>,
+    /// How long a download waits for the first response. A follow has no limit, because nobody
+    /// waits for it, and it would only go on to look up its next file.
+    silence_max: Option<Duration>,
+    /// Set once any source has responded.
+    has_responded: Arc<AtomicBool>,
     /// Peers that are never asked.
     pub(super) excluded: Arc<[PeerId]>,
 }
@@ -71,9 +80,16 @@ impl SharedSources {
         outcome: SourceOutcome,
         attempt: u32,
     ) -> Duration {
+        self.has_responded.fetch_or(outcome != SourceOutcome::Not, Ordering::Relaxed);
         let mut sources = self.lock();
         let contacts = peers.into_iter().flatten();
         contacts.map(|contact| sources.note(contact, outcome, attempt)).max().unwrap_or_default()
+    }
+
+    /// Returns whether a download that has `waited` should stop asking sources that are all silent.
+    /// Once one has responded, an outage is probably brief.
+    pub(super) fn is_hopeless(&self, waited: Duration) -> bool {
+        !self.has_responded.load(Ordering::Relaxed) && self.silence_max.is_some_and(|max| waited >= max)
     }
 
     /// Looks up additional providers, unless already done, and returns when one is found. A cluster
@@ -118,7 +134,8 @@ pub(super) async fn sources<E: Env>(
     listed: &[Document],
     origin: Option<ClusterId>,
 ) -> Result<SharedSources, Fault> {
-    let sources = SharedSources::default();
+    let silence_max = origin.is_none().then_some(SILENCE_MAX);
+    let mut sources = SharedSources { silence_max, ..SharedSources::default() };
     let listed: Vec<ClusterId> =
         listed.iter().filter_map(|entry| Some(entry.listed?.0)).chain(origin).collect();
     let known = catalogs.known();
@@ -142,6 +159,9 @@ pub(super) async fn sources<E: Env>(
         }
     }
     if lists.iter().all(|known| known.reach == Reachability::Unreached) {
+        if !lists.is_empty() {
+            sources.silence_max = silence_max.and(Some(Duration::ZERO));
+        }
         let is_unlisted = sources.lock().is_empty();
         if is_unlisted {
             sources.find_more_providers(context, catalogs, root).await?;

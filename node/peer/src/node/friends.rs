@@ -33,6 +33,15 @@ impl<E: Env> Node<E> {
         federation::own_contacts(&self.subsystems.federation, freshness).await
     }
 
+    /// Contacts a friend now, so that [`Self::friend_status`] is current.
+    #[doc(hidden)]
+    pub async fn contact_friend(&self, friend: &Friend) -> Result<(), Fault> {
+        let context = &self.subsystems.federation;
+        self.catalogs.links.load(context).await?;
+        Box::pin(federation::contact_friend(context, &self.catalogs, friend)).await;
+        Ok(())
+    }
+
     #[doc(hidden)]
     #[must_use]
     pub fn friend_status(&self, friend: &Friend) -> FriendStatus {

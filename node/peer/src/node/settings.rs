@@ -9,6 +9,7 @@ use node_services::meta;
 use node_services::peers::Placements;
 use node_services::store::StoreSettings;
 use protocol_base::ClusterId;
+use protocol_base::limits::CATALOG_BUDGET;
 use protocol_base::timeouts::TimeoutPreset;
 use protocol_base::topology::Zone;
 use protocol_blocks::repair::ScrubSettings;
@@ -72,6 +73,9 @@ pub struct StartOptions {
     /// Whether the peer marks itself as part-time when it founds or joins a cluster.
     #[doc(hidden)]
     pub part_time: bool,
+    /// The bytes per day with which the peer serves other clusters' catalogs.
+    #[doc(hidden)]
+    pub catalog_budget: u64,
     /// The number of volumes with a rescue copy. The store starts with a hold for each.
     #[doc(hidden)]
     pub rescue_copies: usize,
@@ -86,6 +90,7 @@ impl Default for StartOptions {
             timeouts: TimeoutPreset::Lan,
             witness: false,
             part_time: false,
+            catalog_budget: CATALOG_BUDGET,
             rescue_copies: 0,
         }
     }

@@ -119,12 +119,15 @@ pub async fn start<E: Env>(
         state: Opaque::new(TransferState::new(&options.memory)),
     };
     let mut subsystems = Subsystems::new(objects, &settings, options.witness);
-    let catalogs = Catalogs::over(settings.federation.as_ref().map(|own| own.index.clone()));
+    let catalog_index = settings.federation.as_ref().map(|own| own.index.clone());
+    let catalogs = Catalogs::over(catalog_index, options.catalog_budget);
     let follows = Follows::new(subsystems.federation.clone(), catalogs.clone(), cluster);
     handler.joined.get_or_init(|| Joined {
         objects: Arc::clone(&subsystems.objects),
         texts: subsystems.search.texts.clone(),
         follows: follows.clone(),
+        federation: subsystems.federation.clone(),
+        catalogs: catalogs.clone(),
     });
     subsystems.repair.conversion_space = handler.conversion_space.clone();
     let subsystems = Opaque::new(subsystems);
@@ -220,6 +223,8 @@ impl<E: Env> Node<E> {
         env.spawn("overlay.contacts", federation::keep_contacts(env.clone()));
         env.spawn("catalog.provide", federation::provide(context.clone()));
         env.spawn("catalog.tell", federation::announce_catalog(context.clone(), catalogs.clone()));
+        env.spawn("catalog.close", federation::announce_closing(context.clone(), catalogs.clone()));
+        env.spawn("catalog.hold", federation::provide_copies(context.clone(), catalogs.clone()));
         let registry = federation::run_registry(context.clone(), catalogs.clone(), limits, gossip);
         env.spawn("catalog.keep", registry);
         let index =

@@ -19,6 +19,7 @@ use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::TEXT_MESSAGE_PREFIX;
 use tracing::warn;
 
+use crate::federation::{Catalogs, FederationContext, serve_member};
 use crate::follow::Follows;
 use crate::objects::coded::{distribute_fragments, measure_block};
 use crate::objects::{ObjectContext, offline_storage_peer};
@@ -47,6 +48,8 @@ pub(crate) struct Joined<E: Env> {
     pub(crate) objects: Arc<ObjectContext<E>>,
     pub(crate) texts: Texts<E>,
     pub(crate) follows: Follows<E>,
+    pub(crate) federation: FederationContext<E>,
+    pub(crate) catalogs: Catalogs,
 }
 
 impl<E: Env> PeerHandler<E> {
@@ -185,6 +188,11 @@ impl<E: Env> Handler for PeerHandler<E> {
             | PeerRequest::FollowDetails { .. }) => {
                 Ok(Reply::Inventory { body: self.joined()?.follows.serve(&request)? })
             }
+            PeerRequest::Catalog { request } => {
+                let Joined { federation, catalogs, .. } = self.joined()?;
+                let body = Box::pin(serve_member(federation, catalogs, &request)).await?;
+                Ok(Reply::Inventory { body })
+            }
             PeerRequest::Extent { key } => {
                 let body = store.extent_of(key).await?.encode();
                 let body = body.map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
@@ -233,6 +241,7 @@ mod tests {
             (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
             (PeerRequest::FollowReports, vec![1, 132]),
             (PeerRequest::ResetDiskErrors { path: "/a".into() }, vec![1, 136, b'/', b'a']),
+            (PeerRequest::Catalog { request: "a".into() }, vec![1, 144, b'a']),
             (PeerRequest::ImportDetails { id: 2 }, vec![1, 133, 0, 0, 0, 0, 0, 0, 0, 2]),
             (PeerRequest::TestAlert { receiver: 2 }, vec![1, 135, 0, 0, 0, 0, 0, 0, 0, 2]),
             (PeerRequest::Extent { key }, [&[1, 134][..], &[7; 32], &[key.form_byte()]].concat()),

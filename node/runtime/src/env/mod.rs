@@ -35,7 +35,7 @@ pub use gossip_config::{GOSSIP_CONFIG, GossipConfig};
 pub use log_limiter::LogLimiter;
 pub use memory::MemoryBudget;
 pub use net::{
-    FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Membership,
+    FriendPeers, Gossip, GossipVerdict, GuestProtocol, GuestRequest, Inbound, Lookup, Membership,
     NamedRelay, Net, NetError, NetEvent, Reach, Route,
 };
 pub use opaque::Opaque;

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -131,6 +132,17 @@ impl NamedRelay {
     pub const fn new(address: String, state: RelayState) -> Self {
         Self { address, state }
     }
+}
+
+/// The result of looking up a host name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Lookup {
+    /// The name's addresses. There is at least one.
+    Found(Vec<IpAddr>),
+    /// A name server said that the name does not exist, or has no address.
+    Missing,
+    /// No name server responded, so the name may well exist.
+    Failed,
 }
 
 /// A request-response protocol that is open to non-members (*guests*).
@@ -280,6 +292,18 @@ pub trait Net: Clone + Send + Sync + 'static {
     /// Returns how long ago the newest open connection to `peer` was made, if that is known.
     fn connection_age(&self, _peer: PeerId) -> Option<Duration> {
         None
+    }
+
+    /// Returns the IP address of the newest direct connection to `peer`.
+    #[doc(hidden)]
+    fn remote_ip(&self, _peer: PeerId) -> Option<IpAddr> {
+        None
+    }
+
+    /// Looks up a host name with the resolver that dials use.
+    #[doc(hidden)]
+    fn look_up(&self, _name: &str) -> impl Future<Output = Lookup> + Send {
+        std::future::ready(Lookup::Failed)
     }
 
     /// Returns how other networks can reach this peer.

@@ -14,6 +14,12 @@ use super::Map;
 pub enum SideTable {
     /// One row with the ledger of alerts, and one with the failed deliveries.
     Alerts = b'a',
+    /// The signed form of other clusters' catalogs: the digest by cluster id, and each entry by
+    /// cluster id and sequence number.
+    CatalogCopies = b'c',
+    /// One row, which is empty once this cluster has published to everyone, and holds the closing
+    /// head once it has stopped doing so.
+    ClosingHead = b'e',
     /// The queued jobs, by job number.
     Jobs = b'j',
     /// One row with the limit of the reserved job numbers.
@@ -54,6 +60,8 @@ mod tests {
     #[test]
     fn keys_keep_their_stored_form() {
         assert_eq!(SideTable::Alerts.key(&[]), "a");
+        assert_eq!(SideTable::CatalogCopies.key(&[]), "c");
+        assert_eq!(SideTable::ClosingHead.key(&[]), "e");
         assert_eq!(SideTable::Jobs.key(&[0, 7]), b"j\0\x07"[..]);
         assert_eq!(SideTable::Jobs.end(), "k");
         assert_eq!(SideTable::JobNumbers.key(&[]), "n");

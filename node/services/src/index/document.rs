@@ -37,8 +37,9 @@ impl Id {
     /// Returns the id of an entry of another cluster's catalog.
     #[must_use]
     pub fn listed(cluster: ClusterId, sequence: u64, entry: &EntryId) -> Self {
-        let digits: String = entry.0.iter().map(|byte| format!("{byte:02x}")).collect();
-        Self(format!("{cluster}{SEPARATOR}{sequence:016x}{SEPARATOR}{digits}"))
+        let (halves, _) = entry.0.as_chunks();
+        let (high, low) = (u128::from_be_bytes(halves[0]), u128::from_be_bytes(halves[1]));
+        Self(format!("{cluster}{SEPARATOR}{sequence:016x}{SEPARATOR}{high:032x}{low:032x}"))
     }
 
     /// Returns bounds that enclose the ids of all of a cluster's entries.

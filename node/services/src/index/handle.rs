@@ -150,19 +150,31 @@ impl Index {
     /// [`Kind::Internal`] if they cannot be written. All changes since the last commit are then
     /// lost.
     pub fn change(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
+        self.apply(changes, true)
+    }
+
+    /// Like [`Self::change`], for a caller that knows that no added document is in the index. This
+    /// saves a lookup of each in every segment.
+    #[doc(hidden)]
+    pub fn change_without_replacing(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
+        self.apply(changes, false)
+    }
+
+    fn apply(&self, changes: Vec<IndexChange>, may_replace: bool) -> Result<(), Fault> {
         let fields = &self.0.fields;
         self.write(|writer| {
             for change in changes {
                 let term = match &change {
-                    IndexChange::Put(document) => {
-                        Term::from_field_text(fields.id, document.id().as_str())
-                    }
-                    IndexChange::Remove(id) => Term::from_field_text(fields.id, id.as_str()),
+                    IndexChange::Put(document) => may_replace
+                        .then(|| Term::from_field_text(fields.id, document.id().as_str())),
+                    IndexChange::Remove(id) => Some(Term::from_field_text(fields.id, id.as_str())),
                     IndexChange::RemoveCluster(cluster) => {
-                        Term::from_field_text(fields.cluster, &cluster.to_string())
+                        Some(Term::from_field_text(fields.cluster, &cluster.to_string()))
                     }
                 };
-                writer.delete_query(Box::new(Removal(term))).map_err(|error| failed(&error))?;
+                if let Some(term) = term {
+                    writer.delete_query(Box::new(Removal(term))).map_err(|error| failed(&error))?;
+                }
                 if let IndexChange::Put(document) = change {
                     let document = fields.document(&document)?;
                     writer.add_document(document).map_err(|error| failed(&error))?;

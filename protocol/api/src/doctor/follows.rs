@@ -18,11 +18,16 @@ pub(super) fn friends(check: &mut Check, _: &Status, facts: &Facts) {
     for friend in &list.friends {
         let link = &friend.connectivity;
         let severity = match link.state {
+            // Advice about a direct link means that a change of address would break it.
+            Reach::Direct if link.advice.is_some() => Warning,
             Reach::Direct | Reach::Relayed => Severity::Ok,
             Reach::Unknown => Unknown,
             Reach::Unreachable => Warning,
         };
-        let message = format!("{} is {}", friend.name, link.summary);
+        let message = match friend.seen.summary.as_str() {
+            "" => format!("{} is {}", friend.name, link.summary),
+            seen => format!("{} is {}: {seen}", friend.name, link.summary),
+        };
         let remedy = link.advice.as_deref().unwrap_or_default();
         check.report(severity, message, remedy).about(&friend.name);
     }

@@ -186,7 +186,13 @@ const ROWS: &[Row] = &[
             ..Connectivity::default()
         };
         let (name, id, audience) = ("ben".into(), String::new(), Default::default());
-        let friends = vec![FriendInfo { name, id, audience, connectivity }];
+        let friends = vec![FriendInfo {
+            name,
+            id,
+            audience,
+            connectivity,
+            seen: crate::LinkRecord::default(),
+        }];
         f.friends = Some(Ok(FriendList { friends, ..FriendList::default() }));
     }),
     ("relays", Warning, "refuses this machine", SILENT, |_, f| {

@@ -61,6 +61,27 @@ pub const OVERLAY_ENTRIES_BYTES_MAX: usize = 512 << 10;
 const _: () =
     assert!(OVERLAY_ENTRIES_BYTES_MAX + CATALOG_ENTRY_BYTES_MAX <= OVERLAY_RESPONSE_BYTES_MAX);
 
+/// Ranges in a catalog's digest. A full catalog of typical entries has a quarter of them.
+pub const DIGEST_RANGES_MAX: usize = 1 << 14;
+
+/// Largest signed digest. It fits in one response together with a range.
+pub const DIGEST_BYTES_MAX: usize = 1 << 20;
+const _: () = assert!(DIGEST_RANGES_MAX * 60 + 2 * CATALOG_HEAD_BYTES_MAX <= DIGEST_BYTES_MAX);
+const _: () = assert!(DIGEST_BYTES_MAX + 2 * OVERLAY_ENTRIES_BYTES_MAX <= BLOCK_BYTES_MAX as usize);
+
+/// Signed bytes that a holder stores for each entry of its quota. A typical entry has 150. A catalog
+/// with a higher average has no digest, so only its origin serves it.
+pub const DIGEST_ENTRY_BYTES_MAX: u64 = 1 << 10;
+
+/// Default bytes that a peer sends per day to serve other clusters' catalogs: 200,000 typical names.
+pub const CATALOG_BUDGET: u64 = 32 << 20;
+
+/// How long a holder serves its copy after it has learned of a newer version.
+pub const CATALOG_OUTDATED_MAX: Duration = Duration::from_secs(60);
+
+/// How long holders serve a catalog after its origin's last head.
+pub const CATALOG_SILENCE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+
 /// Heads per response, at most 512 KiB. The requester learns the rest through gossip.
 pub const HEADS_PER_RESPONSE_MAX: usize = 256;
 const _: () =

@@ -19,6 +19,7 @@ const EXTENT: u8 = 134;
 const TEST_ALERT: u8 = 135;
 const FOLLOW_DETAILS: u8 = 142;
 const RESET_DISK_ERRORS: u8 = 136;
+const CATALOG: u8 = 144;
 
 /// A decoded request. The facade does not export this enum, so it can grow.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +47,8 @@ pub enum PeerRequest {
     TestAlert { receiver: u64 },
     /// Resets the error counts of the blocks directory at `path`, or of the data directory if that is empty.
     ResetDiskErrors { path: Bytes },
+    /// An encoded `protocol_federation::catalog::CopyRequest`, for another cluster's catalog.
+    Catalog { request: Bytes },
     /// Gives a whole block to the holder of a fragment, which stores the fragments on all holders.
     DistributeFragments { key: Cid, owner: OwnerId, block: Bytes },
     /// Adds an owner's reference to a fragment, and asks for the length of the whole block.
@@ -76,6 +79,7 @@ impl PeerRequest {
                 [INVENTORY_FORMAT, RESET_DISK_ERRORS, ..] => {
                     Self::ResetDiskErrors { path: body.slice(2..) }
                 }
+                [INVENTORY_FORMAT, CATALOG, ..] => Self::Catalog { request: body.slice(2..) },
                 [INVENTORY_FORMAT, EXTENT, ..] => index::block_in(&body)
                     .filter(|key| index::block_key(key) == body[2..])
                     .map_or(Self::Basic(Request::Inventory { body }), |key| Self::Extent { key }),
@@ -96,10 +100,10 @@ impl PeerRequest {
     #[must_use]
     pub fn into_wire(self) -> Request {
         let inventory = |kind| Request::Inventory { body: vec![INVENTORY_FORMAT, kind].into() };
-        let numbered = |kind, number: u64| {
-            let body = [&[INVENTORY_FORMAT, kind][..], &number.to_be_bytes()].concat();
-            Request::Inventory { body: body.into() }
+        let with = |kind, argument: &[u8]| Request::Inventory {
+            body: [&[INVENTORY_FORMAT, kind][..], argument].concat().into(),
         };
+        let numbered = |kind, number: u64| with(kind, &number.to_be_bytes());
         match self {
             Self::Basic(request) => request,
             Self::Stats => inventory(STATS),
@@ -111,14 +115,9 @@ impl PeerRequest {
             Self::FollowDetails { import: Some(id) } => numbered(FOLLOW_DETAILS, id),
             Self::ImportDetails { id } => numbered(IMPORT_DETAILS, id),
             Self::TestAlert { receiver } => numbered(TEST_ALERT, receiver),
-            Self::ResetDiskErrors { path } => {
-                let body = [&[INVENTORY_FORMAT, RESET_DISK_ERRORS][..], &path].concat();
-                Request::Inventory { body: body.into() }
-            }
-            Self::Extent { key } => {
-                let body = [&[INVENTORY_FORMAT, EXTENT][..], &index::block_key(&key)].concat();
-                Request::Inventory { body: body.into() }
-            }
+            Self::ResetDiskErrors { path } => with(RESET_DISK_ERRORS, &path),
+            Self::Catalog { request } => with(CATALOG, &request),
+            Self::Extent { key } => with(EXTENT, &index::block_key(&key)),
             Self::DistributeFragments { key, owner, block } => {
                 Request::PutBlock { cid: key, owner, root: true, bytes: block }
             }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use protocol_base::cluster_key::{ClusterKey, PublicKey, Signed};
-use protocol_base::format::{blob, encode};
+use protocol_base::format::{FormatError, blob, decode, encode};
 use protocol_base::limits::{
     CATALOG_ENTRY_BYTES_MAX, CATALOG_TAGS_BYTES_MAX, CATALOG_TYPE_BYTES_MAX, KEY_BYTES_MAX,
 };
@@ -67,6 +67,12 @@ impl Entry {
     pub fn bytes(&self) -> Bytes {
         // Cannot fail: the longest names and tags together are within the limit.
         encode("a catalog entry", self, CATALOG_ENTRY_BYTES_MAX).unwrap_or_default()
+    }
+
+    /// Decodes the result of [`Self::bytes`].
+    #[doc(hidden)]
+    pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
+        decode("a catalog entry", bytes, CATALOG_ENTRY_BYTES_MAX)
     }
 
     /// Returns the reduced form that other clusters store, which may have a different id.

@@ -74,6 +74,14 @@ impl Head {
         (self.standing, self.issued)
     }
 
+    /// Returns whether this is a *closing head*, with which a cluster says that it no longer publishes
+    /// to everyone. Older builds pass it on like any other head.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_closing(&self) -> bool {
+        self.peers == 0 && self.contacts.is_empty()
+    }
+
     /// Returns whether the head is so old that its cluster is presumed gone.
     pub(super) fn has_expired(&self, wall: WallTime) -> bool {
         is_expired(self.issued, wall)

@@ -256,7 +256,7 @@ impl OverlayResponse {
     }
 }
 
-fn malformed(what: &'static str, detail: &str) -> CatalogError {
+pub(super) fn malformed(what: &'static str, detail: &str) -> CatalogError {
     CatalogError::Format(protocol_base::format::FormatError::Malformed {
         what,
         detail: detail.to_owned(),

@@ -2,13 +2,16 @@
 //!
 //! A cluster gossips a small [`Head`] that announces its catalog's version. Other peers track heads
 //! in a [`CatalogRegistry`] and pull only the [`Entry`] values that changed. [`protocol_metadata::metadata`] decides what
-//! is public.
+//! is public. The cluster that publishes a catalog is its *origin*. Its signed [`Digest`] lets a reader take the
+//! entries from any *holder*, which is a peer that has a copy.
 //!
 //! The *overlay* is the network that connects peers of different clusters. A head's *contacts* are the addresses of
 //! some of its cluster's peers. A *pull* brings the local copy of one remote catalog up to date.
 
 mod allowance;
 mod changes;
+mod copy;
+mod digest;
 mod entry;
 mod eviction;
 mod greeting;
@@ -27,6 +30,8 @@ mod state;
 
 pub use allowance::Allowance;
 pub use changes::{RemainingEntries, Tally};
+pub use copy::{CopyRequest, CopyResponse, KnownHead, RangeChanges, VerifiedRange, WantedRange};
+pub use digest::{Digest, EntryStub, Range};
 pub use entry::{Entry, EntryId, SignedEntry};
 pub use greeting::Greeting;
 pub use head::{CatalogVersion, Head};
@@ -37,7 +42,9 @@ pub use protocol_base::cluster_key::{ClusterKey, ClusterSeed, PublicKey, SIGNATU
 pub use provide::{ProviderKey, provide_pause};
 pub use reconcile::{Items, Reconciler, SetDifference};
 pub use record::ClusterRecord;
-pub use registry::{CatalogRegistry, HeadOutcome, Preference, Pull, PullOutcome, RegistryLimits};
+pub use registry::{
+    CatalogRegistry, HeadOutcome, Holding, Preference, Pull, PullOutcome, RegistryLimits,
+};
 pub use sources::{SourceOutcome, Sources};
 pub use state::{ClusterStatus, Reachability, StoredVersion};
 
@@ -68,6 +75,8 @@ pub enum CatalogError {
 
 #[cfg(test)]
 mod catalog_test;
+#[cfg(test)]
+mod copy_test;
 #[cfg(test)]
 mod model_test;
 #[cfg(test)]

@@ -32,22 +32,30 @@ impl ProviderKey {
         Self(*Cid::of(Codec::Raw, &text).digest())
     }
 
+    /// Returns the key under which the holders of a cluster's catalog announce themselves.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_catalog(cluster: ClusterId) -> Self {
+        let text = [&b"shoal catalog provider 1\0"[..], cluster.as_bytes()].concat();
+        Self(*Cid::of(Codec::Raw, &text).digest())
+    }
+
     /// Returns whether `own` announces this key, by rendezvous hashing over the live `peers`, which
     /// may include `own`. While peers disagree about membership, a root may have more or fewer
     /// announcers. Cost: O(peers).
     #[must_use]
     pub fn is_announced_by(&self, own: PeerId, peers: &[PeerId]) -> bool {
-        let mut seed = [0; 8];
-        seed.copy_from_slice(&self.0[..8]);
-        let seed = u64::from_be_bytes(seed);
-        let draw = |peer: &PeerId| {
-            let mut key = [0; 8];
-            key.copy_from_slice(&peer.public_key()[..8]);
-            Prng::new(seed ^ u64::from_be_bytes(key)).next_u64()
-        };
-        let mine = (draw(&own), own);
-        let before = peers.iter().filter(|peer| **peer != own && (draw(peer), **peer) < mine);
+        let mine = self.rank(own);
+        let before = peers.iter().filter(|peer| **peer != own && self.rank(**peer) < mine);
         before.take(PROVIDERS_OF_ROOT).count() < PROVIDERS_OF_ROOT
+    }
+
+    /// Returns a peer's place in the rendezvous order for this key. The lowest comes first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rank(&self, peer: PeerId) -> (u64, PeerId) {
+        let number = |bytes: &[u8; 32]| u64::from_be_bytes(core::array::from_fn(|at| bytes[at]));
+        (Prng::new(number(&self.0) ^ number(peer.public_key())).next_u64(), peer)
     }
 }
 

@@ -103,6 +103,12 @@ pub(super) struct ClusterState {
     pub(super) preference: Option<Preference>,
     /// Whether the cluster publishes only to its friends, so its head must not be passed on.
     pub(super) is_private: bool,
+    /// Since when a newer version than the stored one has been known, if that began in this process.
+    pub(super) outdated_at: Option<Instant>,
+    /// Whether one pull is due although the entries are current, to get their signed form.
+    pub(super) wants_copy: bool,
+    /// Whether the entries came from a holder, under a head that was already old.
+    pub(super) is_origin_unseen: bool,
 }
 
 impl ClusterState {
@@ -135,6 +141,9 @@ impl ClusterState {
             is_partial: false,
             preference: None,
             is_private: false,
+            outdated_at: None,
+            wants_copy: false,
+            is_origin_unseen: false,
         }
     }
 
@@ -186,13 +195,22 @@ impl ClusterState {
             self.next_pull_at = if self.is_behind() { self.next_pull_at.min(now) } else { now };
         }
         self.next_pull_at = self.next_pull_at.max(self.throttled_until);
+        if self.stored_version == Some(self.head.standing) && self.head.standing != head.standing {
+            self.outdated_at = Some(now);
+            self.is_partial |= self.is_pulling;
+        }
         (self.head, self.signed, self.last_seen) = (head, signed, now);
+        self.is_origin_unseen = false;
     }
 
     /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
     pub(super) fn is_behind(&self) -> bool {
         let known = if self.is_too_large { self.summary_version } else { self.stored_version };
         known < Some(self.head.standing)
+    }
+
+    pub(super) fn needs_pull(&self) -> bool {
+        self.is_behind() || self.wants_copy
     }
 
     /// Returns the consecutive failures, forgiving one if local users have used the cluster.
@@ -260,14 +278,11 @@ impl ClusterState {
 
     /// Returns the cluster's status. It is unreachable if no head has arrived within `silent`.
     pub(super) fn status(&self, now: Instant, silent: Duration) -> ClusterStatus {
-        let is_silent = now.since(self.last_seen) > silent
-            || matches!(
-                self.preference,
-                Some(
-                    Preference::Friend { is_down: true, .. }
-                        | Preference::Followed { is_down: true }
-                )
-            );
+        let is_down = match self.preference {
+            Some(Preference::Friend { is_down, .. } | Preference::Followed { is_down }) => is_down,
+            None => self.is_origin_unseen || self.head.is_closing(),
+        };
+        let is_silent = is_down || now.since(self.last_seen) > silent;
         let reach = match self {
             _ if self.is_banned(now) => Reachability::CutOff,
             Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,

@@ -24,6 +24,8 @@ pub enum FollowerRequest {
     /// Asks whether a published folder or bucket overlaps `folder`, which the catalog does not show.
     /// The response is a `Block` with the byte 1 or 0.
     IsPublished { folder: Folder },
+    /// Asks for the peer's clock. The response is a `Block` with Unix milliseconds, as a big-endian u64.
+    Clock,
 }
 
 /// A folder of the origin whose copy is not up to date.
@@ -51,9 +53,10 @@ impl FollowerRequest {
             {
                 Err(FormatError::Malformed { what: NAME, detail: "invalid folder".to_owned() })
             }
-            request @ (Self::Date { .. } | Self::Notice { .. } | Self::IsPublished { .. }) => {
-                Ok(Some(request))
-            }
+            request @ (Self::Date { .. }
+            | Self::Notice { .. }
+            | Self::IsPublished { .. }
+            | Self::Clock) => Ok(Some(request)),
         }
     }
 }

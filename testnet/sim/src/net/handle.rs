@@ -99,7 +99,10 @@ impl SimNet {
         let (sender, receiver) = oneshot::channel();
         let incoming = GuestRequest { from: local, question: request.clone(), answer: sender };
         self.network().request_queue(local, to, protocol, address)?.try_send(incoming).ok()?;
-        let response = receiver.await.ok().filter(|a| a.len() <= response_max)?;
+        let mut response = receiver.await.ok().filter(|a| a.len() <= response_max)?;
+        if let Some(tamperer) = self.network().tamperer() {
+            response = tamperer.response(to, request, response);
+        }
         let arrives = self.transmit(to, local, &response).await;
         if !arrives || self.network().request_queue(local, to, protocol, address).is_none() {
             return std::future::pending().await;

@@ -12,3 +12,4 @@ mod tests;
 pub use handle::SimNet;
 pub use link::LinkProfile;
 pub use network::Network;
+pub(crate) use network::Tamperer;

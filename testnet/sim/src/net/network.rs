@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use node_runtime::env::{Gossip, GuestProtocol, GuestRequest, Inbound, NetEvent};
 use protocol_base::wire::{Class, Frame};
 use protocol_base::{PeerId, Prng};
@@ -44,6 +45,12 @@ struct State {
     uplinks: BTreeMap<PeerId, SharedUplink>,
     /// Bytes sent over each directed link, except control traffic.
     block_bytes: BTreeMap<(PeerId, PeerId), u64>,
+    tamperer: Option<Arc<dyn Tamperer>>,
+}
+
+/// Sees every response to a non-member, and may replace it. This turns an honest peer into a liar.
+pub(crate) trait Tamperer: std::fmt::Debug + Send + Sync {
+    fn response(&self, responder: PeerId, request: &Bytes, response: Bytes) -> Bytes;
 }
 
 /// A bandwidth limit that all links from one peer share.
@@ -199,6 +206,14 @@ impl Network {
         let others = state.endpoints.iter().filter(|(peer, _)| **peer != at);
         let non_members = others.filter(|(peer, _)| process.admits(**peer).is_none());
         non_members.map(|(peer, endpoint)| format!("{}/p2p/{peer}", endpoint.address)).collect()
+    }
+
+    pub(crate) fn set_tamperer(&self, tamperer: Arc<dyn Tamperer>) {
+        lock(&self.state).tamperer = Some(tamperer);
+    }
+
+    pub(super) fn tamperer(&self) -> Option<Arc<dyn Tamperer>> {
+        lock(&self.state).tamperer.clone()
     }
 
     /// Sets how one direction of a link behaves.

@@ -19,6 +19,13 @@ fn catalogs_converge_under_faults() {
     assert!(outcome.changes > 10 && outcome.faults > 5, "{outcome:?}");
 }
 
+#[test]
+#[ignore = "long"]
+fn catalogs_spread_through_holders_that_lie_while_their_origin_is_off() {
+    let outcome = run(6, &Options::default()).unwrap();
+    assert_eq!(outcome.violations, [], "{outcome:?}");
+}
+
 /// Returns the status of the only remote cluster, as this peer sees it.
 fn remote_status(at: &Host) -> Option<ClusterStatus> {
     at.node().unwrap().catalogs().known().first().cloned()

@@ -113,13 +113,24 @@ async fn follow_through_outages(world: World) {
         node.add_follow(actor(), new_request(node.env()), follow).await
     });
     added.await.unwrap().unwrap();
-    wait(5).await;
-    let mut stolen = 0;
-    for host in clusters[1].hosts() {
-        stolen +=
-            host.call(TIMEOUT, async move |node| node.queue().await).await.unwrap().unwrap().taken;
+    let waiting_and_stolen = async || {
+        let mut sums = (0, 0);
+        for host in clusters[1].hosts() {
+            let queue = host.call(TIMEOUT, async move |node| node.queue().await).await;
+            let queue = queue.unwrap().unwrap();
+            sums = (sums.0 + queue.ready, sums.1 + queue.taken);
+        }
+        sums
+    };
+    let mut seconds = 0;
+    while waiting_and_stolen().await == (0, 0) {
+        assert!(seconds < 10, "no import waits for a slot");
+        wait(1).await;
+        seconds += 1;
     }
-    assert!(stolen > 0);
+    // An idle peer pauses for at most 2.25 s between searches.
+    world.clock().sleep(Duration::from_millis(2_500)).await;
+    assert!(waiting_and_stolen().await.1 > 0);
     origin.boot();
     wait(90).await;
     assert_eq!(status().await, (FollowState::UpToDate, OBJECTS));

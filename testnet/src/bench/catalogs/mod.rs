@@ -121,11 +121,16 @@ async fn measure(net: &mut Testnet, each: u64) -> anyhow::Result<Catalogs> {
     let published_live_s = begun.elapsed().as_secs_f64();
     let published = Instant::now();
     print_progress(format!("the rest of {total} names was published in {published_live_s:.0} s"));
-    pause(PROPAGATION_TARGET).await;
-    let known = try_join_all(all.iter().map(|url| count(&http, url))).await?;
-    let known_after_10_s = known.into_iter().min().context("no peers")?;
-    until_known(&http, &all, total).await?;
-    let complete_after_s = published.elapsed().as_secs_f64();
+    let fewest = async {
+        pause(PROPAGATION_TARGET).await;
+        let known = try_join_all(all.iter().map(|url| count(&http, url))).await?;
+        known.into_iter().min().context("no peers")
+    };
+    let complete = async {
+        until_known(&http, &all, total).await?;
+        Ok(published.elapsed().as_secs_f64())
+    };
+    let (known_after_10_s, complete_after_s) = tokio::try_join!(fewest, complete)?;
     print_progress(format!(
         "all names reached every peer {complete_after_s:.1} s after the last was published"
     ));

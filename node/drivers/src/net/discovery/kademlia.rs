@@ -12,8 +12,9 @@ use protocol_base::limits::PROVIDER_KEPT;
 
 use super::provider_store::ProviderStore;
 use super::{Discovery, Swarm};
+use crate::net::addresses::without_peer;
 use crate::net::behaviour::ShoalBehaviour;
-use crate::net::transport::PunchPorts;
+use crate::net::transport::{PunchPorts, is_named};
 
 /// A private protocol name keeps this DHT separate from the public IPFS one.
 pub(super) const KAD_PROTOCOL: StreamProtocol = StreamProtocol::new("/shoal/kad/1.0.0");
@@ -66,13 +67,19 @@ impl Discovery {
         is_only_for_relaying: impl Fn(&PeerId) -> bool,
         now: Instant,
     ) {
+        // Kademlia stores every address that was dialled, and passes it on. A punch port is open only
+        // during a meeting, and a name that its peer does not advertise is only for friends.
+        let ShoalBehaviour { kad, sessions, .. } = swarm.behaviour_mut();
+        let is_private = |peer: &PeerId, at: &Multiaddr| {
+            PunchPorts::is_target(at)
+                || (is_named(at) && !sessions.addresses(peer).contains(&without_peer(at.clone())))
+        };
         match event {
-            // Kademlia must neither dial a punch port between meetings nor pass it on.
             kad::Event::RoutingUpdated { peer, addresses, .. }
-                if addresses.iter().any(PunchPorts::is_target) =>
+                if addresses.iter().any(|at| is_private(&peer, at)) =>
             {
-                for address in addresses.iter().filter(|at| PunchPorts::is_target(at)) {
-                    swarm.behaviour_mut().kad.remove_address(&peer, address);
+                for address in addresses.iter().filter(|at| is_private(&peer, at)) {
+                    kad.remove_address(&peer, address);
                 }
             }
             kad::Event::RoutingUpdated { peer, .. }

@@ -6,6 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 /// A documentation address, which only a default route covers.
 pub(in crate::net) const ANY_REMOTE_IPV4: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
+/// The same for IPv6, from RFC 9637. It shares no long prefix with any address of this machine.
+pub(in crate::net) const ANY_REMOTE_IPV6: IpAddr =
+    IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1));
+
 /// `IFA_F_TEMPORARY` and `IFA_F_DEPRECATED`.
 const SHORT_LIVED_FLAGS: u32 = 0x01 | 0x20;
 

@@ -3,32 +3,35 @@
 //! A router admits packets from an address to which it has just sent one. In each *round*, both
 //! peers therefore send from their punch port to the other's, and dial a few seconds later.
 //!
-//! A router that accepts unsolicited packets for itself remembers them for 30 s, and meanwhile
+//! A router that accepts unsolicited packets for itself remembers them for 30 or 60 s, and meanwhile
 //! gives the outgoing flow another port. So the first packet expires before it reaches the other
-//! router, and rounds follow the wall clock with over 30 s of silence between them. Other routers
-//! need no agreement between the clocks.
-
-#![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
+//! router, and rounds follow the wall clock with enough silence between them. Other routers need no
+//! agreement between the clocks.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use futures::future::select_ok;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use protocol_base::address::is_public_ip;
 use socket2::{Domain, Socket, Type};
 
 use crate::net::addresses::{ip_of, is_relayed};
+use crate::net::resolver;
 
 /// The schedule's unit. A flow that is refreshed this often stays open.
 pub(in crate::net) const SLOT: Duration = Duration::from_secs(15);
 const SLOTS_PER_ROUND: u64 = 3;
 
-/// After this long, a peer still opens its router in every round, but dials only in some.
-const BACK_OFF_AFTER: Duration = Duration::from_secs(600);
+/// After this long, a friend uses IPv4 only in every second round. While a name still leads to the old
+/// address, one side's packets are unsolicited, and a round after 45 s would keep them remembered.
+const FRIEND_BACK_OFF_AFTER: Duration = Duration::from_secs(35);
+/// The same for an inviter, whose packets the waiting peer's router always expects.
+const INVITER_BACK_OFF_AFTER: Duration = Duration::from_secs(600);
+
+/// A waiting peer dials in one of this many rounds.
 const ROUNDS_PER_SLOW_DIAL: u64 = 4;
 
 /// A waiting peer does not dial at first, which could spoil the other's first round. Later it does,
@@ -44,42 +47,44 @@ const OPENING_TTL: u32 = 2;
 /// The hosts of one peer, and the addresses of all of them, that a round uses.
 const TARGETS_MAX: usize = 4;
 
-/// The resolver repeats a lost query after 5 s.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
+/// A peer's part in a meeting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::net) enum Part {
+    Friend,
+    Inviter,
+    /// The invited peer, whose inviter may not have started yet.
+    Waiting,
+}
 
-/// When a second lookup starts. The router must be open before the other peer dials, 3 s into the
-/// round, so a round cannot wait for the resolver to repeat a lost query.
-const SECOND_LOOKUP_DELAY: Duration = Duration::from_secs(1);
-
-/// What a peer does in one slot.
+/// What a peer does in one slot. Over IPv6, every step but `Rest` dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::net) enum Step {
     Rest,
+    OnlyIpv6,
     Open,
     OpenAndDial,
 }
 
 /// Returns the step for a slot since the Unix epoch, for a peer that has been missing for `elapsed`.
-pub(in crate::net) fn step(slot: u64, elapsed: Duration, is_waiting: bool) -> Step {
+pub(in crate::net) fn step(slot: u64, elapsed: Duration, part: Part) -> Step {
     let round = slot / SLOTS_PER_ROUND;
     let starts_round = slot.is_multiple_of(SLOTS_PER_ROUND);
-    let is_slow_dial = starts_round && round.is_multiple_of(ROUNDS_PER_SLOW_DIAL);
-    if is_waiting {
-        if elapsed < WAIT_BEFORE_DIALLING {
-            Step::Open
-        } else if (round + 1).is_multiple_of(ROUNDS_PER_REST) {
-            Step::Rest
-        } else if is_slow_dial {
-            Step::OpenAndDial
-        } else {
-            Step::Open
+    let back_off_after = match part {
+        Part::Friend => FRIEND_BACK_OFF_AFTER,
+        Part::Inviter => INVITER_BACK_OFF_AFTER,
+        Part::Waiting if elapsed < WAIT_BEFORE_DIALLING => return Step::Open,
+        Part::Waiting if (round + 1).is_multiple_of(ROUNDS_PER_REST) => return Step::Rest,
+        Part::Waiting => {
+            let is_dialling = starts_round && round.is_multiple_of(ROUNDS_PER_SLOW_DIAL);
+            return if is_dialling { Step::OpenAndDial } else { Step::Open };
         }
-    } else if elapsed.is_zero() || is_slow_dial || (starts_round && elapsed < BACK_OFF_AFTER) {
-        Step::OpenAndDial
-    } else if starts_round {
-        Step::Open
-    } else {
-        Step::Rest
+    };
+    let uses_ipv4 = round.is_multiple_of(2) || elapsed < back_off_after;
+    match (starts_round, uses_ipv4) {
+        _ if elapsed.is_zero() => Step::OpenAndDial,
+        (true, true) => Step::OpenAndDial,
+        (true, false) => Step::OnlyIpv6,
+        (false, _) => Step::Rest,
     }
 }
 
@@ -98,33 +103,12 @@ pub(in crate::net) fn public_hosts(addresses: &[Multiaddr]) -> Vec<String> {
 pub(in crate::net) async fn resolve(hosts: &[String], port: u16) -> Vec<SocketAddr> {
     let mut found = BTreeSet::new();
     for host in hosts {
-        let lookup = || {
-            let target = (host.clone(), port);
-            async move { tokio::net::lookup_host(target).await.map(Vec::from_iter) }
-        };
-        found.extend(first_answer([lookup(), lookup()]).await);
+        let addresses = resolver::addresses_of(host).await;
+        found.extend(addresses.into_iter().map(|ip| SocketAddr::new(ip, port)));
     }
     found
         .retain(|at| is_public_ip(at.ip()) && !at.ip().is_unspecified() && !at.ip().is_multicast());
     found.into_iter().take(TARGETS_MAX).collect()
-}
-
-/// Runs the first lookup, and the second too if that one is slow or fails.
-async fn first_answer<F>([first, second]: [F; 2]) -> Vec<SocketAddr>
-where
-    F: Future<Output = io::Result<Vec<SocketAddr>>>,
-{
-    let after = |delay: Duration, lookup: F| {
-        Box::pin(async move {
-            tokio::time::sleep(delay).await;
-            lookup.await
-        })
-    };
-    let either = select_ok([after(Duration::ZERO, first), after(SECOND_LOOKUP_DELAY, second)]);
-    match tokio::time::timeout(LOOKUP_TIMEOUT, either).await {
-        Ok(Ok((addresses, _))) => addresses,
-        Ok(Err(_)) | Err(_) => Vec::new(),
-    }
 }
 
 /// Sends the packet that opens this home's IPv4 router for `to`, from the punch port.
@@ -142,35 +126,28 @@ pub(in crate::net) fn open_router(punch_port: u16, to: SocketAddr) -> io::Result
 mod tests {
     use std::time::Duration;
 
-    use super::{SLOT, Step, first_answer, public_hosts, step};
-
-    #[tokio::test(start_paused = true)]
-    async fn a_lost_dns_query_does_not_hold_up_a_round() {
-        let lookup = async |seconds: u16| {
-            tokio::time::sleep(Duration::from_secs(seconds.into())).await;
-            Ok(vec![([203, 0, 113, 1], seconds).into()])
-        };
-        assert_eq!(first_answer([lookup(5), lookup(0)]).await[0].port(), 0);
-        assert_eq!(first_answer([lookup(5), lookup(60)]).await[0].port(), 5);
-        assert!(first_answer([lookup(60), lookup(60)]).await.is_empty());
-    }
+    use super::Part::{Friend, Inviter, Waiting};
+    use super::{SLOT, Step, public_hosts, step};
 
     #[test]
     fn rounds_leave_routers_time_to_forget_and_only_a_waiting_peer_fills_the_gaps() {
-        let slots = |seconds, is_waiting| -> String {
-            let letter = |slot| match step(slot, Duration::from_secs(seconds), is_waiting) {
+        let slots = |seconds, part| -> String {
+            let letter = |slot| match step(slot, Duration::from_secs(seconds), part) {
                 Step::Rest => '.',
+                Step::OnlyIpv6 => '6',
                 Step::Open => 'o',
                 Step::OpenAndDial => 'D',
             };
             (36..49).map(letter).collect()
         };
         assert_eq!(SLOT.as_secs(), 15);
-        assert_eq!(slots(0, false), "DDDDDDDDDDDDD");
-        assert_eq!(slots(1, false), "D..D..D..D..D");
-        assert_eq!(slots(600, false), "D..o..o..o..D");
-        assert_eq!(slots(0, true), "ooooooooooooo");
-        assert_eq!(slots(600, true), "Doooooooo...D");
+        assert_eq!(slots(0, Friend), "DDDDDDDDDDDDD");
+        assert_eq!([slots(1, Friend), slots(599, Inviter)], ["D..D..D..D..D"; 2]);
+        for late in [slots(35, Friend), slots(86_400, Friend), slots(600, Inviter)] {
+            assert_eq!(late, "D..6..D..6..D");
+        }
+        assert_eq!(slots(0, Waiting), "ooooooooooooo");
+        assert_eq!(slots(600, Waiting), "Doooooooo...D");
     }
 
     #[test]

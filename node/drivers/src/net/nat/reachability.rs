@@ -59,6 +59,8 @@ pub(in crate::net) struct Reachability {
     announced: Vec<Multiaddr>,
     /// Interface addresses that will soon disappear, and are not advertised.
     pub(in crate::net) short_lived: BTreeSet<IpAddr>,
+    /// The address from which the kernel sends over IPv6.
+    pub(in crate::net) ipv6_source: Option<IpAddr>,
     /// Interface addresses, without relay addresses.
     pub(in crate::net) listening: BTreeSet<Multiaddr>,
     pub(in crate::net) observations: BTreeMap<ConnectionId, Observation>,
@@ -104,11 +106,18 @@ impl Reachability {
         model.replace(0, |_| Some(host))
     }
 
-    /// Returns the listening addresses that will last.
+    /// Returns the listening addresses that will last. IPv6 prefixes from which the kernel does not
+    /// send come last, because a router may have stopped routing them without withdrawing them.
     pub(in crate::net) fn lasting(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.listening
-            .iter()
-            .filter(|at| ip_of(at).is_none_or(|ip| !self.short_lived.contains(&ip)))
+        let prefix = |ip| if let IpAddr::V6(ip) = ip { Some(ip.to_bits() >> 64) } else { None };
+        let is_unused = |at: &&Multiaddr| {
+            let both = ip_of(at).and_then(prefix).zip(self.ipv6_source.and_then(prefix));
+            both.is_some_and(|(own, used)| own != used)
+        };
+        let mut lasting = Vec::from_iter(&self.listening);
+        lasting.retain(|at| ip_of(at).is_none_or(|ip| !self.short_lived.contains(&ip)));
+        lasting.sort_by_key(is_unused);
+        lasting.into_iter()
     }
 
     pub(in crate::net) fn report(&self) -> Reach {

@@ -15,8 +15,8 @@ use tracing::{debug, warn};
 use super::SwarmTask;
 use super::non_members::PENDING_DIALS_MAX;
 use crate::net::addresses::{addresses_by_peer, ip_of, is_loopback, is_quic};
-use crate::net::nat::interfaces::{ANY_REMOTE_IPV4, short_lived_ipv6, source_for};
-use crate::net::nat::meeting::{SLOT, Step, open_router, public_hosts, resolve, step};
+use crate::net::nat::interfaces::{ANY_REMOTE_IPV4, ANY_REMOTE_IPV6, short_lived_ipv6, source_for};
+use crate::net::nat::meeting::{Part, SLOT, Step, open_router, public_hosts, resolve, step};
 use crate::net::transport::{PunchPorts, punch_port_of, quic_address};
 
 /// How long one call of `Net::meet` lasts, and how many peers such calls may name in all.
@@ -47,7 +47,7 @@ pub(super) struct Wanted {
     pub(super) addresses: Vec<Multiaddr>,
     /// Whether this peer needs the connection. Otherwise it only lets the other one in.
     pub(super) is_needed: bool,
-    pub(super) is_waiting: bool,
+    pub(super) part: Part,
 }
 
 pub(super) struct Meetings {
@@ -97,7 +97,8 @@ impl SwarmTask {
         let invited = &mut self.meetings.invited;
         for (peer, addresses) in addresses_by_peer(contacts) {
             if invited.len() < INVITED_MAX || invited.contains_key(&peer) {
-                let wanted = Wanted { peer, addresses, is_needed: true, is_waiting };
+                let part = if is_waiting { Part::Waiting } else { Part::Inviter };
+                let wanted = Wanted { peer, addresses, is_needed: true, part };
                 if invited.get(&peer).is_none_or(|(known, _)| known.addresses != wanted.addresses) {
                     // The first round starts at once, also for a friend that is linked again.
                     self.meetings.missing.remove(&peer);
@@ -125,7 +126,7 @@ impl SwarmTask {
             if !is_repeated && last.is_none_or(|(_, handled)| *handled != slot) {
                 let is_invited = self.meetings.invited.contains_key(&wanted.peer);
                 let attempts = if is_invited && last.is_none() { FIRST_DIALS } else { 1 };
-                self.start_round(&wanted, step(slot, now - since, wanted.is_waiting), attempts);
+                self.start_round(&wanted, step(slot, now - since, wanted.part), attempts);
             }
         }
         while self.swarm.network_info().connection_counters().num_pending_outgoing()
@@ -156,7 +157,8 @@ impl SwarmTask {
         let round = async move {
             let mut addresses = Vec::new();
             for to in resolve(&hosts, punch_port_of(&peer)).await {
-                let Some(from) = own.iter().find(|at| at.is_ipv4() == to.is_ipv4()) else {
+                let from = own.iter().find(|at| at.is_ipv4() == to.is_ipv4());
+                let Some(from) = from.filter(|_| step != Step::OnlyIpv6 || to.is_ipv6()) else {
                     continue;
                 };
                 // An IPv6 firewall changes no port, so the dial itself opens it.
@@ -189,6 +191,7 @@ impl SwarmTask {
     pub(super) fn review_interfaces(&mut self) {
         self.meetings.next_review = Instant::now() + REVIEW_INTERVAL;
         self.reachability.short_lived = short_lived_ipv6();
+        self.reachability.ipv6_source = source_for(ANY_REMOTE_IPV6);
         self.advertise();
         if !self.meetings.has_needed_ports {
             return;

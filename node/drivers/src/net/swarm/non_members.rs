@@ -15,6 +15,7 @@ use super::meetings::Wanted;
 use crate::net::addresses::{addresses_by_peer, is_relayed};
 use crate::net::identity::peer_to_libp2p;
 use crate::net::members::Role;
+use crate::net::nat::meeting::Part;
 use crate::net::pending_connects::notify;
 
 /// Peers of each friend that this peer stays connected to.
@@ -165,7 +166,7 @@ impl SwarmTask {
                 if !self.swarm.is_connected(peer) {
                     let is_needed = rank < KEPT_PEERS || connected < KEPT_PEERS;
                     let addresses = addresses.clone();
-                    missing.push(Wanted { peer: *peer, addresses, is_needed, is_waiting: false });
+                    missing.push(Wanted { peer: *peer, addresses, is_needed, part: Part::Friend });
                 }
             }
         }

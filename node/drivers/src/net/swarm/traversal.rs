@@ -22,7 +22,7 @@ use crate::net::members::{MemberSet, Role};
 use crate::net::nat::upnp::Mapping;
 use crate::net::nat::{Observation, Verdict};
 use crate::net::stream_tasks::StreamTasks;
-use crate::net::transport::quic_address;
+use crate::net::transport::{numeric, quic_address};
 
 /// Interval between attempts to reach relayed peers at their direct addresses.
 const DIRECT_DIAL_INTERVAL: Duration = Duration::from_secs(30);
@@ -50,7 +50,14 @@ impl SwarmTask {
         }
         let Some(dialled) = self.parts.connections.dialled_directly(id) else { return };
         let Some(observed) = ip_of(&info.observed_addr) else { return };
-        let dialled = without_peer(dialled);
+        let mut dialled = without_peer(dialled);
+        // A reservation advertises this address to everyone, but a friend's name may be private.
+        let is_advertised = self.swarm.behaviour().sessions.addresses(&peer).contains(&dialled)
+            || info.listen_addrs.contains(&dialled);
+        if !is_advertised && self.parts.members.role(&peer) != Role::Member {
+            let Some(address) = numeric(&dialled) else { return };
+            dialled = address;
+        }
         let observation = Observation { peer, can_relay: can_relay(&dialled), dialled, observed };
         if self.parts.members.is_stranger(&peer) && !self.reachability.named_relays.contains(&peer)
         {

@@ -9,6 +9,7 @@ mod dialling;
 mod gather;
 mod metering;
 mod muxer;
+mod names;
 mod off_link;
 mod punch_port;
 mod read_ahead;
@@ -19,6 +20,7 @@ mod tls;
 
 pub(super) use block_socket::{BlockSocket, Encrypted, SocketPort, is_block_socket};
 pub(super) use metering::metered;
+pub(super) use names::{is_named, numeric};
 pub(super) use off_link::{OffLinkFilter, PrivateAddresses};
 pub(super) use punch_port::{PunchPorts, punch_port_of, quic_address};
 #[cfg(test)]

@@ -11,14 +11,15 @@ use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
-use libp2p::{Multiaddr, PeerId, dns, noise, quic, relay, tcp};
+use libp2p::{Multiaddr, PeerId, noise, quic, relay, tcp};
 use socket2::SockRef;
 use tokio::sync::mpsc;
-use tracing::{debug, warn};
+use tracing::debug;
 
 use super::block_socket::{BlockSocket, SocketPort, YamuxOrSocket};
 use super::dialling::DialPolicy;
 use super::muxer::YamuxUpgrade;
+use super::names::WithNames;
 use super::punch_port::{PunchPort, PunchPorts};
 use super::read_ahead::ReadAhead;
 use super::security::{Security, processor_has_aes};
@@ -83,7 +84,7 @@ const SPLIT_BYTES: usize = (64 << 10) - YAMUX_HEADER_BYTES;
 
 const YAMUX_HEADER_BYTES: usize = 12;
 
-/// Returns the TCP and QUIC transport, with DNS if available. Must be called within a Tokio
+/// Returns the TCP and QUIC transport, which also dials host names. Must be called within a Tokio
 /// runtime. Without a `port`, it refuses block sockets.
 ///
 /// # Errors
@@ -93,13 +94,7 @@ pub(in crate::net) fn build(
     stack: TransportOptions,
     port: Option<&SocketPort>,
 ) -> Result<Boxed<(PeerId, StreamMuxerBox)>, StartError> {
-    match dns::tokio::Transport::system(without_dns(key, stack, port.cloned())?) {
-        Ok(with_dns) => Ok(with_dns.boxed()),
-        Err(err) => {
-            warn!(%err, "DNS is unavailable; host names in peer addresses will not resolve");
-            Ok(without_dns(key, stack, port.cloned())?)
-        }
-    }
+    Ok(WithNames::new(without_dns(key, stack, port.cloned())?).boxed())
 }
 
 /// Like [`build`], but also dials and listens through relays.
@@ -126,7 +121,7 @@ pub(in crate::net) fn with_relay(
         retry_after: None,
         port: PortUse::New,
     };
-    // The relay comes first, because the DNS transport accepts every address.
+    // The relay comes first, because the other transport accepts every address that starts with a name.
     let either =
         relayed.or_transport(build(key, stack, port)?).map(|output, _| output.into_inner());
     // Homes reuse private addresses. libp2p would abandon a peer's other addresses as soon as a

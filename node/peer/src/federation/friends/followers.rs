@@ -171,6 +171,10 @@ pub(in crate::federation) async fn respond_to_follower<E: Env>(
             let is_published = context.meta.read(Freshness::Latest, read).await?;
             return Ok(OverlayResponse::Block(vec![u8::from(is_published)].into()));
         }
+        FollowerRequest::Clock => {
+            let millis = context.env.wall().as_unix_millis();
+            return Ok(OverlayResponse::Block(millis.to_be_bytes().to_vec().into()));
+        }
         FollowerRequest::Notice { cluster, follow, stall } => {
             let now = context.env.now();
             catalogs.links.with_follows(cluster, |friend, FollowNews { stalls, .. }| {

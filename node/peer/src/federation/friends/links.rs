@@ -16,6 +16,7 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 
 use super::followers::FollowNews;
 use super::greeting::peer_of;
+use super::survey::Survey;
 use crate::federation::FederationContext;
 
 /// Seconds between a peer's greetings to one cluster: one per member, within these bounds.
@@ -56,12 +57,13 @@ pub enum FriendLink {
 }
 
 /// A friend's state, as this peer sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FriendStatus {
     pub link: FriendLink,
     /// The last exchange of rosters since this peer started.
     pub last_contact: Option<WallTime>,
+    pub survey: Survey,
 }
 
 /// The result of a greeting.
@@ -91,6 +93,7 @@ struct Link {
     last_head: Option<Bytes>,
     is_confirmed: bool,
     follows: FollowNews,
+    survey: Survey,
 }
 
 impl Link {
@@ -234,6 +237,11 @@ impl Links {
         self.audience(cluster).is_some()
     }
 
+    /// Returns whether a cluster is a friend or is followed.
+    pub(crate) fn is_linked(&self, cluster: ClusterId) -> bool {
+        self.state().links.contains_key(&cluster)
+    }
+
     pub(crate) fn is_friend_peer(&self, peer: PeerId) -> bool {
         self.state().friend_peers.contains(&peer)
     }
@@ -299,6 +307,19 @@ impl Links {
         }
     }
 
+    /// Returns a link's survey, and the peer that responded to the last greeting.
+    pub(super) fn survey(&self, cluster: ClusterId) -> (Survey, Option<PeerId>) {
+        let state = self.state();
+        let Some(link) = state.links.get(&cluster) else { return (Survey::default(), None) };
+        (link.survey.clone(), link.reached.filter(|_| link.failures == 0).map(|(peer, _)| peer))
+    }
+
+    pub(super) fn set_survey(&self, cluster: ClusterId, survey: Survey) {
+        if let Some(link) = self.state().links.get_mut(&cluster) {
+            link.survey = survey;
+        }
+    }
+
     /// Counts a commit of a friend's roster, unless the friend changes it too often.
     pub(super) fn may_commit(&self, cluster: ClusterId, now: Instant) -> bool {
         let mut state = self.state();
@@ -325,6 +346,7 @@ impl Links {
             (None, Some(None)) => FriendLink::Direct,
             (None, None) => FriendLink::Connecting,
         };
-        FriendStatus { link, last_contact }
+        let survey = known.map(|link| link.survey.clone()).unwrap_or_default();
+        FriendStatus { link, last_contact, survey }
     }
 }

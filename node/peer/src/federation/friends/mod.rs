@@ -3,12 +3,13 @@
 //! An `invitation` makes two clusters friends. Every peer then sends each friend a `greeting`
 //! periodically, which exchanges rosters and catalog heads. The coordinator also sends one after each
 //! change, because gossip is lossy and is not used for an audience of friends. `links` holds the
-//! results.
+//! results, and a `survey` what else this peer sees of each link.
 
 mod followers;
 mod greeting;
 mod invitation;
 mod links;
+mod survey;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,9 +32,11 @@ pub use invitation::reply_hash;
 pub(crate) use invitation::{new_ticket, own_contacts, redeem};
 pub(super) use links::Links;
 pub use links::{FriendLink, FriendStatus};
+pub use survey::{NameRecord, Survey};
 
 use self::greeting::{ask_any, by_peer, greet, own_greeting, own_roster};
 use self::links::Contact;
+use self::survey::survey;
 use super::provide::online;
 use super::{Catalogs, FederationContext, send_request};
 
@@ -119,13 +122,23 @@ async fn check<E: Env>(
     friend: Option<Friend>,
 ) {
     if let Some(friend) = friend {
-        if let Err(err) = Box::pin(reach(&context, &catalogs, &friend)).await {
-            debug!(%cluster, %err, "cannot exchange rosters with a friend");
-        }
+        Box::pin(contact_friend(&context, &catalogs, &friend)).await;
     } else if let Some(known) = catalogs.known().iter().find(|known| known.cluster == cluster) {
         Box::pin(probe(&context.env, &catalogs, cluster, &known.contacts)).await;
     }
     catalogs.links.schedule(cluster, context.env.now(), context.peers.view().peers().len());
+}
+
+/// Greets a friend, and updates the survey of the link.
+pub(crate) async fn contact_friend<E: Env>(
+    context: &FederationContext<E>,
+    catalogs: &Catalogs,
+    friend: &Friend,
+) {
+    if let Err(err) = Box::pin(reach(context, catalogs, friend)).await {
+        debug!(cluster = %friend.cluster, %err, "cannot exchange rosters with a friend");
+    }
+    survey(context, catalogs, friend).await;
 }
 
 /// Returns whether one of the contacts was reached only through a relay with small limits.

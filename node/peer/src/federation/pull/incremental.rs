@@ -1,7 +1,7 @@
 //! Incremental pull: requests the changes since the last complete pull, one page at a time.
 //!
 //! Entries are applied in sequence order, so an interrupted pull resumes where it stopped. If the
-//! remote peer cannot list the removals or the digests disagree, the pull falls back to
+//! remote peer cannot list the removals or the tallies disagree, the pull falls back to
 //! reconciliation.
 
 use node_runtime::env::Env;
@@ -11,7 +11,7 @@ use protocol_federation::catalog::{
 };
 use tracing::debug;
 
-use super::{CatalogPull, PullCursor, PullError, put};
+use super::{CatalogPull, IndexState, PullCursor, PullError, put};
 
 impl PullCursor {
     fn of(held: &[(u64, EntryId)]) -> Self {
@@ -25,9 +25,9 @@ impl<E: Env> CatalogPull<E> {
     pub(super) async fn pull_changes(&mut self) -> Result<Option<CatalogVersion>, PullError> {
         let cluster = self.pull.cluster;
         // The cursor is invalid until the pull completes.
-        let PullCursor { last: mut after, mut tally } = match self.cursor.take() {
-            Some(cursor) => cursor,
-            None => PullCursor::of(&self.held().await?),
+        let PullCursor { last: mut after, mut tally } = match self.state.take() {
+            Some(IndexState::Entries(cursor)) => cursor,
+            Some(IndexState::Copy) | None => PullCursor::of(&self.held().await?),
         };
         let mut has = Some(tally);
         let mut first: Option<CatalogVersion> = None;
@@ -68,11 +68,11 @@ impl<E: Env> CatalogPull<E> {
             self.flush_if_full().await?;
         }
         self.flush().await?;
-        self.cursor = Some(PullCursor { last: after, tally });
+        self.state = Some(IndexState::Entries(PullCursor { last: after, tally }));
         Ok(first)
     }
 
-    /// Removes withdrawn entries and returns the digest of the rest, or `None` if reconciliation is
+    /// Removes withdrawn entries and returns the tally of the rest, or `None` if reconciliation is
     /// needed.
     async fn apply_removals(
         &mut self,

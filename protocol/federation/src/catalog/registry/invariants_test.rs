@@ -64,7 +64,10 @@ impl ClusterState {
     fn check_invariants(&self) {
         invariant!(self.is_pulling || self.reserved == 0, "only a pull in progress reserves quota");
         invariant!(!self.is_too_large || self.reserved == 0, "a summary reserves no quota");
-        invariant!(!self.is_pulling || self.is_partial, "a catalog is partial during its pull");
+        invariant!(
+            !self.is_pulling || !self.is_behind() || self.is_partial,
+            "an outdated catalog is partial during its pull"
+        );
         invariant!(
             self.summary_version.is_none() || self.is_too_large,
             "only a catalog that does not fit has a summary"

@@ -5,6 +5,7 @@
 //! replaced by a summary, and an unused catalog is evicted when space runs out. A cluster that
 //! violates the protocol is banned for a while, and one that stays silent expires.
 
+mod holding;
 mod preferred;
 mod pulls;
 mod released;
@@ -24,6 +25,7 @@ use super::relay::{Latest, Relay, TokenBucket};
 use super::state::{ClusterState, ClusterStatus};
 use super::{Allowance, CatalogError, CatalogVersion, ClusterRecord, Head, Heads};
 
+pub use holding::Holding;
 pub use preferred::Preference;
 pub use pulls::{Pull, PullOutcome};
 
@@ -203,7 +205,9 @@ impl CatalogRegistry {
             received_at: state.last_seen,
             forwarded_at: state.forwarded_at,
         };
-        if latest.is_superseded_by(&head, now) {
+        // A closing head is not a refresh, although it may have the same version.
+        let closes = head.is_closing() && !state.head.is_closing() && head.order() > latest.order;
+        if closes || latest.is_superseded_by(&head, now) {
             state.update_head(now, wall, head, bytes.clone());
             self.changed.insert(cluster);
         } else if standing < state.head.standing || state.forwarded_version >= Some(standing) {

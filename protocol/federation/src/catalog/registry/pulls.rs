@@ -74,7 +74,7 @@ impl CatalogRegistry {
         let waits = move |(_, state): &(&ClusterId, &ClusterState)| {
             let may = (trusts || !state.is_unproven()) && (is_free || state.used_at.is_some());
             let may = if state.is_preferred() { has_preferred_slot } else { may && has_slot };
-            may && !state.is_pulling && state.is_behind()
+            may && !state.is_pulling && state.needs_pull()
         };
         self.states.iter().filter(waits).map(|(cluster, state)| (*cluster, state))
     }
@@ -169,9 +169,9 @@ impl CatalogRegistry {
         let room = self.limits.entries_of_one.min(self.room(cluster));
         let state = self.states.get_mut(&cluster).invariant(TRACKED)?;
         invariant!(!state.is_pulling, "a cluster has at most one pull in progress");
-        invariant!(state.is_behind(), "only an outdated catalog is pulled");
+        invariant!(state.needs_pull(), "only an outdated catalog is pulled");
         (state.is_pulling, state.pull_started_at) = (true, now);
-        state.is_partial = true;
+        state.is_partial |= state.is_behind();
         state.is_too_large = state.required_capacity() > room;
         // Allow for growth during the pull. A much larger catalog must be declared in a head first.
         let some_more = state.head.entries / 4 + CATALOG_GROWTH;
@@ -184,8 +184,7 @@ impl CatalogRegistry {
             cluster,
             key: state.head.key,
             contacts: state.contacts(),
-            // The head's version is newer than the stored version, or the pull would not be due.
-            standing: state.head.standing,
+            standing: state.head.standing.max(state.stored_version.unwrap_or_default()),
             entries: state.head.entries,
             entries_max,
             is_too_large: state.is_too_large,
@@ -212,13 +211,15 @@ impl CatalogRegistry {
     ) {
         let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
         invariant!(state.is_pulling, "a pull ends once, after it has started");
-        (state.is_pulling, state.reserved) = (false, 0);
+        (state.is_pulling, state.reserved, state.wants_copy) = (false, 0, false);
         state.stored_entries = held.unwrap_or(state.stored_entries);
         let took = now.since(state.pull_started_at);
         // Charge for each entry received, whatever the result, to limit the load from a constantly
-        // changing catalog.
+        // changing catalog. A first copy is not a change, and must not delay the next one.
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
-        state.cost_repaid_at = state.cost_repaid_at.max(now).after(CATALOG_CHANGE_PAUSE * taken);
+        let is_first = state.stored_version.is_none() && matches!(end, PullOutcome::Whole { .. });
+        let cost = if is_first { Duration::ZERO } else { CATALOG_CHANGE_PAUSE * taken };
+        state.cost_repaid_at = state.cost_repaid_at.max(now).after(cost);
         let free = CATALOG_CHANGE_PAUSE * CATALOG_CHANGES_FREE;
         state.throttled_until = now.after(state.cost_repaid_at.since(now).saturating_sub(free));
         match end {
@@ -226,6 +227,7 @@ impl CatalogRegistry {
                 (state.stored_version, state.stored_entries, state.current_at) =
                     (Some(standing), entries, Some(wall));
                 state.is_partial = false;
+                state.outdated_at = Some(state.pull_started_at).filter(|_| state.is_behind());
                 (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow = took > CATALOG_SLOW + CATALOG_SLOW_ENTRY * taken;
                 // If the contact was behind the latest head, do not retry at once.
@@ -257,6 +259,27 @@ impl CatalogRegistry {
         state.next_pull_at = state.next_pull_at.max(state.throttled_until);
         state.stored_since = state.stored_since.or(Some(wall)).filter(|_| state.stored_entries > 0);
         self.changed.insert(cluster);
+    }
+
+    /// Ends a pull without a result, because another member is still fetching the catalog.
+    #[doc(hidden)]
+    pub fn defer(&mut self, now: Instant, cluster: ClusterId, held: Option<u64>) {
+        let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
+        (state.is_pulling, state.reserved) = (false, 0);
+        state.stored_entries = held.unwrap_or(state.stored_entries);
+        state.next_pull_at = now.after(CATALOG_RETRY);
+        self.changed.insert(cluster);
+    }
+
+    /// Records that the complete pull that just ended had no response from the origin. Its entries
+    /// are then only as recent as the origin's head, which was `issued` at that time.
+    #[doc(hidden)]
+    pub fn note_relayed(&mut self, wall: WallTime, cluster: ClusterId, issued: WallTime) {
+        let silent = silent_after(self.clusters());
+        let Some(state) = self.states.get_mut(&cluster) else { return };
+        let issued = if state.is_behind() { issued } else { issued.max(state.head.issued) };
+        state.current_at = Some(issued.min(wall));
+        state.is_origin_unseen = wall.since(state.head.issued) > silent;
     }
 
     /// Schedules another fetch of each summary that has been evicted.

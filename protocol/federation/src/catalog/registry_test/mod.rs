@@ -9,6 +9,7 @@ use super::registry::invariants_test::CheckedRegistry;
 use super::{CatalogVersion, ClusterStatus, Head, HeadOutcome, PullOutcome, RegistryLimits};
 
 mod heads;
+mod holding;
 mod preferred;
 mod quota;
 mod scheduling;

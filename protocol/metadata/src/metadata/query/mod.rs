@@ -53,8 +53,8 @@ pub use object::{
     version, versions,
 };
 pub use public_bucket::{
-    catalog_changes, is_bucket_public, is_catalog_row, is_listed, is_object_public, is_scanning,
-    public_folder_of, public_folders, scan_budget, scanning_buckets,
+    catalog_changes, changes_audience, is_bucket_public, is_catalog_row, is_listed,
+    is_object_public, is_scanning, public_folder_of, public_folders, scan_budget, scanning_buckets,
 };
 pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};

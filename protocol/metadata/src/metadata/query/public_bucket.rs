@@ -139,7 +139,14 @@ pub fn scan_budget(source: &dyn Source, bucket: &BucketName) -> Result<usize, So
 #[doc(hidden)]
 #[must_use]
 pub fn is_catalog_row(key: &[u8]) -> bool {
-    key == keys::CATALOG || key.first() == Some(&keys::table::PUBLIC)
+    key == keys::CATALOG || key == keys::AUDIENCE || key.first() == Some(&keys::table::PUBLIC)
+}
+
+/// Returns whether the audience is among the changed rows.
+#[doc(hidden)]
+#[must_use]
+pub fn changes_audience(rows: &BTreeMap<Bytes, Option<Bytes>>) -> bool {
+    rows.contains_key(keys::AUDIENCE)
 }
 
 /// Decodes changed rows, in which `None` is a deletion. Returns the catalog that they lead to, if it
@@ -152,7 +159,7 @@ pub fn catalog_changes(
     for (key, row) in rows {
         if key[..] == *keys::CATALOG {
             catalog = row.as_ref().map(|row| table::value::<Catalog>(key, row)).transpose()?;
-        } else {
+        } else if key[..] != *keys::AUDIENCE {
             versions.insert(table::number_in(key)?, row.is_some());
         }
     }

@@ -137,7 +137,7 @@ impl CatalogChecker {
 }
 
 /// Returns the sequence numbers of a cluster's published entries, or `None` if the read fails.
-async fn published_by(cluster: &Cluster) -> Option<BTreeSet<u64>> {
+pub(super) async fn published_by(cluster: &Cluster) -> Option<BTreeSet<u64>> {
     let host = cluster.hosts().into_iter().find(|host| host.node().is_some())?;
     let published = read(&host, |state| query::published(state, None, LIST_ROWS_MAX)).await?;
     Some(published.into_iter().map(|(_, published)| published.sequence).collect())

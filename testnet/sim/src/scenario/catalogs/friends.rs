@@ -11,7 +11,7 @@ use protocol_base::invite::secret_hash;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{ClusterId, Prng};
 use protocol_federation::catalog::parts::{BlockPath, PartsRequest};
-use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
+use protocol_federation::catalog::{CatalogVersion, CopyRequest, OverlayRequest, OverlayResponse};
 use protocol_metadata::metadata::friends::{self, Audience, FriendName, FriendOp};
 use protocol_metadata::metadata::{AuditEntry, Op, SettingOp, Source, query};
 
@@ -118,7 +118,9 @@ async fn change_address(home: &Home, host: &Host, is_set: bool) {
 fn any_request(home: &Home, prng: &mut Prng) -> OverlayRequest {
     let cluster = home.id;
     let root = home.cluster.oracle.record_content(&clients::key(prng.below(OBJECTS)).into());
-    match prng.below(6) {
+    let copy = CopyRequest { cluster, since: CatalogVersion::default(), range: None, head: None };
+    match prng.below(7) {
+        6 => copy.to_overlay().unwrap_or(OverlayRequest::Heads),
         0 => OverlayRequest::Heads,
         1 => OverlayRequest::Changes { cluster, after: 0, has: None },
         2 => OverlayRequest::Summary { cluster, from: 0 },

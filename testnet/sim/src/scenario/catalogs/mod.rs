@@ -6,7 +6,8 @@
 //! catalogs once faults stop.
 //!
 //! With an even seed the clusters are strangers. With an odd one they also add and remove friends,
-//! change their audiences, and each follows a folder of the next.
+//! change their audiences, and each follows a folder of the next. Every fourth seed, from 2, instead
+//! tests how a catalog can `spread` without its origin.
 
 mod checker;
 #[doc(hidden)]
@@ -14,6 +15,7 @@ pub mod clients;
 mod follows;
 mod friends;
 mod nemesis;
+mod spread;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,8 +27,10 @@ use protocol_base::Prng;
 use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::topology::{ReplicaCount, Zone};
 
+use self::checker::CatalogChecker;
 use self::follows::FollowedFolder;
 use self::friends::Home;
+use self::spread::Liar;
 use super::cluster::Cluster;
 use super::operator;
 use super::plan::Plan;
@@ -87,26 +91,25 @@ pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
 async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let _bugs = inject(options.believe_lagging.then_some(Bug::BelieveLagging));
-    let peers: Vec<usize> =
-        (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect();
-    let clusters = form_clusters(&world, &mut prng, &peers).await;
-    let mut folders = match seed.is_multiple_of(2) {
-        true => Vec::new(),
-        false => Box::pin(start_follows(&clusters, &mut prng)).await,
+    let liar = (seed % 4 == 2).then(Arc::<Liar>::default);
+    let peers: Vec<usize> = if let Some(liar) = &liar {
+        world.network().set_tamperer(Arc::<Liar>::clone(liar));
+        spread::PEERS.to_vec()
+    } else {
+        (0..2 + prng.below(2)).map(|_| [1, 3][prng.index(2).unwrap_or(0)]).collect()
     };
-    let checker = checker::CatalogChecker::new(&clusters);
-    world.spawn(checker.clone().poll());
-    let until = world.clock().nanos() + u64::try_from(FAULT_PHASE.as_nanos()).unwrap_or(u64::MAX);
-    let changes = Arc::new(AtomicU64::new(0));
-    for cluster in &clusters {
-        let (cluster, changes) = (Arc::clone(cluster), Arc::clone(&changes));
-        world.spawn(clients::run_client(cluster, prng.fork(), until, changes));
+    let clusters = form_clusters(&world, &mut prng, &peers).await;
+    let counts = match liar {
+        Some(liar) => {
+            world.spawn(CatalogChecker::new(&clusters).poll());
+            Box::pin(spread::run(&clusters, &liar, &mut prng)).await
+        }
+        None => Some(Box::pin(run_faults(&clusters, prng, !seed.is_multiple_of(2))).await),
+    };
+    if counts.is_none() {
+        clusters[0].oracle.record_violation(Property::Heals, "a round did not end".to_owned());
     }
-    let workload = join_all(folders.iter_mut().map(|folder| folder.run(until)));
-    let (faults, _) = join(nemesis::run(&clusters, prng.fork(), until), workload).await;
-    nemesis::clear_faults(&clusters);
-    join_all(folders.iter_mut().map(FollowedFolder::finish)).await;
-    checker.check_convergence().await;
+    let (changes, faults) = counts.unwrap_or_default();
 
     let oracle = &clusters[0].oracle;
     for failure in world.failures() {
@@ -117,11 +120,34 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
         digest: world.digest(),
         violations: clusters.iter().flat_map(|cluster| cluster.oracle.violations()).collect(),
         peers,
-        changes: changes.load(Ordering::Relaxed),
+        changes,
         faults,
         duration: Duration::from_nanos(world.clock().nanos()),
         lines: world.lines(),
     }
+}
+
+/// Changes the catalogs under faults, and returns the number of changes and of faults.
+async fn run_faults(clusters: &[Arc<Cluster>], mut prng: Prng, has_follows: bool) -> (u64, u64) {
+    let world = &clusters[0].world;
+    let mut folders = match has_follows {
+        true => Box::pin(start_follows(clusters, &mut prng)).await,
+        false => Vec::new(),
+    };
+    let checker = CatalogChecker::new(clusters);
+    world.spawn(checker.clone().poll());
+    let until = world.clock().nanos() + u64::try_from(FAULT_PHASE.as_nanos()).unwrap_or(u64::MAX);
+    let changes = Arc::new(AtomicU64::new(0));
+    for cluster in clusters {
+        let (cluster, changes) = (Arc::clone(cluster), Arc::clone(&changes));
+        world.spawn(clients::run_client(cluster, prng.fork(), until, changes));
+    }
+    let workload = join_all(folders.iter_mut().map(|folder| folder.run(until)));
+    let (faults, _) = join(nemesis::run(clusters, prng.fork(), until), workload).await;
+    nemesis::clear_faults(clusters);
+    join_all(folders.iter_mut().map(FollowedFolder::finish)).await;
+    checker.check_convergence().await;
+    (changes.load(Ordering::Relaxed), faults)
 }
 
 /// Makes each cluster follow the next. There are at most three, so every pair becomes friends.
