@@ -47,6 +47,21 @@ fn renamed(path: &str, from: &str, to: &str) -> String {
     if is_within(path, from) { format!("{to}{}", &path[from.len()..]) } else { path.to_owned() }
 }
 
+impl FileState {
+    /// Whether the file has moved with its directory, and still has the version of its old name. A
+    /// watch may move a subfolder before it learns of the parent's rename.
+    fn has_just_moved(&self) -> bool {
+        let pair = self.base.zip(self.remote);
+        pair.is_some_and(|(base, object)| !base.local.is_conclusive && base.describes(&object))
+    }
+
+    /// Whether a later round will read the file, and then probably record its new version. Until then
+    /// it only appears to have left its name, so asking the cluster would waste a request per file.
+    pub(super) fn is_settling_after_move(&self) -> bool {
+        self.is_paused && self.has_just_moved()
+    }
+}
+
 impl View {
     /// Returns the folders to look up for [`View::renamed_folders`]. A subfolder is among them only if
     /// it holds something that exists only here, because it may have a rename of its own.
@@ -64,8 +79,9 @@ impl View {
                 || self.folders[path].is_pinned
                 || with_work.contains(path)
             {
-                let mut members =
-                    Vec::from_iter(ledger.synced_in(path).filter(|it| it.1.version > 0));
+                let mut members = Vec::from_iter(ledger.synced_in(path).filter(|(path, base)| {
+                    base.version > 0 && !self.files[*path].is_settling_after_move()
+                }));
                 // A file whose name has turned up elsewhere has probably not been deleted.
                 members.sort_by_cached_key(|(path, _)| {
                     (!arrived_names.contains(name_of(path)), parents(path).count())
@@ -152,12 +168,7 @@ impl View {
                     .any(|from| is_within(to, from) || is_within(from, to))
                 && local.peek().is_some()
                 && local.all(|(_, it)| {
-                    // A watch may move a subfolder before it learns of the parent's rename. Those
-                    // files keep the versions of their old names until a round has read them.
-                    let has_just_moved = it.base.zip(it.remote).is_some_and(|(base, object)| {
-                        !base.local.is_conclusive && base.describes(&object)
-                    });
-                    !has_just_moved
+                    !it.has_just_moved()
                         && FileState { remote: None, ..**it }.wanted(self.bugs)
                             == Some(FileAction::Delete(Target::Local))
                 })

@@ -101,7 +101,10 @@ impl View {
         });
         let missing = BTreeMap::from_iter(missing.map(|(it, _)| (parents(it).last(), it.as_str())));
         let departed = self.departed(ledger);
-        let unsent = self.files.iter().filter(|(_, file)| self.is_unsent(file));
+        let unsent = self.files.iter().filter(|(path, file)| {
+            self.is_unsent(file)
+                && (!file.is_settling_after_move() || ledger.origins.contains_key(*path))
+        });
         let origins = unsent.filter_map(|(path, file)| {
             let id = file.local?.id;
             let old_name = id.and_then(|id| by_id.get(&id)).or(by_directory.get(path));
