@@ -414,7 +414,7 @@ pub(crate) enum ClusterCommand {
     /// Print or replace the root certificate of the cluster's own CA
     #[command(after_help = "Examples:\n  shoal cluster ca > shoal.crt\n  shoal cluster ca --link")]
     Ca(CaArgs),
-    /// Change the zone or the capacity of a peer
+    /// Change the zone or the capacity of a peer, or mark it as part-time
     #[command(after_help = "Example: shoal cluster set attic --zone house --capacity 2TB")]
     Set {
         /// Peer name, ID or ID prefix
@@ -531,7 +531,7 @@ pub(crate) struct PeerChange {
     #[arg(long, value_name = "BYTES", value_parser = bytes)]
     pub(crate) capacity: Option<u64>,
     /// Whether the machine is regularly off, such as a desktop at night. It may then be off for four days
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) part_time: Option<bool>,
 }
 

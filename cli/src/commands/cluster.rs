@@ -260,7 +260,9 @@ async fn explain_nights(
 ) -> Result<(), Failure> {
     if !json && output::is_terminal() {
         let effect = match is_part_time {
-            true => "is part-time: it may be off for four days before its files are copied",
+            true => {
+                "is part-time, and may be off for four days at a time. Before you first turn it off, check with `shoal doctor` that its blocks have moved"
+            }
             false => "counts as always on",
         };
         output::line(&output::plain(&format!("{name} {effect}.")))?;

@@ -52,7 +52,7 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
         let is_witness = status.peer_details.get(&peer.peer_id).is_some_and(|it| it.witness);
         [
             elide(name(peer), 18),
-            if status.attendance.is_resting(peer) { "off" } else { state(member) }.to_owned(),
+            state(status, member).to_owned(),
             role(status, peer).to_owned(),
             elide(zone(peer), 10),
             elide(version(member), 12),
@@ -106,8 +106,9 @@ pub(crate) fn zone(peer: &Peer) -> &str {
     if peer.zone.is_empty() { "-" } else { &peer.zone }
 }
 
-pub(crate) fn state(member: &PeerStatus) -> &str {
+pub(crate) fn state<'a>(status: &Status, member: &'a PeerStatus) -> &'a str {
     match member.peer.state.as_str() {
+        _ if status.attendance.is_resting(&member.peer) => "off",
         "alive" if !member.reachable => "suspect",
         "draining" if member.peer.drained => "drained",
         state => state,

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol_base::erasure::Coding;
 use protocol_base::placement::{Width, most_on_part_time};
 use protocol_metadata::metadata::{Source, SourceError, attendance};
 use serde::{Deserialize, Serialize};
@@ -68,4 +69,10 @@ impl Attendance {
             offline.partition(|peer| stores(peer) && self.of(peer).part_time);
         (others.len() + part_time.len().min(self.most_on_part_time(peers, width))) as u64
     }
+}
+
+/// Describes what a class loses while `off` of a block's holders are off.
+pub(crate) fn stoppage_of_class(coding: Coding, off: usize) -> Option<String> {
+    let when = if off > coding.spare() { "" } else { " while another machine restarts" };
+    (off >= coding.spare()).then(|| format!("large files of class {coding} cannot be read{when}"))
 }

@@ -1,8 +1,12 @@
 //! HTTP API types that describe conversions, and what each storage class would give.
 
-use protocol_base::erasure::{Layout, StorageClass};
+use protocol_base::erasure::{Coding, Layout, StorageClass};
+use protocol_base::placement::Width;
+use protocol_base::topology::Topology;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use super::attendance::stoppage_of_class;
 
 /// The object versions that are not in their bucket's class yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -75,6 +79,17 @@ impl ClassPreview {
             refusal,
             summary,
         }
+    }
+
+    /// Adds to the summary what stops while the part-time members are off.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_nights(mut self, coding: Coding, topology: Option<&Topology>) -> Self {
+        let off = topology.map_or(0, |it| it.most_on_part_time(Width::of_coding(coding)));
+        if let Some(stoppage) = stoppage_of_class(coding, off).filter(|_| self.refusal.is_none()) {
+            self.summary = format!("{} Without the part-time machines, {stoppage}.", self.summary);
+        }
+        self
     }
 }
 

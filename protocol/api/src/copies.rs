@@ -20,6 +20,8 @@ pub struct CopyCount {
     pub has_unreadable: bool,
     /// For each zone, the files that it lacks and that the loss of another zone would destroy.
     pub zone_backlog: BTreeMap<String, u64>,
+    /// The files that cannot be read without the part-time members, until their blocks have moved.
+    pub night_backlog: u64,
 }
 
 /// What has happened on a member that can outdate a count of copies.

@@ -40,6 +40,10 @@ def set_part_time(cluster, peer, value="true"):
     return run(*command, SHOAL_ENDPOINT=cluster.peers[0].url, SHOAL_TOKEN=cluster.token).stderr
 
 
+def doctor(cluster):
+    return run("shoal", "doctor", status=None, SHOAL_ENDPOINT=cluster.peers[0].url, SHOAL_TOKEN=cluster.token).stdout
+
+
 def add_desktops(scope, cluster):
     """Five join as part-time machines, and one is marked afterwards."""
     desktops = [Machine(scope, f"desktop{number}") for number in range(6)]
@@ -134,3 +138,26 @@ def test_too_many_part_time(scope, _suite):
     assert "no file can be read or saved" in (warnings := set_part_time(cluster, first)), warnings
     set_part_time(cluster, first, "false")
     assert not (warnings := set_part_time(cluster, second, "false")), warnings
+
+
+def test_night_before_blocks_have_moved(scope, _suite):
+    """The files of a machine that is marked while it is off can only move once it is back."""
+    cluster = Swarm(scope, *FLAGS, "--replicas=1", size=4)
+    cluster.wait_until_settled()
+    files = cluster.store(30)
+    desktop = next(peer for peer in cluster.peers[1:] if peer.name not in cluster.voters())
+    name = next(name for name in files if cluster.holders(name) == {desktop.name})
+    desktop.daemon.kill()
+    wait_until("the holder of an unreadable file", lambda: cluster.holders(name, confirmed=False) == {desktop.name}, 0.5)
+    set_part_time(cluster, desktop)
+
+    def assert_missed():
+        safety = cluster.api("GET", "status")["safety"]
+        assert f"turn on {desktop.name}" in safety["summary"], safety
+
+    eventually(assert_missed)
+    desktop.start("--federate=false", *FLAGS)
+    wait_until("the blocks to move", lambda: "everything can be read" in doctor(cluster), 0.5)
+    desktop.daemon.kill()
+    assert cluster.holders(name) - {desktop.name}
+    cluster.assert_files()

@@ -218,7 +218,7 @@ pub(super) fn rows(status: &Status) -> Vec<[String; 12]> {
             |format: fn(&PeerStats) -> String| member.stats.as_ref().map_or("-".to_owned(), format);
         [
             name(peer).to_owned(),
-            state(member).to_owned(),
+            state(status, member).to_owned(),
             role(status, peer).to_owned(),
             zone(peer).to_owned(),
             bytes(peer.used),

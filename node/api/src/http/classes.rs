@@ -23,12 +23,16 @@ pub(super) async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::ClassL
         let layout = query::layout(state)?;
         let too_old = query::level(state)?.require(FeatureLevel::DATA_SAFETY).err();
         let mut classes = vec![ClassPreview::new(&layout, StorageClass::Replicated, None)];
-        for class in Coding::all().map(StorageClass::Coded) {
+        let topology = query::topology(state)?;
+        for coding in Coding::all() {
+            let class = StorageClass::Coded(coding);
             let refusal = match &too_old {
                 Some(fault) => Some(fault.detail.clone()),
                 None => query::check_class(state, class)?.err().map(|it| it.to_string()),
             };
-            classes.push(ClassPreview::new(&layout, class, refusal));
+            classes.push(
+                ClassPreview::new(&layout, class, refusal).with_nights(coding, topology.as_ref()),
+            );
         }
         Ok(api::ClassList { classes })
     };

@@ -89,7 +89,8 @@ impl SharedSources {
     /// Returns whether a download that has `waited` should stop asking sources that are all silent.
     /// Once one has responded, an outage is probably brief.
     pub(super) fn is_hopeless(&self, waited: Duration) -> bool {
-        !self.has_responded.load(Ordering::Relaxed) && self.silence_max.is_some_and(|max| waited >= max)
+        !self.has_responded.load(Ordering::Relaxed)
+            && self.silence_max.is_some_and(|max| waited >= max)
     }
 
     /// Looks up additional providers, unless already done, and returns when one is found. A cluster

@@ -47,11 +47,18 @@ impl Holders {
             || self.fragments.iter().any(|(it, held)| held.len() >= it.needed())
     }
 
-    /// Returns the key and the holders of each form that can supply `block`. Replicas come last.
+    /// Returns the key and the holders of each form of `block` that has any. Replicas come last.
+    pub(crate) fn forms(&self, block: Cid) -> impl Iterator<Item = (Cid, &[PeerId])> {
+        let coded = self.fragments.iter();
+        let coded =
+            coded.map(move |(it, held)| (block.in_class(StorageClass::Coded(*it)), &held[..]));
+        coded.chain([(block, &self.replicas[..])]).filter(|(_, held)| !held.is_empty())
+    }
+
+    /// Returns those of the [`Self::forms`] that can supply `block`.
     pub(crate) fn readable_forms(&self, block: Cid) -> Vec<(Cid, &[PeerId])> {
-        let coded = self.fragments.iter().filter(|(coding, held)| held.len() >= coding.needed());
-        let coded = coded.map(|(it, held)| (block.in_class(StorageClass::Coded(*it)), &held[..]));
-        coded.chain((!self.replicas.is_empty()).then_some((block, &self.replicas[..]))).collect()
+        let needed = |key: &Cid| key.class().coding().map_or(1, Coding::needed);
+        self.forms(block).filter(|(key, held)| held.len() >= needed(key)).collect()
     }
 
     /// Returns whether the block has `copies` replicas, or all fragments of one coding.

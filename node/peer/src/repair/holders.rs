@@ -11,7 +11,7 @@ use protocol_base::{Cid, Fault, PeerId};
 use protocol_blocks::repair::ContentRoots;
 use protocol_blocks::transfer::Margin;
 
-use super::survey::Survey;
+use super::survey::{LocatedBlock, Survey};
 use crate::objects::ObjectContext;
 
 /// The survey stops after about this many blocks, which are 16 GiB of fixed chunks.
@@ -34,8 +34,13 @@ pub(crate) async fn holders_of<E: Env>(
     loop {
         let batch = survey.step().await?.len() as u64;
         found.blocks += batch;
-        for (of_block, key, holders) in survey.readable.iter().filter_map(|it| it.best_form(&view))
-        {
+        let readable = survey.readable.iter().filter_map(|it| it.best_form(&view));
+        // These show which machines to turn on.
+        let unreadable = survey.unreadable.iter().map(|LocatedBlock { block, holders }| {
+            let (key, holders) = holders.forms(block.cid).next().unwrap_or((block.cid, &[]));
+            (Margin::default(), key, holders)
+        });
+        for (of_block, key, holders) in readable.chain(unreadable) {
             margin = margin.and(of_block);
             let offline = view.assigned(&key).into_iter().filter(|peer| !view.is_online(*peer));
             let confirmed = holders.iter().map(|peer| (*peer, true));

@@ -87,6 +87,8 @@ pub(super) struct Survey<'a, E: Env> {
     pub(super) findings: Vec<DagFindings>,
     /// The blocks of the last batch that the members can supply.
     pub(super) readable: Vec<LocatedBlock>,
+    /// The other blocks of the last batch.
+    pub(super) unreadable: Vec<LocatedBlock>,
     /// Names of the members that failed to respond at least once.
     pub(super) unreachable: BTreeSet<String>,
 }
@@ -107,6 +109,7 @@ impl<'a, E: Env> Survey<'a, E> {
             copies,
             findings,
             readable: Vec::new(),
+            unreadable: Vec::new(),
             unreachable: BTreeSet::new(),
         }
     }
@@ -117,6 +120,7 @@ impl<'a, E: Env> Survey<'a, E> {
     /// Fails if the local metadata cannot be read or a node is malformed.
     pub(super) async fn step(&mut self) -> Result<Vec<DagBlock>, Fault> {
         self.readable.clear();
+        self.unreadable.clear();
         let batch = self.walk.next_batch();
         if batch.is_empty() {
             return Ok(batch);
@@ -132,6 +136,7 @@ impl<'a, E: Env> Survey<'a, E> {
                     block,
                     presence.unreachable.is_empty(),
                 );
+                self.unreadable.push(LocatedBlock { block, holders });
                 continue;
             }
             findings.under_replicated += u64::from(!holders.is_complete(self.copies));

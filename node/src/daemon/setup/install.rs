@@ -89,10 +89,15 @@ fn take_membership(machine: &Machine, file: &Table, flags: &mut Table) -> anyhow
     let is_member = format::has_cluster_id(data_dir)?;
     let has_started = blocks_dir::holds_a_peer(data_dir);
     let mut changes = Table::new();
-    ensure!(
-        !is_member || flags.get("part-time").is_none_or(|it| file.get("part-time") == Some(it)),
-        "this machine is already a member; change it with `shoal cluster set NAME --part-time`"
-    );
+    // Only a repeat of the command that made it a member may still have the flag.
+    let is_repeat = flags.contains_key("join") || flags.contains_key("cluster");
+    if let Some(value) = flags.get("part-time").filter(|_| is_member) {
+        ensure!(
+            is_repeat && file.get("part-time") == Some(value),
+            "this machine is already a member; change it with `shoal cluster set NAME --part-time={}`",
+            config.part_time
+        );
+    }
     if !is_member && config.part_time && !file.contains_key("part-time") {
         changes.extend(flags.remove("part-time").map(|it| ("part-time".to_owned(), it)));
     }

@@ -7,6 +7,7 @@ use super::Severity::{Ok, Warning};
 use super::checks::{names, storage_peers};
 use super::text::{name, peer_argument};
 use super::{Cause, Check, Facts, Rank};
+use crate::attendance::stoppage_of_class;
 use crate::{Peer, PeerStatus, Status, health};
 
 /// Nights off in a week from which a machine should be marked.
@@ -24,19 +25,28 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
         let note = format!("off, which they may be for four days: {resting}");
         check.report(Ok, note, "").causes(Cause::OfflineMachine);
     }
-    let stoppages = stoppages(status, facts);
+    let counted = facts.safety.as_ref().and_then(|it| it.counted.as_ref());
+    let is_stopped = facts.safety.as_ref().is_some_and(|it| it.outage(status).is_some());
+    let missed = resting.filter(|_| {
+        is_stopped && peers().all(|peer| peer.is_online() || attendance.is_resting(peer))
+    });
+    let mut stoppages = stoppages(status, facts);
+    let mut remedy = "Add always-on machines with storage, in the zones that have none. Or keep a part-time machine on, and run `shoal cluster set NAME --part-time=false`.";
+    // The layout would do, but the blocks may not have reached it yet.
+    if stoppages.is_empty()
+        && counted.is_some_and(|it| it.night_backlog > 0 || (it.has_unreadable && missed.is_some()))
+    {
+        stoppages.push("some files cannot be read until their blocks have moved".to_owned());
+        remedy = "Keep those machines on until `shoal doctor` no longer reports this.";
+    }
     if let Some(part_time) = list(&|peer| attendance.of(peer).part_time)
         && !stoppages.is_empty()
     {
         let message =
             format!("without the part-time machines ({part_time}), {}", stoppages.join("; "));
-        let remedy = "Add always-on machines with storage, in the zones that have none. Or keep a part-time machine on, and run `shoal cluster set NAME --part-time=false`.";
         let finding = check.report(Warning, message, remedy);
         finding.rank = Rank::Layout;
-        let is_stopped = facts.safety.as_ref().is_some_and(|it| it.outage(status).is_some());
-        if let Some(resting) = resting.filter(|_| is_stopped)
-            && peers().all(|peer| peer.is_online() || attendance.is_resting(peer))
-        {
+        if let Some(resting) = missed {
             finding
                 .advise(Rank::Urgent, format!("turn on {resting}"))
                 .causes(Cause::RestingMachines);
@@ -54,7 +64,10 @@ pub(super) fn check(check: &mut Check, status: &Status, facts: &Facts) {
         }
     }
     if attendance.0.values().any(|member| member.part_time) {
-        check.or_pass("everything can be read and saved while the part-time machines are off");
+        check.or_pass(match counted {
+            Some(_) => "everything can be read and saved while the part-time machines are off",
+            None => "the copies are still being counted, so keep the part-time machines on for now",
+        });
     }
 }
 
@@ -76,16 +89,11 @@ fn stoppages(status: &Status, facts: &Facts) -> Vec<String> {
         if storing != 2 || facts.degraded_writes != Some(true) {
             stoppages.push("uploads stop".to_owned());
         }
-    } else if replicas_off > 1 && replicas_off + 1 >= copies.get() {
+    } else if replicas_off > 0 && replicas_off + 1 >= copies.get() {
         stoppages.push("some files have only one copy online".to_owned());
     }
     for coding in status.classes.coded.iter().filter_map(crate::CodedClass::coding) {
-        let off = on_part_time(Width::of_coding(coding));
-        if off > coding.spare() {
-            stoppages.push(format!("large files of class {coding} cannot be read"));
-        } else if off == coding.spare() {
-            stoppages.push(format!("class {coding} cannot be read while another machine restarts"));
-        }
+        stoppages.extend(stoppage_of_class(coding, on_part_time(Width::of_coding(coding))));
     }
     stoppages
 }

@@ -57,6 +57,10 @@ const ROWS: &[Row] = &[
             s.attendance.0.entry(id.into()).or_default().part_time = true;
         }
     }),
+    ("part-time", Warning, "(c), some files cannot be read until", SILENT, |s, f| {
+        s.attendance.0.entry("id-c".into()).or_default().part_time = true;
+        f.safety.as_mut().unwrap().counted.get_or_insert_default().night_backlog = 1;
+    }),
     ("voters", Warning, "2 of 3 voters store no files (b, c)", SILENT, |s, _| {
         for member in &mut s.peers[1..] {
             member.peer.capacity = 0;

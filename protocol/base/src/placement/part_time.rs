@@ -1,6 +1,6 @@
 //! Keeps blocks available while the part-time members are off.
 //!
-//! At most one holder of a block is part-time, and never its only holder or its only spare fragment.
+//! At most one holder of a block is part-time, and never its only holder or its only spare one.
 //! The spread over zones comes first: a zone that has only part-time members keeps its holders,
 //! however many that makes.
 //!
@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use super::rendezvous::Rendezvous;
 use super::share::{SHARE_MAX, zone_bounds};
 use crate::erasure::Coding;
+use crate::topology::Topology;
 
 /// How many holders each block of a class has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,12 +25,13 @@ pub struct Width {
 }
 
 impl Width {
+    /// One replica must be left to spare at night, or a restart would make the block unreadable.
     #[must_use]
     pub const fn of_replicas(holders: usize) -> Self {
-        Self { holders, allows_part_time: holders > 1 }
+        Self { holders, allows_part_time: holders > 2 }
     }
 
-    /// One fragment must be left to spare at night, or a restart would make the block unreadable.
+    /// One fragment must be left to spare, for the same reason.
     #[must_use]
     pub fn of_coding(coding: Coding) -> Self {
         Self { holders: coding.holders(), allows_part_time: coding.spare() > 1 }
@@ -64,6 +66,17 @@ pub fn most_on_part_time(members: &[(&str, bool)], width: Width) -> usize {
     forced += optional.saturating_sub(always_on_room);
     let has_part_time = members.iter().any(|(_, is_part_time)| *is_part_time);
     if has_part_time { forced.max(width.part_time_max(members.len())) } else { 0 }
+}
+
+impl Topology {
+    /// Returns [`most_on_part_time`] for the storage peers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn most_on_part_time(&self, width: Width) -> usize {
+        let storage = self.peers().iter().filter(|peer| peer.capacity_bytes > 0);
+        let members = storage.map(|peer| (peer.zone.name(), self.part_time().contains(&peer.id)));
+        most_on_part_time(&Vec::from_iter(members), width)
+    }
 }
 
 impl Rendezvous {
@@ -198,6 +211,7 @@ mod tests {
         for (layout, replicas, most) in [
             ("AAAaaaaaa", 3, 1),
             ("AAAaa", 1, 0),
+            ("AAAaa", 2, 0),
             ("Aaaa", 3, 2),
             ("AAAbc", 3, 2),
             ("AAAbc", 2, 1),

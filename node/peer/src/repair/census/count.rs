@@ -6,6 +6,7 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::View;
 use protocol_api::CopyCount;
+use protocol_base::erasure::Coding;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Cid, Fault, OwnerId, PeerId};
 use protocol_blocks::transfer::Margin;
@@ -21,6 +22,8 @@ struct UploadCopies {
     margin: Margin,
     /// The zones whose online peers lack a block that depends on one other zone.
     lacking_zones: BTreeSet<String>,
+    /// Whether a block depends on part-time members, although the others should be able to supply it.
+    needs_part_time: bool,
 }
 
 impl UploadCopies {
@@ -28,6 +31,14 @@ impl UploadCopies {
         let zone_of = |peer: &PeerId| view.peers().get(peer).map_or("", |info| info.zone.name());
         let Some((margin, key, holders)) = located.best_form(view) else { return };
         self.margin = self.margin.and(margin);
+        let part_time = view.placement().topology().part_time();
+        let stays = |peer: &&PeerId| !part_time.contains(*peer) && view.is_online(**peer);
+        let suffice = |key: Cid, peers: &[PeerId]| {
+            peers.iter().filter(stays).count() >= key.class().coding().map_or(1, Coding::needed)
+        };
+        self.needs_part_time |= !part_time.is_empty()
+            && !located.holders.forms(located.block.cid).any(|(key, peers)| suffice(key, peers))
+            && suffice(key, &view.assigned(&key));
         if margin.zones > 0 {
             return;
         }
@@ -57,7 +68,11 @@ pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCoun
         };
         let (uploads, roots) = context.meta.read(Freshness::Latest, read).await?;
         cursor = uploads.last().copied();
-        let empty = UploadCopies { margin: Margin::UNLIMITED, lacking_zones: BTreeSet::new() };
+        let empty = UploadCopies {
+            margin: Margin::UNLIMITED,
+            lacking_zones: BTreeSet::new(),
+            needs_part_time: false,
+        };
         let mut copies = vec![empty; roots.len()];
         let mut survey = Survey::new(context, &roots, 1);
         while !survey.step().await?.is_empty() {
@@ -72,6 +87,7 @@ pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCoun
                 continue;
             }
             total.margin = total.margin.and(copies[index].margin);
+            total.night_backlog += u64::from(copies[index].needs_part_time);
             for zone in std::mem::take(&mut copies[index].lacking_zones) {
                 *total.zone_backlog.entry(zone).or_default() += 1;
             }

@@ -15,7 +15,7 @@ use node_services::peers::View;
 use protocol_api::{CopyCount, CopyReport, UploadMargin};
 use protocol_base::erasure::StorageClass;
 use protocol_base::fault_injection::Bug;
-use protocol_base::placement::{Width, most_on_part_time};
+use protocol_base::placement::Width;
 use protocol_base::topology::Epoch;
 use protocol_base::{Instant, PeerId};
 use protocol_blocks::transfer::Margin;
@@ -108,6 +108,7 @@ impl CensusState {
         // A member that does not report may accept uploads or lose blocks unnoticed.
         let is_final = current.margin == current.target
             && !current.has_unreadable
+            && current.night_backlog == 0
             && last.conditions.members.keys().all(|peer| {
                 last.reports.contains_key(peer) || last.conditions.resting.contains(peer)
             });
@@ -179,13 +180,10 @@ fn resting(view: &View) -> impl Iterator<Item = PeerId> {
 fn target(state: &dyn Source, view: &View) -> Result<Margin, SourceError> {
     let layout = query::layout(state)?;
     let topology = view.placement().topology();
-    let storage = topology.peers().iter().filter(|peer| peer.capacity_bytes > 0);
-    let members: Vec<(&str, bool)> =
-        storage.map(|peer| (peer.zone.name(), topology.part_time().contains(&peer.id))).collect();
     let resting = resting(view).filter(|peer| topology.part_time().contains(peer)).count();
     let margin = |class: StorageClass| {
         let width = class.coding().map_or(Width::of_replicas(layout.copies()), Width::of_coding);
-        let off = resting.min(most_on_part_time(&members, width));
+        let off = resting.min(topology.most_on_part_time(width));
         let tolerance = layout.tolerance(class);
         let [peers, zones] = [tolerance.peers, tolerance.zones].map(|it| it.saturating_sub(off));
         Margin::new(peers as u64, zones as u64)
