@@ -275,7 +275,7 @@ fn cluster_warning(part: &Searched, shown: usize, stale_ms: u64) -> Option<Strin
             format!("{name} is unreachable; its cached catalog is {seconds} s old")
         }
         (SearchState::Unreachable, None) => {
-            format!("{name} is unreachable and its catalog is not cached")
+            format!("{name} is unreachable and its catalog is not cached in full")
         }
         (SearchState::TooLarge, _) => {
             format!("the catalog of {name} is too large to cache and was not searched")

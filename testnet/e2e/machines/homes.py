@@ -27,9 +27,13 @@ class Machine:
         state = self.directory / ".local/state/shoal"
         state.mkdir(parents=True)
         (state / "shoald.log").symlink_to(self.directory.with_suffix(".log"))
-        self.welcome = self.run(program, "setup", "--user", "--no-service", f"--name={name}", *flags)
-        self.pid = int((state / "shoald.pid").read_text())
+        self.welcome = self.start(program, f"--name={name}", *flags)
         network.suite.stack.callback(self.kill)
+
+    def start(self, program="shoald", *flags):
+        output = self.run(program, "setup", "--user", "--no-service", *flags)
+        self.pid = int((self.directory / ".local/state/shoal/shoald.pid").read_text())
+        return output
 
     def attempt(self, *command, **options):
         with self.host.entered():

@@ -2,7 +2,7 @@
 
 import time
 
-from harness.processes import eventually, run
+from harness.processes import eventually, run, wait_until
 
 from machines.homes import Home, befriend, make_folder
 from machines.internet import Internet, Router
@@ -51,6 +51,9 @@ def test_late_name_server(suite):
         assert f"{name} does not exist. Ask them" in ben.shoal("doctor", "--json", status=None)
 
     eventually(check)
+    ben.peers[0].kill()
+    ben.peers[0].start()
+    wait_until("the saved record", lambda: link_of(ben)["seen"]["last_address"] == address, 0.5)
 
 
 def full_test_name_stays_among_friends(suite):
@@ -108,19 +111,38 @@ def full_test_lagging_name(suite):
     print(f"that was {time.monotonic() - start:.0f} s after the name")
 
 
-def test_chain_of_five(suite):
-    """Each site reaches only its neighbours."""
+def chain(suite, *names):
+    """Returns sites that each reach only their neighbours."""
     internet = Internet(suite, loss_percent=0)
     sites = []
-    for name in ("ann", "ben", "cat", "dan", "eve"):
+    for name in names:
         bootstrap = [f"--bootstrap=/ip4/{it.peers[0].host.address}/tcp/{PEER_PORT}" for it in sites[-1:]]
         sites.append(Home(internet, name, *bootstrap))
         for distant in sites[:-2]:
             rule = f"ip saddr {sites[-1].peers[0].host.address} drop"
             with distant.peers[0].host.entered():
                 run("nft", f"table ip {name} {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}")
+    return sites
+
+
+def test_chain_of_five(suite):
+    sites = chain(suite, "ann", "ben", "cat", "dan", "eve")
     start = time.monotonic()
     sites[0].publish(make_folder("album", 3, 1000))
     sites[-1].find("album", 3)
     print(f"a name crossed five sites in {time.monotonic() - start:.0f} s")
     assert all(site.metric("shoal_catalog_passed_on_bytes_total") for site in sites[1:-1])
+
+
+def full_test_narrowing_crosses_a_friend(suite):
+    """The origin's only neighbour is a friend, which is off while the origin changes its catalog and narrows."""
+    ann, ben, cat = chain(suite, "ann", "ben", "cat")
+    befriend(ann, ben)
+    ann.publish(make_folder("album", 3, 1000))
+    cat.find("album", 3)
+    ben.peers[0].kill()
+    ann.publish(make_folder("diary", 1, 1000))
+    ann.shoal("cluster", "config", "--audience", "friends")
+    ann.publish(make_folder("letters", 1, 1000))
+    ben.peers[0].start()
+    wait_until("cat to drop the catalog", lambda: not cat.query("search", "album")["total"], 1)

@@ -23,7 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::cluster::ticket_expiry;
 use super::documents::{time_text, unexpected_outcome};
-use super::link_record::{Evidence, lookup_text};
+use super::link_record::{Evidence, local_name_text, lookup_text};
 use super::{connectivity, friend_replies, id_of, link_record, named, proposed, relays};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::problem::Failure;
@@ -103,7 +103,7 @@ async fn add(
 }
 
 /// Stores the address that a request gives for this cluster. An empty one clears it. Returns a warning
-/// if the address is a name that could not be checked.
+/// if the address is a name that could not be checked, or that leads to no public address.
 async fn set_address(
     api: &Api,
     caller: &Caller,
@@ -116,7 +116,9 @@ async fn set_address(
     let mut warning = None;
     if let Some(name) = name_in(&parsed) {
         match api.node.env().net().look_up(name).await {
-            Lookup::Found(_) => {}
+            found @ Lookup::Found(_) => {
+                warning = local_name_text(name, &found).map(|it| format!("Here the name {it}."));
+            }
             Lookup::Missing => return Err(unusable(lookup_text(name, &Lookup::Missing))),
             Lookup::Failed => {
                 warning = Some(format!("No name server responded, so {name} was not checked."));

@@ -32,6 +32,12 @@ pub(super) fn lookup_text(name: &str, lookup: &Lookup) -> String {
     }
 }
 
+/// Describes a name that only works within one network, as with split DNS or a wrong update.
+pub(super) fn local_name_text(name: &str, lookup: &Lookup) -> Option<String> {
+    let is_local = matches!(lookup, Lookup::Found(all) if !all.iter().any(|ip| is_public_ip(*ip)));
+    is_local.then(|| format!("{}, which other networks cannot reach", lookup_text(name, lookup)))
+}
+
 fn texts(addresses: &[IpAddr]) -> Vec<String> {
     addresses.iter().map(IpAddr::to_string).collect()
 }
@@ -113,8 +119,13 @@ impl Evidence<'_> {
             format!("link the clusters again with {RENAME}, using a name from dynamic DNS");
         let clock = clock_offset_ms.filter(|offset| offset.unsigned_abs() >= CLOCK_OFFSET_MAX_MS);
         let since = last_address.map(|ip| format!(" from {ip}")).unwrap_or_default();
+        let local = self.survey.name.as_ref().and_then(|it| local_name_text(&it.name, &it.lookup));
         if let Some(advice) = self.name_advice() {
             Some(advice)
+        } else if let Some(local) = local {
+            Some(format!(
+                "The name {local}. Unless you share a VPN, ask them to check the dynamic DNS."
+            ))
         } else if let Some(offset) = clock {
             let offset = clock_text(offset);
             Some(format!(
@@ -148,6 +159,7 @@ mod tests {
             (found("203.0.113.1"), "2001:db8::7", 0, Some("lacks its machine's IPv6 address")),
             (found("2001:db8::1"), "2001:db8::7", 0, Some("lacks its machine's IPv6 address")),
             (found("203.0.113.1"), "203.0.113.1", -9_500, Some("their clock is 9 s behind")),
+            (found("192.168.1.5"), "203.0.113.1", 0, Some("other networks cannot reach")),
             (found("2001:db8::7"), "2001:db8::7", 900, None),
         ] {
             let mut survey = Survey::default();

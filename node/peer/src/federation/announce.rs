@@ -106,17 +106,15 @@ pub(crate) async fn announce_closing<E: Env>(context: FederationContext<E>, cata
     let env = &context.env;
     let mut settings = context.meta.effects(|it| matches!(it, Effect::MembersChanged));
     let mut publications = context.meta.effects(|it| matches!(it, Effect::RootPublished { .. }));
-    let mut gossiped = None;
     loop {
         let closing = closing_head(&context, &catalogs).await;
         let closing = closing.inspect_err(|err| debug!(%err, "cannot close the catalog")).ok();
-        let is_recent = |head: Head| env.wall().since(head.issued) < CATALOG_SILENCE_MAX;
-        if let Some(head) = closing.flatten().filter(|it| Head::checked(it).is_ok_and(is_recent))
+        if let Some(first) = closing.flatten().and_then(|it| Head::checked(&it).ok())
+            && env.wall().since(first.issued) < CATALOG_SILENCE_MAX
             && context.is_coordinator()
-            && (gossiped.as_ref() != Some(&head) || !has_only_friends(&context, &catalogs))
+            && let Some(head) = catalogs.own().reissue(&context, first).await
         {
-            env.net().gossip(head.clone());
-            gossiped = Some(head);
+            env.net().gossip(head);
         }
         let published = async {
             publications.next().await;
@@ -134,7 +132,7 @@ pub(crate) async fn announce_closing<E: Env>(context: FederationContext<E>, cata
 }
 
 /// Keeps [`SideTable::ClosingHead`] in step with the audience, and returns the closing head if
-/// there is one. It is signed once, so it reveals no later change of the catalog.
+/// there is one. Its version is fixed, so it reveals no later change of the catalog.
 async fn closing_head<E: Env>(
     context: &FederationContext<E>,
     catalogs: &Catalogs,

@@ -170,8 +170,10 @@ impl<E: Env> RemoteDag<E> {
                     is_withdrawn = !lacking.is_empty() && busy.is_none();
                     let outcome = busy.map_or(SourceOutcome::Not, SourceOutcome::Busy);
                     let pause = sources.note(from.values(), outcome, failed_rounds);
-                    is_silent = sources.is_hopeless(env.now().since(started));
-                    env.sleep_until(env.now().after(pause)).await;
+                    is_silent = sources.is_hopeless(env.now().since(started) + pause);
+                    if !is_silent {
+                        env.sleep_until(env.now().after(pause)).await;
+                    }
                     continue;
                 }
             };

@@ -236,6 +236,18 @@ impl LocalCatalog {
         sign(context, catalog, self.issue(context).await, (0, Vec::new())).await
     }
 
+    /// Signs a closing head again with the current time, because gossip drops bytes that it has seen.
+    pub(super) async fn reissue<E: Env>(
+        &self,
+        context: &FederationContext<E>,
+        closing: Head,
+    ) -> Option<Bytes> {
+        *self.head.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        let head = Head { issued: self.issue(context).await, ..closing };
+        let key = key_of(context).await.ok()??;
+        context.env.compute(move || head.sign(&key)).await.ok()
+    }
+
     /// Returns the digest of `listed`, or `None` if the catalog cannot have one.
     ///
     /// # Errors

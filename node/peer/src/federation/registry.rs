@@ -49,7 +49,7 @@ use protocol_base::limits::{
 };
 use protocol_base::{ClusterId, Fault, Instant, Kind, PeerId};
 use protocol_federation::catalog::{
-    CatalogError, CatalogRegistry, ClusterRecord, HeadOutcome, RegistryLimits,
+    CatalogError, CatalogRegistry, ClusterRecord, Head, HeadOutcome, RegistryLimits,
 };
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tracing::{debug, info, warn};
@@ -254,7 +254,8 @@ impl<E: Env> RegistryTask<E> {
                 () = self.catalogs.links.changed() => self.on_links_changed(),
                 gossiped = gossip.recv() => {
                     let Some(gossip) = gossiped else { return };
-                    self.on_gossip(gossip);
+                    let is_open = self.context.is_open().await;
+                    self.on_gossip(gossip, is_open);
                 }
             }
         }
@@ -344,7 +345,8 @@ impl<E: Env> RegistryTask<E> {
         self.schedule_flush();
     }
 
-    fn on_gossip(&mut self, Gossip { from, bytes, verdict }: Gossip) {
+    /// Records a head and judges it. Unless this cluster `is_open`, it forwards only closing heads.
+    fn on_gossip(&mut self, Gossip { from, bytes, verdict }: Gossip, is_open: bool) {
         let decision = if self.is_rate_limited(from) {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
             // version.
@@ -357,7 +359,11 @@ impl<E: Env> RegistryTask<E> {
             match self.on_gossiped_head(&bytes) {
                 HeadOutcome::New(_) => {
                     self.neighbours.put(from, ());
-                    GossipVerdict::ACCEPT
+                    if is_open || Head::checked(&bytes).is_ok_and(|head| head.is_closing()) {
+                        GossipVerdict::ACCEPT
+                    } else {
+                        GossipVerdict::IGNORE
+                    }
                 }
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
                 HeadOutcome::Soon

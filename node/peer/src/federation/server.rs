@@ -233,19 +233,22 @@ async fn dispatch<E: Env>(
         return Ok(OverlayResponse::NotFound);
     }
     let own = catalogs.own();
+    let others = async || context.is_open().await.then(|| catalogs.all_heads())?;
     match question {
         OverlayRequest::Heads => {
             let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
-            heads.extend(catalogs.heads());
+            if context.is_open().await {
+                heads.extend(catalogs.heads());
+            }
             Ok(OverlayResponse::Heads(heads.into_iter().map(Blob).collect()))
         }
         OverlayRequest::HeadsOf { clusters } => {
             let mut heads: Vec<Bytes> = own.head(context).await?.into_iter().collect();
-            heads.extend(catalogs.all_heads().map(|all| all.told(&clusters)).unwrap_or_default());
+            heads.extend(others().await.map(|all| all.told(&clusters)).unwrap_or_default());
             Ok(OverlayResponse::Heads(heads.into_iter().map(Blob).collect()))
         }
         OverlayRequest::CompareHeads { message } => {
-            let Some(all) = catalogs.all_heads() else { return Ok(OverlayResponse::NotFound) };
+            let Some(all) = others().await else { return Ok(OverlayResponse::NotFound) };
             let compare = async {
                 let result = env.compute(move || all.answer(&message)).await;
                 result

@@ -22,6 +22,8 @@ pub enum SideTable {
     ClosingHead = b'e',
     /// The queued jobs, by job number.
     Jobs = b'j',
+    /// The last working address and clock offset of each friend, by cluster id.
+    LinkRecords = b'l',
     /// One row with the limit of the reserved job numbers.
     JobNumbers = b'n',
     /// One row with addresses of other clusters' peers, one on each line.
@@ -64,6 +66,7 @@ mod tests {
         assert_eq!(SideTable::ClosingHead.key(&[]), "e");
         assert_eq!(SideTable::Jobs.key(&[0, 7]), b"j\0\x07"[..]);
         assert_eq!(SideTable::Jobs.end(), "k");
+        assert_eq!(SideTable::LinkRecords.key(&[]), "l");
         assert_eq!(SideTable::JobNumbers.key(&[]), "n");
         assert_eq!(SideTable::OverlayContacts.key(&[]), "o");
         assert_eq!(SideTable::TextHeaders.key(&[]), "s");

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use node_peer::federation::FriendLink;
-use node_runtime::env::Env as _;
+use node_runtime::env::{Env as _, Net as _};
 use node_services::meta::Freshness;
 use protocol_api::{AddFollow, FollowState};
 use protocol_base::invite::secret_hash;
@@ -88,6 +88,42 @@ async fn life_of_a_friendship(world: World) {
 #[test]
 fn friends_get_changes_promptly_and_report_outages_and_removal() {
     testnet_sim::run(1, false, life_of_a_friendship).unwrap();
+}
+
+/// The stranger misses a withdrawal, because it can hear from the origin only through a friend.
+async fn narrowing_in_a_chain(world: World) {
+    let clusters = form_clusters(&world, &mut world.prng(), &[1, 1, 1]).await;
+    let [origin, friend, stranger] = [0, 1, 2].map(|at: usize| clusters[at].hosts().pop().unwrap());
+    let id = origin.node().unwrap().cluster();
+    let wait = async |seconds: u64| world.clock().sleep(Duration::from_secs(seconds)).await;
+    let at_stranger = || {
+        let known = stranger.node().unwrap().catalogs().known();
+        known.iter().find(|known| known.cluster == id).map(|known| (known.entries, known.held))
+    };
+    let set_audience =
+        async |host, audience| propose(host, Op::Setting(SettingOp::Audience(audience))).await;
+    wait(40).await;
+    befriend(&origin, &friend).await;
+    let [near, far] =
+        [&origin, &stranger].map(|host| host.node().unwrap().env().net().local_peer());
+    world.network().cut(&world, near, far);
+    world.network().cut(&world, far, near);
+
+    set_audience(&friend, Audience::Friends).await;
+    assert!(set_public(&origin, 0, false).await);
+    wait(90).await;
+    assert_eq!(at_stranger(), Some((OBJECTS, OBJECTS)), "a closed cluster passes on no head");
+
+    set_audience(&origin, Audience::Friends).await;
+    wait(10).await;
+    world.network().clear_faults(&world);
+    wait(60).await;
+    assert_eq!(at_stranger(), Some((OBJECTS - 1, 0)), "the closing head ends the outdated copy");
+}
+
+#[test]
+fn a_closed_cluster_passes_on_no_head_and_a_closed_catalog_is_dropped_if_outdated() {
+    testnet_sim::run(1, false, narrowing_in_a_chain).unwrap();
 }
 
 async fn follow_through_outages(world: World) {

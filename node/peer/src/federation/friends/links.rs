@@ -16,7 +16,7 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
 
 use super::followers::FollowNews;
 use super::greeting::peer_of;
-use super::survey::Survey;
+use super::survey::{Survey, forget_others};
 use crate::federation::FederationContext;
 
 /// Seconds between a peer's greetings to one cluster: one per member, within these bounds.
@@ -162,6 +162,7 @@ impl Links {
             Ok((friends::query::friends(state)?, follows::query::follows(state)?))
         };
         let (friends, follows) = context.meta.read(Freshness::Local, read).await?;
+        forget_others(&context.env, &friends).await;
         let rosters = || friends.iter().map(|friend| &friend.roster);
         let peers = rosters()
             .map(|it| FriendPeers::new(it.peers.iter().copied().collect(), it.contacts.clone()));

@@ -4,13 +4,16 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use node_runtime::env::{Env, Lookup, Net};
+use node_runtime::env::{Batch, Disk, Durability, Env, Lookup, Net, SideTable};
 use node_services::meta::Freshness;
 use protocol_base::address::name_in;
+use protocol_base::format::{decode, encode};
+use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Instant, PeerId, WallTime};
 use protocol_federation::catalog::OverlayResponse;
 use protocol_federation::follow::FollowerRequest;
 use protocol_metadata::metadata::friends::Friend;
+use tracing::debug;
 
 use super::greeting::{own_roster, peer_of};
 use crate::federation::{Catalogs, FederationContext, send_request};
@@ -21,6 +24,10 @@ const STEADY_INTERVAL: Duration = Duration::from_hours(1);
 /// The error of a clock's offset is up to half the round trip, so a slower response is ignored.
 const CLOCK_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 
+const TABLE: SideTable = SideTable::LinkRecords;
+const ROW_NAME: &str = "the record of a link";
+const ROW_BYTES_MAX: usize = 64;
+
 /// The last lookup of a home's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameRecord {
@@ -29,7 +36,8 @@ pub struct NameRecord {
     pub at: WallTime,
 }
 
-/// What this peer has seen of a link since it started.
+/// What this peer has seen of a link. The last address and the clock offset outlast a restart,
+/// because a link often breaks with a power cut.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// The friend's name and this cluster's. `None` for a home without one.
@@ -42,6 +50,12 @@ pub struct Survey {
     taken_at: Option<Instant>,
 }
 
+impl Survey {
+    const fn saved(&self) -> (Option<IpAddr>, Option<i64>) {
+        (self.last_address, self.clock_offset_ms)
+    }
+}
+
 /// Updates the survey of a link if something has changed, or if it is old.
 pub(crate) async fn survey<E: Env>(
     context: &FederationContext<E>,
@@ -50,6 +64,14 @@ pub(crate) async fn survey<E: Env>(
 ) {
     let env = &context.env;
     let (mut survey, peer) = catalogs.links.survey(friend.cluster);
+    let key = TABLE.key(friend.cluster.as_bytes());
+    if survey.saved() == (None, None)
+        && let Ok(Some(row)) = env.disk().get(SideTable::MAP, key.clone()).await
+        && let Ok(saved) = decode(ROW_NAME, &row, ROW_BYTES_MAX)
+    {
+        (survey.last_address, survey.clock_offset_ms) = saved;
+    }
+    let before = survey.saved();
     let Ok(own) = own_roster(context, Freshness::Local).await else { return };
     let names = [name_in(&friend.roster.contacts), name_in(&own.contacts)];
     let records = [survey.name.as_ref(), survey.own_name.as_ref()];
@@ -72,7 +94,34 @@ pub(crate) async fn survey<E: Env>(
     survey.clock_offset_ms = offset.or(survey.clock_offset_ms);
     // The survey of a broken link is repeated as soon as the link works.
     survey.taken_at = Some(env.now()).filter(|_| peer.is_some());
+    let saved = survey.saved();
     catalogs.links.set_survey(friend.cluster, survey);
+    if saved != before
+        && let Ok(row) = encode(ROW_NAME, &saved, ROW_BYTES_MAX)
+    {
+        let mut batch = Batch::default();
+        batch.put(SideTable::MAP, key, row);
+        write(env, batch).await;
+    }
+}
+
+/// Deletes the saved records of the clusters that are no longer friends.
+pub(super) async fn forget_others(env: &impl Env, friends: &[Friend]) {
+    let rows = env.disk().scan(SideTable::MAP, TABLE.key(&[]), Some(TABLE.end()), LIST_ROWS_MAX);
+    for (key, _) in rows.await.unwrap_or_default() {
+        if friends.iter().all(|friend| key != TABLE.key(friend.cluster.as_bytes())) {
+            let mut batch = Batch::default();
+            batch.delete(SideTable::MAP, key);
+            write(env, batch).await;
+        }
+    }
+}
+
+/// The records only inform advice, so a failure does not affect the link.
+async fn write(env: &impl Env, batch: Batch) {
+    if let Err(err) = env.disk().write(batch, Durability::Buffered).await {
+        debug!(%err, "cannot save the record of a link");
+    }
 }
 
 async fn clock_offset(env: &impl Env, friend: &Friend, peer: PeerId) -> Option<i64> {

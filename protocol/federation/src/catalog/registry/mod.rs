@@ -207,10 +207,14 @@ impl CatalogRegistry {
         };
         // A closing head is not a refresh, although it may have the same version.
         let closes = head.is_closing() && !state.head.is_closing() && head.order() > latest.order;
+        // A friend has later heads, but may be the only path from the origin to the holders.
+        let closes_for_others = head.is_closing() && state.is_private;
         if closes || latest.is_superseded_by(&head, now) {
             state.update_head(now, wall, head, bytes.clone());
             self.changed.insert(cluster);
-        } else if standing < state.head.standing || state.forwarded_version >= Some(standing) {
+        } else if !closes_for_others
+            && (standing < state.head.standing || state.forwarded_version >= Some(standing))
+        {
             return HeadOutcome::Old;
         }
         if !is_gossip {

@@ -115,11 +115,19 @@ impl CatalogRegistry {
     }
 
     /// Evicts less useful catalogs to make room for the one that [`Self::next_pull`] will return.
-    /// If that is not possible, the catalog has outgrown its space and is itself evicted.
+    /// If that is not possible, the catalog has outgrown its space and is itself evicted. A catalog
+    /// that was outdated when its origin closed it goes too, because it may list withdrawn names.
     ///
     /// Returns the clusters whose entries must be deleted before the next pull.
     #[doc(hidden)]
     pub fn evict_for_next_pull(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
+        for (cluster, state) in &mut self.states {
+            if state.head.is_closing() && state.is_behind() && state.has_evictable_entries() {
+                state.forget_entries();
+                self.changed.insert(*cluster);
+                return vec![*cluster];
+            }
+        }
         let silent = silent_after(self.clusters());
         let holding = |(cluster, state): (&ClusterId, &ClusterState), entries| StoredCatalog {
             cluster: *cluster,
