@@ -14,7 +14,7 @@ mod searches;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use futures::future::try_join_all;
 use protocol_base::Prng;
 use serde::Serialize;
@@ -48,6 +48,8 @@ const RECALLED: usize = 100;
 const MEASURE_TIME: Duration = Duration::from_secs(20);
 /// Time limit for all catalogs to replicate.
 const TIMEOUT: Duration = Duration::from_secs(900);
+/// A count ranks every name, so frequent counts would slow the exchange that they measure.
+const COUNT_INTERVAL: Duration = Duration::from_millis(200);
 /// One in this many objects is published after the clusters connect. The rest are published before,
 /// because every peer processes each live change and all share one machine.
 const LIVE_ONE_IN: u64 = 100;
@@ -184,8 +186,13 @@ async fn fill(names: &Names, each: u64, part: std::ops::Range<u64>) -> anyhow::R
 /// Waits until all of these peers find `total` objects.
 async fn until_known(http: &Http, urls: &[String], total: u64) -> anyhow::Result<()> {
     eventually_within(TIMEOUT, async || {
-        let known = try_join_all(urls.iter().map(|url| count(http, url))).await?;
-        ensure!(known.iter().all(|known| *known == total), "peers have {known:?} of {total} names");
+        for url in urls {
+            let known = count(http, url).await?;
+            if known != total {
+                pause(COUNT_INTERVAL).await;
+                bail!("{url} has {known} of {total} names");
+            }
+        }
         Ok(())
     })
     .await
