@@ -43,6 +43,8 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
 
   await ui.goTo("Buckets");
   await ui.click("New bucket");
+  // This text moves the button when it arrives.
+  await expect(ui.dialog).toContainText("Deleted files are kept");
   await ui.complete("Create", { Name: "artifacts" });
   await ui.click("Edit artifacts");
   await ui.submit("Save", { Owner: "builder", "Size quota": "1.5", "File quota": "0" });

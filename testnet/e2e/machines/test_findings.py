@@ -145,7 +145,9 @@ def disk_corrupts_blocks(home):
     yield "disk-errors", "the disk or its cable is failing", f"Resolved on {home.last.name}: a disk keeps failing"
     wait_until("the scrub", lambda: home.api("GET", "status")["safety"]["settled"], 1)
     for finding in eventually(home.findings):
-        home.follow_advice(finding, "scrub acknowledge")
+        # A count that is still incomplete ends by itself, which the caller checks.
+        if finding["severity"] != "unknown":
+            home.follow_advice(finding, "scrub acknowledge")
 
 
 def disk_drops_out(home):
