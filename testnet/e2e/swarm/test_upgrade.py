@@ -59,10 +59,12 @@ def test_released_cluster(scope, suite):
     for origin, reader, word in [(new, old, "almanac"), (old, new, "gazette")]:
         publish(origin, word, [reader])
         reader.shoal("bucket", "create", "copies")
-        folder = f"{origin.api('GET', 'cluster')['id']}:shared/"
+        folder = f"{origin.api('GET', 'cluster')['id']}:{word}/"
         reader.shoal("follow", "add", folder, "--to=copies/theirs", "--max-size=1GiB")
-        publish(origin, f"later-{word}", [reader])
-        assert eventually(partial(reader.get, f"copies/theirs/later-{word}")) == f"later-{word}".encode()
+        assert eventually(partial(reader.get, f"copies/theirs/{word}")) == word.encode()
+        origin.put(f"{word}/later", b"later")
+        origin.shoal("publish", f"{word}/later")
+        assert eventually(partial(reader.get, "copies/theirs/later")) == b"later"
     old.stop()
     old.start(bootstrap_at(new))
     wait_until("the signed copy", lambda: old.metric("shoal_catalog_pulled_bytes_total"), 1)
