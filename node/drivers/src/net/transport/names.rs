@@ -1,7 +1,7 @@
 //! A transport wrapper that dials host names through the [`resolver`].
 //!
 //! libp2p's own DNS transport reads the system's configuration only when it is created. It remains
-//! for `/dnsaddr`, which needs TXT records, and is created anew for each such dial.
+//! for `/dnsaddr`, which needs TXT records, and is recreated for each such dial.
 
 use std::io;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Copies a catalog by its digest, one range at a time, from whoever has it.
+//! Copies a catalog by its digest, one range at a time, from any peer that has it.
 //!
 //! A range is first made to match in the [signed copy](crate::federation::copies), and the index then
 //! follows the copy. No source is trusted: one that fails or sends other entries is replaced by the
