@@ -2,16 +2,17 @@
 //!
 //! A catalog with a digest is copied by `ranges`, from any of its `sources`. An older origin signs only
 //! single entries, so it must be asked itself: for the changes (`incremental`) if possible, and
-//! otherwise by set reconciliation.
+//! otherwise by set reconciliation (`reconcile`).
 //!
 //! Every entry is verified before it is indexed. Progress survives a failure, so the next pull has less
 //! to do. A pull stays within its quota and holds one batch of entries in memory.
 
 mod incremental;
 mod ranges;
+mod reconcile;
 mod sources;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,11 +21,11 @@ use node_runtime::env::Env;
 use node_services::index::{Document, Id, Index, IndexChange, guarded};
 use protocol_base::fault_injection::Bug;
 use protocol_base::format::FormatError;
-use protocol_base::limits::{LIST_ROWS_MAX, OVERLAY_IDS_MAX};
+use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{ClusterId, Fault, PeerId, WallTime};
 use protocol_federation::catalog::{
-    CatalogError, CatalogVersion, Entry, EntryId, Head, Holding, Items, OverlayRequest,
-    OverlayResponse, Pull, PullOutcome, Reconciler, SetDifference, SignedEntry, Tally,
+    CatalogError, CatalogVersion, Entry, EntryId, Head, Holding, OverlayRequest, OverlayResponse,
+    Pull, PullOutcome, Tally,
 };
 use tokio::sync::Mutex;
 use tracing::{debug, warn};
@@ -240,40 +241,6 @@ impl<E: Env> CatalogPull<E> {
         Err(PullError::Unreached)
     }
 
-    /// Reconciles and applies the differences. Returns `None` if an advertised entry was not
-    /// delivered. Either it was just withdrawn or the contact is lagging, and another pass will
-    /// tell.
-    async fn reconcile(&mut self) -> Result<Option<CatalogVersion>, PullError> {
-        let held = self.held().await?;
-        let (standing, differs) = self.compare(&held).await?;
-        let stays = held.len().saturating_sub(differs.surplus.len()) as u64;
-        if stays + differs.missing.len() as u64 > self.pull.entries_max {
-            return Err(PullError::OverQuota);
-        }
-        self.persist_head().await?;
-        let cluster = self.pull.cluster;
-        debug!(%cluster, missing = differs.missing.len(), gone = differs.surplus.len(), "catalog reconciled");
-        self.queue_removals(held.iter().filter(|(_, id)| differs.surplus.contains(id)));
-        let missing: Vec<EntryId> = differs.missing.into_iter().collect();
-        let mut rest = &missing[..];
-        let mut delivered = 0;
-        while !rest.is_empty() {
-            let page = rest.get(..OVERLAY_IDS_MAX).unwrap_or(rest);
-            let found = self.fetch(page).await?;
-            let done = found.last().map_or(page.len(), |(id, _)| {
-                page.iter().position(|requested| requested == id).map_or(page.len(), |at| at + 1)
-            });
-            delivered += found.len();
-            let wall = self.context.env.wall();
-            let found = found.into_iter().map(|(id, entry)| put(cluster, id, entry, wall));
-            self.pending.extend(found);
-            self.flush_if_full().await?;
-            rest = rest.get(done..).unwrap_or_default();
-        }
-        self.flush().await?;
-        Ok((delivered == missing.len()).then_some(standing))
-    }
-
     /// Makes the catalog version durable in the registry. Otherwise, after a power cut, a lagging
     /// contact could resurrect the entries that this pull removes.
     async fn persist_head(&self) -> Result<(), PullError> {
@@ -311,38 +278,6 @@ impl<E: Env> CatalogPull<E> {
         Ok(all)
     }
 
-    /// Returns the differences and the catalog version that they apply to.
-    async fn compare(
-        &mut self,
-        held: &[(u64, EntryId)],
-    ) -> Result<(CatalogVersion, SetDifference), PullError> {
-        let items = Items::of(held.iter().copied())?;
-        let (mut pulling, mut message) = Reconciler::begin(items)?;
-        let mut first: Option<CatalogVersion> = None;
-        loop {
-            let cluster = self.pull.cluster;
-            let request = OverlayRequest::Reconcile { cluster, message };
-            let (now, response) = self.request_current(&request).await?;
-            let OverlayResponse::Reconcile { message: response, .. } = response else {
-                return Err(PullError::Unreached);
-            };
-            // Contacts may be at different versions. The result is at least as recent as the oldest
-            // of them, which is never older than the announced head.
-            let standing = first.map_or(now, |first| first.min(now));
-            first = Some(standing);
-            // Allow for entries that have since been withdrawn.
-            let missing_max = self.pull.entries_max.saturating_mul(2);
-            let missing_max = usize::try_from(missing_max).unwrap_or(usize::MAX);
-            let step = move || pulling.step(&response, missing_max).map(|next| (pulling, next));
-            let (stepped, next) = self.context.env.compute(step).await?;
-            pulling = stepped;
-            match next {
-                Some(next) => message = next,
-                None => return Ok((standing, pulling.differs())),
-            }
-        }
-    }
-
     /// Returns a response and its catalog version from a contact that is not behind the known head.
     async fn request_current(
         &mut self,
@@ -374,34 +309,6 @@ impl<E: Env> CatalogPull<E> {
             self.context.env.sleep_until(self.context.env.now().after(RETRY_DELAY)).await;
         }
         Err(PullError::Unreached)
-    }
-
-    /// Fetches and verifies those entries that still exist, in request order.
-    async fn fetch(&mut self, ids: &[EntryId]) -> Result<Vec<(EntryId, Entry)>, PullError> {
-        let request = OverlayRequest::Entries { cluster: self.pull.cluster, ids: ids.to_vec() };
-        let OverlayResponse::Entries(received) = self.request(&request).await? else {
-            return Err(PullError::Unreached);
-        };
-        let key = self.pull.key;
-        let requested: BTreeMap<EntryId, usize> = ids.iter().copied().zip(0..).collect();
-        let check = move || {
-            let mut last = None;
-            let mut found = Vec::with_capacity(received.len());
-            for entry in received {
-                let (id, entry) = SignedEntry::checked(entry, &key)?;
-                // Require requested entries in request order, so that a gap means a withdrawal.
-                let at = requested.get(&id).copied();
-                if at.is_none() || at <= last {
-                    return Err(PullError::Lied(
-                        "response contains entries that were not requested".to_owned(),
-                    ));
-                }
-                last = at;
-                found.push((id, entry));
-            }
-            Ok(found)
-        };
-        self.context.env.compute(check).await
     }
 
     /// Tries the contacts until one responds.
