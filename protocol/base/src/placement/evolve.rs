@@ -52,14 +52,14 @@ impl Placement {
             return Self::new(&topology);
         }
         let mut rendezvous = Rendezvous::new(&topology.clone().with_weights(weights));
-        let mut table = self.table.clone();
+        let mut table = self.table().to_vec();
         if let Some(newcomer) = rendezvous.find(id) {
             table.iter_mut().filter(|m| **m >= newcomer).for_each(|m| *m += 1);
             let before = table.clone();
             let moved = admit(&mut rendezvous, &mut table, newcomer);
             enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self::of(topology, rendezvous, table).tuned()
+        Self::of(topology, rendezvous, Some(table)).tuned()
     }
 
     /// Returns the placement without a peer. If the peer is unknown, only the epoch changes.
@@ -80,7 +80,7 @@ impl Placement {
         if self.has_wrapping_weight() || rendezvous.copies < self.rendezvous.copies {
             return Self::new(&topology);
         }
-        let mut table = self.table.clone();
+        let mut table = self.table().to_vec();
         if let Some(leaver) = self.rendezvous.find(id) {
             for member in &mut table {
                 match (*member).cmp(&leaver) {
@@ -93,7 +93,7 @@ impl Placement {
             let moved = fill_vacancies(&rendezvous, &mut table);
             enforce_caps(&mut rendezvous, &mut table, &before, moved);
         }
-        Self::of(topology, rendezvous, table).tuned()
+        Self::of(topology, rendezvous, Some(table)).tuned()
     }
 
     /// Whether an earlier version committed a weight that overflows scores. No change can build on it.

@@ -24,10 +24,10 @@
 //!    regularly off, swaps them for the next always-on members that keep its spread over zones.
 //!
 //! Every peer computes the same table from the same topology, so the table is never sent, and a
-//! read knows where to ask first. Placement ignores liveness and free space: it says where blocks
-//! belong, and repair moves them there. It avoids floating point, because ties could break
-//! differently between machines. See `docs/internals/design-decisions.md` and
-//! `docs/internals/benchmarks.md`.
+//! read knows where to ask first. A peer computes only the rows that it uses. Placement ignores
+//! liveness and free space: it says where blocks belong, and repair moves them there. It avoids
+//! floating point, because ties could break differently between machines. See
+//! `docs/internals/design-decisions.md` and `docs/internals/benchmarks.md`.
 //!
 //! Sources: Thaler and Ravishankar, "Using name-based mappings to increase hit rates", 1998;
 //! Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2016.
@@ -35,6 +35,7 @@
 mod candidates;
 mod capacity;
 mod evolve;
+mod lazy_rows;
 mod movement;
 mod part_time;
 mod partition;
@@ -45,6 +46,8 @@ mod table;
 mod tuning;
 
 pub use capacity::{Fit, fit};
+#[doc(hidden)]
+pub use lazy_rows::LazyRows;
 pub use movement::{Move, Movement, moved};
 pub use part_time::{Width, most_on_part_time};
 pub use partition::Partition;

@@ -84,22 +84,14 @@ impl Rendezvous {
         self.member(member).is_some_and(|member| member.is_part_time)
     }
 
-    /// Returns `table` under the rule, or `None` if no member is part-time.
-    ///
-    /// Cost: O(members · log members) for each row that breaks the rule.
-    pub(super) fn limited_table(&self, table: &[u16]) -> Option<Vec<u16>> {
-        if !self.members.iter().any(|member| member.is_part_time) {
-            return None;
+    /// Returns a partition's row under the rule. Cost: O(members · log members) if `row` breaks it.
+    pub(super) fn limited_row(&self, partition: u32, mut row: Vec<u16>) -> Vec<u16> {
+        if self.excess(&row, self.width) > 0 {
+            let order = self.rank_order(partition, self.width);
+            row.iter_mut().zip(order).for_each(|(slot, member)| *slot = member);
         }
-        let mut limited = table.to_vec();
-        for (partition, row) in (0..).zip(limited.chunks_exact_mut(self.copies)) {
-            if self.excess(row, self.width) > 0 {
-                let order = self.rank_order(partition, self.width);
-                row.iter_mut().zip(order).for_each(|(slot, member)| *slot = member);
-            }
-            row.sort_by_key(|member| self.is_part_time(*member));
-        }
-        Some(limited)
+        row.sort_by_key(|member| self.is_part_time(*member));
+        row
     }
 
     /// Returns every member in a partition's rank order: its holders, then the fallbacks.

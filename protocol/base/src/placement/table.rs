@@ -1,6 +1,9 @@
 //! The placement table, which gives the replica set of every partition in one topology.
 
+use std::sync::OnceLock;
+
 use super::candidates::{CandidateFilter, Source};
+use super::lazy_rows::LazyRows;
 use super::part_time::Width;
 use super::partition::Partition;
 use super::rendezvous::{MEMBER_EXISTS, Rendezvous, ScoredMember, Selection};
@@ -15,15 +18,16 @@ pub(super) const ROW_EXISTS: &str = "the placement table has a row for every par
 
 /// The replica set of every partition at one epoch.
 ///
-/// It uses 2 bytes per partition replica, so share it in an `Arc`.
+/// It uses up to 4 bytes per partition replica, so share it in an `Arc`.
 #[derive(Clone, Debug)]
 pub struct Placement {
     pub(super) topology: Topology,
     pub(super) rendezvous: Rendezvous,
-    /// One row of `rendezvous.copies` member indexes per partition, best first.
-    pub(super) table: Vec<u16>,
-    /// The table in force if some members are part-time. Changes build on `table` alone.
-    limited: Option<Vec<u16>>,
+    /// One row of `rendezvous.copies` member indexes per partition, best first, before the limit on
+    /// part-time members. Only tuning and changes need the whole table.
+    table: OnceLock<Vec<u16>>,
+    /// The rows in force.
+    rows: LazyRows,
 }
 
 impl Placement {
@@ -32,21 +36,18 @@ impl Placement {
     /// If the topology has no weights, they are tuned first. Tuning is deterministic, and depends
     /// only on ids, zones, capacities and the replica count.
     ///
-    /// CPU: 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000. See `docs/internals/benchmarks.md`.
+    /// Tuning takes 60 ms for 20 peers, 2 s for 1,000 and about 20 s for 10,000.
     #[must_use]
     pub fn new(topology: &Topology) -> Self {
         let mut rendezvous = Rendezvous::new(topology);
-        let table = if topology.weights().is_empty() {
-            tuning::tune_from_scratch(&mut rendezvous)
-        } else {
-            table_of(&rendezvous)
-        };
+        let table =
+            topology.weights().is_empty().then(|| tuning::tune_from_scratch(&mut rendezvous));
         Self::of(topology.clone(), rendezvous, table)
     }
 
-    pub(super) fn of(topology: Topology, rendezvous: Rendezvous, table: Vec<u16>) -> Self {
-        let limited = rendezvous.limited_table(&table);
-        Self { topology, rendezvous, table, limited }
+    pub(super) fn of(topology: Topology, rendezvous: Rendezvous, table: Option<Vec<u16>>) -> Self {
+        let table = table.map_or_else(OnceLock::new, OnceLock::from);
+        Self { topology, rows: LazyRows::new(rendezvous.copies), rendezvous, table }
     }
 
     /// Returns this placement with its weights in its topology.
@@ -54,8 +55,9 @@ impl Placement {
         Self { topology: self.tuned_topology(), ..self }
     }
 
-    fn table_in_force(&self) -> &[u16] {
-        self.limited.as_deref().unwrap_or(&self.table)
+    /// Returns the whole table. Computing it is several times faster than computing each row.
+    pub(super) fn table(&self) -> &[u16] {
+        self.table.get_or_init(|| table_of(&self.rendezvous))
     }
 
     #[must_use]
@@ -87,15 +89,16 @@ impl Placement {
 
     /// Returns the peers assigned a partition, best first and in distinct zones where possible.
     ///
-    /// There are as many as the replica count, unless fewer peers have capacity. Cost: O(1).
+    /// There are as many as the replica count, unless fewer peers have capacity. Cost: O(peers)
+    /// on a partition's first use, and then O(1).
     pub fn replica_set(
         &self,
         partition: Partition,
     ) -> impl ExactSizeIterator<Item = PeerId> + Clone + '_ {
-        self.row(partition).iter().map(|member| self.id(*member))
+        self.row(partition).map(|member| self.id(member))
     }
 
-    /// Returns whether `peer` is assigned a partition. Cost: O(1).
+    /// Returns whether `peer` is assigned a partition, at the cost of [`Self::replica_set`].
     #[must_use]
     pub fn is_replica(&self, partition: Partition, peer: PeerId) -> bool {
         self.replica_set(partition).any(|id| id == peer)
@@ -126,7 +129,7 @@ impl Placement {
     #[doc(hidden)]
     #[must_use]
     pub fn fragment_holders(&self, partition: Partition, coding: Coding) -> Vec<PeerId> {
-        if self.limited.is_none() {
+        if self.topology.part_time().is_empty() {
             return self.ranked(partition, coding.holders());
         }
         let order =
@@ -137,14 +140,17 @@ impl Placement {
     /// Returns the partitions assigned to `peer`, in order. Cost: O(partitions).
     pub fn partitions_of(&self, peer: PeerId) -> impl Iterator<Item = Partition> + '_ {
         let member = self.rendezvous.find(peer);
-        Partition::all()
-            .filter(move |partition| member.is_some_and(|m| self.row(*partition).contains(&m)))
+        let rows = self.all_rows();
+        rows.filter_map(move |(partition, mut row)| {
+            row.any(|holder| Some(holder) == member).then_some(partition)
+        })
     }
 
     /// Returns the actual and fair share of each peer with capacity. Cost: O(peers + partitions).
     #[must_use]
     pub fn loads(&self) -> Vec<Load> {
-        let held = held(self.table_in_force(), self.rendezvous.members.len());
+        let table = Vec::from_iter(self.all_rows().flat_map(|(_, row)| row));
+        let held = held(&table, self.rendezvous.members.len());
         let members = self.rendezvous.members.iter().zip(held).zip(self.rendezvous.shares());
         members
             .map(|((member, copies), share)| Load {
@@ -155,10 +161,26 @@ impl Placement {
             .collect()
     }
 
-    pub(super) fn row(&self, partition: Partition) -> &[u16] {
-        let copies = self.rendezvous.copies;
-        let start = partition.index() * copies;
-        self.table_in_force().get(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default()
+    fn all_rows(&self) -> impl Iterator<Item = (Partition, impl Iterator<Item = u16>)> {
+        self.table();
+        Partition::all().map(|partition| (partition, self.row(partition)))
+    }
+
+    fn row(&self, partition: Partition) -> impl ExactSizeIterator<Item = u16> + Clone {
+        self.rows.row(partition, || self.compute_row(partition))
+    }
+
+    fn compute_row(&self, partition: Partition) -> Vec<u16> {
+        let (number, copies) = (partition_number(partition), self.rendezvous.copies);
+        let row = if let Some(table) = self.table.get() {
+            let start = partition.index() * copies;
+            table.get(start..start + copies).invariant(ROW_EXISTS).unwrap_or_default().to_vec()
+        } else {
+            let mut scored = Vec::new();
+            let choice = Source::All.choose(&self.rendezvous, number, i32::MAX, &mut scored, None);
+            choice.as_slice().iter().map(|entrant| entrant.member).collect()
+        };
+        self.rendezvous.limited_row(number, row)
     }
 
     pub(super) fn id(&self, member: u16) -> PeerId {

@@ -7,18 +7,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
-use std::sync::atomic::Ordering::Relaxed;
 
 use protocol_base::PeerId;
-use protocol_base::limits::PARTITIONS;
-use protocol_base::placement::{Partition, Placement};
+use protocol_base::placement::{LazyRows, Partition, Placement};
 use protocol_base::topology::{Epoch, Zone};
 
 /// Padding in the table of substitutes.
 const NO_PEER: u16 = u16::MAX;
-/// A slot in the table of substitutes that has not been used yet.
-const NOT_COMPUTED: u16 = u16::MAX - 1;
 
 /// The state of an offline peer. `Replaced` sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,10 +48,8 @@ impl Scope {
 pub struct ReplicaAssignment {
     placement: Arc<Placement>,
     scope: Scope,
-    /// A fixed-width row per partition with the topology indexes of its substitutes, best first,
-    /// padded with [`NO_PEER`]. A slot only changes from [`NOT_COMPUTED`] to a value that the scope
-    /// determines, so threads need no ordering.
-    substitutes: Arc<[AtomicU16]>,
+    /// The topology indexes of each partition's substitutes, best first, padded with [`NO_PEER`].
+    substitutes: LazyRows,
 }
 
 impl ReplicaAssignment {
@@ -68,31 +61,7 @@ impl ReplicaAssignment {
         let copies = topology.copies().get();
         let replaced = members.iter().filter(|member| scope.is_replaced(member.id)).count();
         let width = replaced.min(copies).min(members.len().saturating_sub(copies));
-        let slots = 0..width * PARTITIONS as usize;
-        let substitutes = slots.map(|_| AtomicU16::new(NOT_COMPUTED)).collect();
-        Self { placement, scope, substitutes }
-    }
-
-    /// Returns the topology index of a partition's substitute of that rank, or [`NO_PEER`].
-    /// Cost: O(peers · log peers) on the first use of a partition that has a replaced peer.
-    fn substitute(&self, partition: Partition, rank: usize) -> u16 {
-        let width = self.width();
-        let row = &self.substitutes[partition.index() * width..][..width];
-        if row[rank].load(Relaxed) == NOT_COMPUTED {
-            let members = self.placement.topology().peers();
-            let index = |peer: PeerId| {
-                u16::try_from(members.binary_search_by_key(&peer, |member| member.id).ok()?).ok()
-            };
-            let found = substitutes_of(&self.placement, partition, &self.scope);
-            let indexes = found.into_iter().filter_map(index).chain(core::iter::repeat(NO_PEER));
-            row.iter().zip(indexes).for_each(|(slot, index)| slot.store(index, Relaxed));
-        }
-        row[rank].load(Relaxed)
-    }
-
-    /// Returns the most substitutes that a partition can have.
-    fn width(&self) -> usize {
-        self.substitutes.len() / PARTITIONS as usize
+        Self { placement, scope, substitutes: LazyRows::new(width) }
     }
 
     #[must_use]
@@ -112,8 +81,14 @@ impl ReplicaAssignment {
 
     /// Returns the peers that should hold a partition, in rank order with substitutes last.
     pub fn peers(&self, partition: Partition) -> impl Iterator<Item = PeerId> + '_ {
-        let row = (0..self.width()).map(move |rank| self.substitute(partition, rank));
         let members = self.placement.topology().peers();
+        let index = |peer: PeerId| {
+            u16::try_from(members.binary_search_by_key(&peer, |member| member.id).ok()?).ok()
+        };
+        let row = self.substitutes.row(partition, || {
+            let found = substitutes_of(&self.placement, partition, &self.scope);
+            found.into_iter().filter_map(index).chain(core::iter::repeat(NO_PEER))
+        });
         let substitutes = row.filter_map(|index| Some(members.get(usize::from(index))?.id));
         let placed = self.placement.replica_set(partition);
         placed.filter(|peer| !self.scope.is_replaced(*peer)).chain(substitutes)
@@ -203,19 +178,8 @@ fn substitutes_of(placement: &Placement, partition: Partition, scope: &Scope) ->
 mod tests {
     use protocol_base::placement::Partition;
 
-    use super::{NOT_COMPUTED, Relaxed};
     use crate::repair::Absence;
     use crate::repair::testing::{desired, placement};
-
-    #[test]
-    fn only_the_partitions_in_use_are_ranked() {
-        let desired = desired(&placement(5, 3), &[(1, Absence::Replaced)]);
-        for partition in Partition::all().take(7) {
-            assert_eq!(desired.peers(partition).count(), 3);
-        }
-        let computed = desired.substitutes.iter().filter(|slot| slot.load(Relaxed) != NOT_COMPUTED);
-        assert_eq!(computed.count(), 7);
-    }
 
     #[test]
     fn substitutes_follow_rank_order_within_one_zone() {

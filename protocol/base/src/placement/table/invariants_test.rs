@@ -16,12 +16,12 @@ impl Placement {
         );
         let copies = self.topology.replicas().get().min(rendezvous.members.len());
         invariant!(
-            rendezvous.copies == copies && self.table.len() == copies * PARTITIONS as usize,
+            rendezvous.copies == copies && self.table().len() == copies * PARTITIONS as usize,
             "every partition has a complete replica set"
         );
         let mut by_zone = vec![0; rendezvous.zone_sizes.len()];
         for partition in Partition::all() {
-            let row = self.row(partition);
+            let row = &Vec::from_iter(self.row(partition));
             by_zone.fill(0);
             for (at, member) in row.iter().enumerate() {
                 invariant!(!row[..at].contains(member), "a replica set has distinct peers");
