@@ -38,6 +38,8 @@ const UNPUNCHED_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     read: Mutex<Option<Instant>>,
+    /// The last write of more than a ping.
+    written: Mutex<Option<Instant>>,
     transferred: Mutex<Option<Instant>>,
     /// Ends the pause before the connection's next ping.
     pub(super) ping_wanted: Notify,
@@ -51,7 +53,18 @@ impl Activity {
         self.record_transfer(bytes, now);
     }
 
-    pub(super) fn record_transfer(&self, bytes: usize, now: Instant) {
+    pub(super) fn record_write(&self, bytes: usize, now: Instant) {
+        if bytes > super::pings::PAYLOAD_BYTES {
+            *lock(&self.written) = Some(now);
+        }
+        self.record_transfer(bytes, now);
+    }
+
+    pub(super) fn has_written_since(&self, time: Instant) -> bool {
+        *lock(&self.written) >= Some(time)
+    }
+
+    fn record_transfer(&self, bytes: usize, now: Instant) {
         if bytes >= TRANSFER_BYTES_MIN {
             *lock(&self.transferred) = Some(now);
         }
@@ -310,6 +323,12 @@ impl Connections {
             of_peer().for_each(|c| c.activity.ping_wanted.notify_one());
         }
         rtt
+    }
+
+    /// Makes the connections to `peer` ping at once.
+    pub(super) fn ping(&self, peer: PeerId) {
+        let table = self.lock();
+        table.values().filter(|c| c.peer == peer).for_each(|c| c.activity.ping_wanted.notify_one());
     }
 
     /// Makes every connection ping at once.

@@ -49,6 +49,10 @@ impl MemberSet {
         self.members.read().unwrap_or_else(PoisonError::into_inner).contains(peer)
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.members.read().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
     pub(super) fn role(&self, peer: &PeerId) -> Role {
         if self.contains(peer) {
             Role::Member

@@ -4,7 +4,8 @@
 //! failures, but at that pace an idle link between two homes would cost 350 MB a month.
 //!
 //! Pings are also most of an idle member's work in a large cluster. Only one end of a connection
-//! between members therefore sends them, and the other takes over when they stop.
+//! between members therefore sends them, and the other takes over when they stop. In a large
+//! cluster, a connection has the short interval only while this end sends something else on it.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -43,8 +44,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for members on QUIC, whose idle timeout starts with the first unanswered packet.
 const MEMBER_QUIC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval for other peers. Some routers forget a flow after 30 s.
-const NON_MEMBER_INTERVAL: Duration = Duration::from_secs(20);
+/// The interval for other peers, and for idle connections in a large cluster. Some routers forget a
+/// flow after 30 s.
+const LONG_INTERVAL: Duration = Duration::from_secs(20);
+
+/// With up to this many members, pings cost less than gossip.
+const SMALL_CLUSTER_MAX: usize = 16;
 
 /// For this long after a peer opens a connection, all of its connections have the short interval.
 /// The new one may replace a circuit, or a connection from the peer's previous address.
@@ -56,7 +61,7 @@ const LATENESS_MAX: Duration = Duration::from_millis(500);
 /// How many of its own pings in a row this end omits. It needs one now and then for the round-trip time.
 const OMITTED_MAX: u32 = 5;
 
-const PAYLOAD_BYTES: usize = 32;
+pub(super) const PAYLOAD_BYTES: usize = 32;
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 type Outcome = Result<Duration, Failure>;
@@ -132,9 +137,9 @@ impl LastPing {
 
     /// Returns how much longer the peer's next ping may take, unless it is overdue. The peer sends
     /// it only after the echo of the last one, so it shows that both directions work.
-    fn next_within(&self, now: Instant) -> Option<Duration> {
+    fn next_within(&self, interval: Duration, now: Instant) -> Option<Duration> {
         let last = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
-        (last + INTERVAL + LATENESS_MAX).checked_duration_since(now)
+        (last + interval + LATENESS_MAX).checked_duration_since(now)
     }
 }
 
@@ -154,20 +159,38 @@ impl Pace {
         if self.is_quic && self.members.contains(&self.peer) {
             return sleep(MEMBER_QUIC_INTERVAL).await;
         }
-        for _ in 0..NON_MEMBER_INTERVAL.as_secs() / INTERVAL.as_secs() {
-            sleep(INTERVAL).await;
-            if self.has_new_connection() {
-                return;
+        let started = Instant::now();
+        for _ in 0..=OMITTED_MAX {
+            for _ in 0..LONG_INTERVAL.as_secs() / INTERVAL.as_secs() {
+                sleep(INTERVAL).await;
+                if self.has_new_connection() {
+                    return;
+                }
+                if self.members.contains(&self.peer) && !self.may_rest(started) {
+                    return self.wait_while_pinged().await;
+                }
             }
-            if self.members.contains(&self.peer) {
-                return self.wait_while_pinged().await;
+            let is_pinged = self.last_inbound.next_within(LONG_INTERVAL, Instant::now()).is_some();
+            if !(is_pinged && self.members.contains(&self.peer)) {
+                return;
             }
         }
     }
 
+    /// Returns whether a member's connection may have the long interval, because the cluster is large
+    /// and this end has sent only pings on it since `time`.
+    fn may_rest(&self, time: Instant) -> bool {
+        self.is_in_large_cluster()
+            && !self.connections.activity(self.connection).has_written_since(time)
+    }
+
+    fn is_in_large_cluster(&self) -> bool {
+        self.members.count() > SMALL_CLUSTER_MAX
+    }
+
     async fn wait_while_pinged(&self) {
         for _ in 0..=OMITTED_MAX {
-            match self.last_inbound.next_within(Instant::now()) {
+            match self.last_inbound.next_within(INTERVAL, Instant::now()) {
                 Some(pause) if !self.has_new_connection() => sleep(pause).await,
                 Some(_) | None => return,
             }
@@ -259,6 +282,10 @@ impl ConnectionHandler for PingHandler {
                     }
                     Err(failure) => {
                         self.outbound = Outbound::Pausing(sleep(INTERVAL).boxed());
+                        // This connection stays open until the peer's resting ones have failed too.
+                        if self.pace.is_in_large_cluster() {
+                            self.pace.connections.ping(self.pace.peer);
+                        }
                         // One failure means nothing, because Kubo closes an idle ping stream.
                         if std::mem::replace(&mut self.has_failed, true) {
                             let event = ConnectionHandlerEvent::NotifyBehaviour(Err(failure));
@@ -286,6 +313,37 @@ impl ConnectionHandler for PingHandler {
         {
             let failure = Failure::Other { error: failed.error.into() };
             self.outbound = Outbound::Pinging(std::future::ready(Err(failure)).boxed());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libp2p::core::ConnectedPoint;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_idle_connection_in_a_large_cluster_has_the_long_interval() {
+        let large = SMALL_CLUSTER_MAX + 1;
+        for (size, written, interval) in [
+            (SMALL_CLUSTER_MAX, 0, INTERVAL),
+            (large, PAYLOAD_BYTES, LONG_INTERVAL),
+            (large, PAYLOAD_BYTES + 1, INTERVAL),
+        ] {
+            let (peer, connection) = (PeerId::random(), ConnectionId::new_unchecked(1));
+            let (members, connections) = (MemberSet::default(), Connections::default());
+            members.replace((1..size).map(|_| PeerId::random()).chain([peer]).collect());
+            let (local_addr, send_back_addr) = (Multiaddr::empty(), Multiaddr::empty());
+            let endpoint = ConnectedPoint::Listener { local_addr, send_back_addr };
+            connections.insert(connection, peer, endpoint, Instant::now() - NEW_CONNECTION_TIME);
+            connections.activity(connection).record_write(written, Instant::now() + INTERVAL);
+            let pace = Pings::new(members, connections)
+                .handler(connection, peer, &Multiaddr::empty())
+                .pace;
+            let start = tokio::time::Instant::now();
+            pace.wait().await;
+            assert_eq!(start.elapsed().as_secs(), interval.as_secs(), "{size}, {written}");
         }
     }
 }

@@ -141,7 +141,7 @@ impl AsyncWrite for MeteredStream {
     ) -> Poll<io::Result<usize>> {
         self.limit_if_relaying(buffer)?;
         let bytes = ready!(Pin::new(&mut self.inner).poll_write(cx, buffer))?;
-        self.meter.activity.record_transfer(bytes, Instant::now());
+        self.meter.activity.record_write(bytes, Instant::now());
         Poll::Ready(Ok(bytes))
     }
 
