@@ -24,6 +24,12 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// takes more than a fifth of the time.
 const PAUSE_SCANS: u32 = 4;
 
+/// A round sends a request to every other peer, so in a large cluster a round that found nothing is
+/// followed by this pause for each peer beyond [`PEERS_WITHOUT_PAUSE`]. A series of joins then costs
+/// each peer a few requests a second, whatever the cluster's size.
+const PAUSE_PER_PEER: Duration = Duration::from_millis(500);
+const PEERS_WITHOUT_PAUSE: usize = 16;
+
 /// Initial backoff after an incomplete round or a failed repair. It doubles each time.
 const RETRY_MIN: Duration = Duration::from_secs(2);
 /// Maximum backoff after an incomplete round or a failed repair.
@@ -121,6 +127,13 @@ impl Rounds {
         if end.is_unfinished {
             self.try_again(now);
         }
+    }
+
+    /// Lengthens the pause after a round that found nothing to copy among `peers` peers.
+    #[doc(hidden)]
+    pub fn found_nothing(&mut self, now: Instant, peers: usize) {
+        let beyond = u32::try_from(peers.saturating_sub(PEERS_WITHOUT_PAUSE)).unwrap_or(u32::MAX);
+        self.paused_until = self.paused_until.max(now.after(PAUSE_PER_PEER.saturating_mul(beyond)));
     }
 
     /// Records a successful repair, which resets the backoff.

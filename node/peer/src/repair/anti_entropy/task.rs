@@ -302,6 +302,9 @@ impl<E: Env> AntiEntropyTask<E> {
             (is_complete && found == 0 && !is_cut && !is_open) || deleted.partitions > 0;
         let is_unfinished = !is_complete || is_open;
         self.next.ended(now, RoundEnd { scan, has_advanced, is_unfinished });
+        if found == 0 && !is_cut {
+            self.next.found_nothing(now, assignment.placement().topology().peers().len());
+        }
         self.needs_verification |= is_cut;
         if is_complete {
             self.review_dead_letters(assignment, verified, is_lacking);

@@ -99,3 +99,20 @@ fn a_scan_that_spans_a_suspension_does_not_stop_repair_for_days() {
     assert!(rounds.patience().beside(scan) <= Duration::from_mins(20));
     assert!(rounds.begin(now.after(Duration::from_mins(20))));
 }
+
+#[test]
+fn constant_changes_cause_fewer_empty_rounds_in_a_large_cluster() {
+    for (peers, expected) in [(3, 100), (16, 100), (36, 10), (116, 2)] {
+        let mut rounds = Rounds::new(secs(0), INTERVAL);
+        let begins = (1..=100).map(secs).filter(|now| {
+            let has_started = rounds.begin(*now);
+            if has_started {
+                rounds.ended(*now, FINISHED);
+                rounds.found_nothing(*now, peers);
+            }
+            rounds.call(*now);
+            has_started
+        });
+        assert_eq!(begins.count(), expected, "{peers} peers");
+    }
+}
