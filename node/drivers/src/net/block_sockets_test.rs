@@ -55,6 +55,25 @@ async fn blocks_use_yamux_while_their_sockets_are_down() {
 }
 
 #[tokio::test]
+async fn a_large_cluster_opens_sockets_only_for_a_transfer() {
+    let options = || {
+        let members = (0..33).map(|_| peer_id_of(&generate())).collect();
+        PeerOptions { members, ..PeerOptions::default() }
+    };
+    let (mut a, mut b) = (TestPeer::start(options()).await, TestPeer::start(options()).await);
+    a.connect_as_member(&mut b).await;
+    // A small cluster that starts later already has its sockets.
+    through_a_proxy().await;
+    assert_eq!(a.net.metrics().block_sockets.get() + b.net.metrics().block_sockets.get(), 0);
+    within_deadline("the sockets", async {
+        while a.net.metrics().block_sockets.get() < 2 {
+            exchange_blocks(&mut a, &mut b).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn new_sockets_carry_blocks_without_yamux() {
     let (mut a, mut b, proxy) = through_a_proxy().await;
     // The first two redials hang as well, and are then cut.

@@ -43,6 +43,8 @@ pub(super) struct Activity {
     transferred: Mutex<Option<Instant>>,
     /// Ends the pause before the connection's next ping.
     pub(super) ping_wanted: Notify,
+    /// Wakes the tasks that wait for the connection's next transfer.
+    pub(super) transfer: Notify,
 }
 
 impl Activity {
@@ -67,6 +69,7 @@ impl Activity {
     fn record_transfer(&self, bytes: usize, now: Instant) {
         if bytes >= TRANSFER_BYTES_MIN {
             *lock(&self.transferred) = Some(now);
+            self.transfer.notify_waiters();
         }
     }
 }

@@ -3,9 +3,13 @@
 //! A socket accompanies the connection on which its class last opened a stream, and closes when the
 //! class moves. The side that dialled that connection dials the socket, because it knows a working
 //! address. The Yamux stream stays open, and carries the frames whenever there is no socket.
+//!
+//! If there are too many members for each to have sockets, a dial first waits for a transfer.
+//! Otherwise a new member would cost every other one a series of refused handshakes.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::swarm::ConnectionId;
@@ -19,6 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 
 use super::SwarmTask;
+use crate::net::connections::Activity;
 use crate::net::transport::{BlockSocket, HANDSHAKE_TIMEOUT, SocketPort};
 
 /// Two for each of 32 members. A transfer to any further member uses Yamux.
@@ -37,6 +42,7 @@ pub(super) struct BlockSockets {
 /// The way that one class takes to one peer.
 struct Route {
     connection: ConnectionId,
+    activity: Arc<Activity>,
     /// Where this side dials the socket, if it does.
     address: Option<Multiaddr>,
     dial: Option<AbortOnDropHandle<()>>,
@@ -71,11 +77,14 @@ impl BlockSockets {
         let is_full = self.is_full();
         let Some(route) = self.routes.get_mut(&(peer, class)) else { return };
         let Some(address) = route.address.clone().filter(|_| !is_full) else { return };
-        let port = self.port.clone();
+        let (port, activity) = (self.port.clone(), Arc::clone(&route.activity));
         route.dial = Some(AbortOnDropHandle::new(tokio::spawn(async move {
             let mut delay = DIAL_DELAY;
             loop {
                 sleep(delay).await;
+                if port.other_members() > SOCKETS_MAX / 2 {
+                    activity.transfer.notified().await;
+                }
                 let dial = timeout(HANDSHAKE_TIMEOUT, port.clone().dial(peer, class, &address));
                 let Err(err) = dial.await.map_err(io::Error::from).flatten() else { return };
                 debug!(%peer, class = class.name(), %err, "cannot open a block socket");
@@ -100,9 +109,10 @@ impl SwarmTask {
     ) {
         let routes = &mut self.block_sockets.routes;
         if routes.get(&(peer, class)).is_none_or(|route| route.connection != connection) {
+            let activity = self.parts.connections.activity(connection);
             routes.insert(
                 (peer, class),
-                Route { connection, address: None, dial: None, socket: None },
+                Route { connection, activity, address: None, dial: None, socket: None },
             );
         }
         if let Some(route) = routes.get_mut(&(peer, class))
@@ -126,7 +136,7 @@ impl SwarmTask {
             None if is_full => return,
             None => {}
         }
-        let activity = self.parts.connections.activity(route.connection);
+        let activity = Arc::clone(&route.activity);
         route.socket = self.stream_tasks.attach(socket, activity, self.parts.connections.clone());
     }
 

@@ -74,6 +74,10 @@ pub(in crate::net) struct SocketPort {
 }
 
 impl SocketPort {
+    pub(in crate::net) fn other_members(&self) -> usize {
+        self.members.count().saturating_sub(1)
+    }
+
     /// Opens a block socket to `peer`. Fails with `Unsupported` if another attempt is pointless.
     pub(in crate::net) async fn dial(
         self,
