@@ -51,6 +51,8 @@ class Peer:
 class Cluster:
     """Commands and requests go through the first running peer, unless they name another."""
 
+    simultaneous_joins = 1
+
     def __init__(self, scope: Scope, *flags: str, size: int = 1, program: str = "shoald", prefix: str = "peer") -> None:
         self.peers = [self.new_peer(scope, f"{prefix}{number}", number) for number in range(size)]
         self.peers[0].start(f"--cluster={CLUSTER}", *flags, program=program)
@@ -62,10 +64,17 @@ class Cluster:
     def join_others(self, option: str, *flags: str, program: str = "shoald") -> None:
         first, *others = self.peers
         self.token = (first.data / "admin-token").read_text().strip()
-        for peer in others:
-            ticket = eventually(lambda: self.shoal("cluster", "invite", through=first)).strip()
-            peer.start(f"{option}={ticket}", *flags, program=program)
+        for start in range(0, len(others), self.simultaneous_joins):
+            group = others[start : start + self.simultaneous_joins]
+            tickets = [eventually(lambda: self.shoal("cluster", "invite", through=first)).strip() for _ in group]
+            for peer, ticket in zip(group, tickets, strict=True):
+                peer.launch(f"{option}={ticket}", *flags, program=program)
+            self.wait_for_joins(group)
         self.wait_for_voters()
+
+    def wait_for_joins(self, group: list[Peer]) -> None:
+        for peer in group:
+            peer.daemon.wait_until("be ready", peer.is_ready)
 
     def wait_for_voters(self) -> None:
         def voters() -> int:

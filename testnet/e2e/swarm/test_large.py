@@ -1,6 +1,8 @@
 """A large cluster forms, and repairs itself after each of many deaths."""
 
+import os
 import time
+from contextlib import suppress
 from functools import partial
 
 from harness.files import MIB
@@ -10,6 +12,20 @@ from swarm.fixture import Swarm
 
 # A request for the status or for a file's holders asks every member.
 POLL_S = 3
+VOTERS = 7
+
+
+class LargeSwarm(Swarm):
+    """The leader and a joining peer need far more CPU time than an equal share of one machine, so the others yield."""
+
+    simultaneous_joins = 6
+
+    def wait_for_joins(self, group):
+        super().wait_for_joins(group)
+        for peer in set(group) - set(self.peers[:VOTERS]):
+            for thread in os.listdir(f"/proc/{peer.daemon.process.pid}/task"):
+                with suppress(ProcessLookupError):
+                    os.setpriority(os.PRIO_PROCESS, int(thread), os.getpriority(os.PRIO_PROCESS, 0) + 10)
 
 
 def assert_dead(cluster, victim):
@@ -28,7 +44,8 @@ def full_test_hundred(scope, suite):
     def report(event):
         print(f"{time.monotonic() - start:4.0f} s: {event}", flush=True)
 
-    cluster = Swarm(scope, "--memory=128MiB", "--away=10s", f"--timeouts={options.timeouts}", size=options.peers)
+    flags = ["--memory=128MiB", "--away=10s", f"--timeouts={options.timeouts}"]
+    cluster = LargeSwarm(scope, *flags, size=options.peers)
     report(f"{options.peers} peers have joined")
     cluster.wait_until_settled(POLL_S)
     names = cluster.store(options.peers) + cluster.store(3, 5 * MIB)
