@@ -55,7 +55,7 @@ async fn blocks_use_yamux_while_their_sockets_are_down() {
 }
 
 #[tokio::test]
-async fn a_large_cluster_opens_sockets_only_for_a_transfer() {
+async fn a_large_cluster_opens_second_connections_and_sockets_only_for_blocks() {
     let options = || {
         let members = (0..33).map(|_| peer_id_of(&generate())).collect();
         PeerOptions { members, ..PeerOptions::default() }
@@ -65,6 +65,7 @@ async fn a_large_cluster_opens_sockets_only_for_a_transfer() {
     // A small cluster that starts later already has its sockets.
     through_a_proxy().await;
     assert_eq!(a.net.metrics().block_sockets.get() + b.net.metrics().block_sockets.get(), 0);
+    assert_eq!(a.net.metrics().connections(), 1);
     within_deadline("the sockets", async {
         while a.net.metrics().block_sockets.get() < 2 {
             exchange_blocks(&mut a, &mut b).await;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// A read or write of this size counts as a transfer. Pings and identify messages are smaller.
 const TRANSFER_BYTES_MIN: usize = 2048;
 
+/// A read or write of this size is taken for a block. Gossip and most Raft messages are smaller.
+const BLOCK_BYTES_MIN: usize = 16 << 10;
+
 /// How long a failure to punch a hole is reported, and for how many peers.
 const UNPUNCHED_TIME: Duration = Duration::from_secs(300);
 const UNPUNCHED_MAX: usize = 256;
@@ -38,8 +42,9 @@ const UNPUNCHED_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     read: Mutex<Option<Instant>>,
-    /// The last write of more than a ping.
-    written: Mutex<Option<Instant>>,
+    has_carried_blocks: AtomicBool,
+    /// Ends a ping's long interval after a write of more than a ping, or a new connection to the peer.
+    pub(super) in_use: Notify,
     transferred: Mutex<Option<Instant>>,
     /// Ends the pause before the connection's next ping.
     pub(super) ping_wanted: Notify,
@@ -57,19 +62,16 @@ impl Activity {
 
     pub(super) fn record_write(&self, bytes: usize, now: Instant) {
         if bytes > super::pings::PAYLOAD_BYTES {
-            *lock(&self.written) = Some(now);
+            self.in_use.notify_waiters();
         }
         self.record_transfer(bytes, now);
-    }
-
-    pub(super) fn has_written_since(&self, time: Instant) -> bool {
-        *lock(&self.written) >= Some(time)
     }
 
     fn record_transfer(&self, bytes: usize, now: Instant) {
         if bytes >= TRANSFER_BYTES_MIN {
             *lock(&self.transferred) = Some(now);
             self.transfer.notify_waiters();
+            self.has_carried_blocks.fetch_or(bytes >= BLOCK_BYTES_MIN, Ordering::Relaxed);
         }
     }
 }
@@ -171,6 +173,7 @@ impl Connections {
         if !connection.is_limited {
             lock(&self.unpunched).remove(&peer);
         }
+        table.values().filter(|c| c.peer == peer).for_each(|c| c.activity.in_use.notify_waiters());
         table.insert(id, connection);
     }
 
@@ -239,6 +242,13 @@ impl Connections {
         };
         let later = table.iter().filter(|(_, c)| c.peer == kept.peer && c.opened > kept.opened);
         later.filter(|(_, c)| c.is_idle(time, now)).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the peers to which an open connection has carried blocks.
+    pub(super) fn block_partners(&self) -> BTreeSet<PeerId> {
+        let table = self.lock();
+        let used = table.values().filter(|c| c.activity.has_carried_blocks.load(Ordering::Relaxed));
+        used.map(|c| c.peer).collect()
     }
 
     pub(super) fn count(&self, peer: PeerId) -> usize {

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures::future::{BoxFuture, select};
+use futures::future::{BoxFuture, Either, select};
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, FutureExt as _};
 use libp2p::core::Endpoint;
 use libp2p::core::transport::PortUse;
@@ -159,38 +159,41 @@ impl Pace {
         if self.is_quic && self.members.contains(&self.peer) {
             return sleep(MEMBER_QUIC_INTERVAL).await;
         }
-        let started = Instant::now();
-        for _ in 0..=OMITTED_MAX {
-            for _ in 0..LONG_INTERVAL.as_secs() / INTERVAL.as_secs() {
-                sleep(INTERVAL).await;
-                if self.has_new_connection() {
-                    return;
-                }
-                if self.members.contains(&self.peer) && !self.may_rest(started) {
-                    return self.wait_while_pinged().await;
-                }
-            }
-            let is_pinged = self.last_inbound.next_within(LONG_INTERVAL, Instant::now()).is_some();
-            if !(is_pinged && self.members.contains(&self.peer)) {
+        if self.members.contains(&self.peer)
+            && self.is_in_large_cluster()
+            && !self.has_new_connection()
+        {
+            let activity = self.connections.activity(self.connection);
+            let (rest, in_use) = (pin!(self.rest()), pin!(activity.in_use.notified()));
+            if let Either::Left(_) = select(rest, in_use).await {
                 return;
+            }
+        }
+        for _ in 0..LONG_INTERVAL.as_secs() / INTERVAL.as_secs() {
+            sleep(INTERVAL).await;
+            if self.has_new_connection() {
+                return;
+            }
+            if self.members.contains(&self.peer) {
+                return self.wait_while_pinged(INTERVAL).await;
             }
         }
     }
 
-    /// Returns whether a member's connection may have the long interval, because the cluster is large
-    /// and this end has sent only pings on it since `time`.
-    fn may_rest(&self, time: Instant) -> bool {
-        self.is_in_large_cluster()
-            && !self.connections.activity(self.connection).has_written_since(time)
+    /// Waits on an idle connection. It sleeps in one piece, because Yamux sends a ping of its own
+    /// whenever the connection's task wakes after ten seconds.
+    async fn rest(&self) {
+        sleep(LONG_INTERVAL).await;
+        self.wait_while_pinged(LONG_INTERVAL).await;
     }
 
     fn is_in_large_cluster(&self) -> bool {
         self.members.count() > SMALL_CLUSTER_MAX
     }
 
-    async fn wait_while_pinged(&self) {
+    async fn wait_while_pinged(&self, interval: Duration) {
         for _ in 0..=OMITTED_MAX {
-            match self.last_inbound.next_within(INTERVAL, Instant::now()) {
+            match self.last_inbound.next_within(interval, Instant::now()) {
                 Some(pause) if !self.has_new_connection() => sleep(pause).await,
                 Some(_) | None => return,
             }
@@ -337,12 +340,12 @@ mod tests {
             let (local_addr, send_back_addr) = (Multiaddr::empty(), Multiaddr::empty());
             let endpoint = ConnectedPoint::Listener { local_addr, send_back_addr };
             connections.insert(connection, peer, endpoint, Instant::now() - NEW_CONNECTION_TIME);
-            connections.activity(connection).record_write(written, Instant::now() + INTERVAL);
+            let activity = connections.activity(connection);
             let pace = Pings::new(members, connections)
                 .handler(connection, peer, &Multiaddr::empty())
                 .pace;
             let start = tokio::time::Instant::now();
-            pace.wait().await;
+            futures::join!(pace.wait(), async { activity.record_write(written, Instant::now()) });
             assert_eq!(start.elapsed().as_secs(), interval.as_secs(), "{size}, {written}");
         }
     }

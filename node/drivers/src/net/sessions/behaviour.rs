@@ -5,7 +5,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroUsize;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
@@ -31,6 +31,10 @@ use crate::net::identity::peer_from_libp2p;
 /// Capacity of the address book: enough for the largest cluster.
 const ADDRESS_BOOK_PEERS_MAX: NonZeroUsize =
     NonZeroUsize::new(CLUSTER_PEERS_MAX).expect("a cluster has peers");
+
+/// With up to this many sessions, each gets its second connection at once. In a larger cluster,
+/// most pairs of members rarely exchange blocks, and idle connections would be most of a peer's work.
+const EAGER_SESSIONS_MAX: usize = 32;
 
 /// An event for the swarm task.
 #[derive(Debug)]
@@ -67,6 +71,8 @@ pub(in crate::net) struct Sessions {
     /// No second connections are dialled once members have this many in total. The rest are
     /// reserved for peers that have none.
     second_connection_limit: usize,
+    /// Whether second connections wait until the first has carried blocks.
+    dials_on_demand: bool,
     peers: BTreeMap<PeerId, PeerSession>,
     address_book: LruCache<PeerId, Vec<Multiaddr>>,
     outputs: VecDeque<ToSwarm<SessionEvent, HandlerCommand>>,
@@ -80,6 +86,7 @@ impl Sessions {
             local,
             admission: Admission::default(),
             second_connection_limit,
+            dials_on_demand: false,
             peers: BTreeMap::new(),
             address_book: LruCache::new(ADDRESS_BOOK_PEERS_MAX),
             outputs: VecDeque::new(),
@@ -110,6 +117,7 @@ impl Sessions {
     /// Replaces the membership. Returns the connected peers that lost their session, whose streams
     /// the caller must close.
     pub(in crate::net) fn admit(&mut self, admission: Admission) -> Vec<PeerId> {
+        self.dials_on_demand = admission.members().len() > EAGER_SESSIONS_MAX + 1;
         let before = std::mem::replace(&mut self.admission, admission);
         let mut cut_off = Vec::new();
         let peers: Vec<PeerId> = self.peers.keys().copied().collect();
@@ -162,10 +170,17 @@ impl Sessions {
     }
 
     /// Dials second connections that are due. Cost: O(connected peers).
-    pub(in crate::net) fn dial_due(&mut self, now: Instant) {
+    pub(in crate::net) fn dial_due(&mut self, block_partners: &BTreeSet<PeerId>, now: Instant) {
         let due = self.peers.iter().filter(|(_, remote)| remote.second_dial_address(now).is_some());
-        let due: Vec<PeerId> = due.map(|(peer, _)| *peer).collect();
+        let is_wanted = |peer: &PeerId| !self.dials_on_demand || block_partners.contains(peer);
+        let due: Vec<PeerId> = due.map(|(peer, _)| *peer).filter(is_wanted).collect();
         for peer in due {
+            self.dial_second(peer, now);
+        }
+    }
+
+    fn dial_second_early(&mut self, peer: PeerId, now: Instant) {
+        if !self.dials_on_demand {
             self.dial_second(peer, now);
         }
     }
@@ -226,7 +241,7 @@ impl Sessions {
     fn closed(&mut self, peer: PeerId, id: ConnectionId, remaining: usize, now: Instant) {
         if remaining > 0 {
             self.change(peer, |remote, opens| remote.remove(id, now, opens));
-            self.dial_second(peer, now);
+            self.dial_second_early(peer, now);
         } else if self.peers.remove(&peer).is_some_and(|remote| remote.is_open()) {
             self.push(ToSwarm::GenerateEvent(SessionEvent::Lost { peer }));
         }
@@ -252,7 +267,7 @@ impl Sessions {
             self.push(ToSwarm::GenerateEvent(event));
         }
         if opened == Some(Opened::First) {
-            self.dial_second(peer, Instant::now());
+            self.dial_second_early(peer, Instant::now());
         }
     }
 

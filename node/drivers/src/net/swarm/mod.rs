@@ -347,7 +347,7 @@ impl SwarmTask {
         self.close_orphaned(now);
         self.discovery.dial_bootstrap(&mut self.swarm, self.stream_tasks.is_empty(), now);
         self.discovery.providers.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
-        self.swarm.behaviour_mut().sessions.dial_due(now);
+        self.swarm.behaviour_mut().sessions.dial_due(&self.parts.connections.block_partners(), now);
         self.discovery.dial_discovered(&mut self.swarm, now);
         self.discovery.members.dial_found(&mut self.swarm);
         self.dial_friend(now);
