@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -13,8 +12,8 @@ use libp2p::{Multiaddr, PeerId};
 use node_runtime::env::Route;
 use protocol_api::Link;
 use protocol_base::address::is_public_ip;
-use tokio::sync::Notify;
 
+use super::activity::Activity;
 use super::addresses::{ip_of, is_quic, peer_of};
 use super::identity::peer_from_libp2p;
 use super::members::MemberSet;
@@ -28,53 +27,12 @@ const PING_FAILURES_MAX: u32 = 20;
 /// one at least every 15 s, and a dead one is reported after 25 s.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
-/// A read or write of this size counts as a transfer. Pings and identify messages are smaller.
-const TRANSFER_BYTES_MIN: usize = 2048;
-
-/// A read or write of this size is taken for a block. Gossip and most Raft messages are smaller.
-const BLOCK_BYTES_MIN: usize = 16 << 10;
+/// In a large cluster, a pair of members keeps its second connection this long after its last block.
+const BLOCK_PARTNER_TIME: Duration = Duration::from_secs(120);
 
 /// How long a failure to punch a hole is reported, and for how many peers.
 const UNPUNCHED_TIME: Duration = Duration::from_secs(300);
 const UNPUNCHED_MAX: usize = 256;
-
-/// When the streams of a connection last moved bytes.
-#[derive(Debug, Default)]
-pub(super) struct Activity {
-    read: Mutex<Option<Instant>>,
-    has_carried_blocks: AtomicBool,
-    /// Ends a ping's long interval after a write of more than a ping, or a new connection to the peer.
-    pub(super) in_use: Notify,
-    transferred: Mutex<Option<Instant>>,
-    /// Ends the pause before the connection's next ping.
-    pub(super) ping_wanted: Notify,
-    /// Wakes the tasks that wait for the connection's next transfer.
-    pub(super) transfer: Notify,
-}
-
-impl Activity {
-    pub(super) fn record_read(&self, bytes: usize, now: Instant) {
-        if bytes > 0 {
-            *lock(&self.read) = Some(now);
-        }
-        self.record_transfer(bytes, now);
-    }
-
-    pub(super) fn record_write(&self, bytes: usize, now: Instant) {
-        if bytes > super::pings::PAYLOAD_BYTES {
-            self.in_use.notify_waiters();
-        }
-        self.record_transfer(bytes, now);
-    }
-
-    fn record_transfer(&self, bytes: usize, now: Instant) {
-        if bytes >= TRANSFER_BYTES_MIN {
-            *lock(&self.transferred) = Some(now);
-            self.transfer.notify_waiters();
-            self.has_carried_blocks.fetch_or(bytes >= BLOCK_BYTES_MIN, Ordering::Relaxed);
-        }
-    }
-}
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -103,7 +61,7 @@ struct Connection {
 
 impl Connection {
     fn is_idle(&self, time: Duration, now: Instant) -> bool {
-        now > lock(&self.activity.transferred).unwrap_or(self.opened) + time
+        now > self.activity.last().transfer.unwrap_or(self.opened) + time
     }
 
     fn is_public(&self) -> bool {
@@ -244,10 +202,11 @@ impl Connections {
         later.filter(|(_, c)| c.is_idle(time, now)).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the peers to which an open connection has carried blocks.
-    pub(super) fn block_partners(&self) -> BTreeSet<PeerId> {
+    /// Returns the peers to which an open connection has recently carried blocks.
+    pub(super) fn block_partners(&self, now: Instant) -> BTreeSet<PeerId> {
+        let is_recent = |at: Instant| now < at + BLOCK_PARTNER_TIME;
         let table = self.lock();
-        let used = table.values().filter(|c| c.activity.has_carried_blocks.load(Ordering::Relaxed));
+        let used = table.values().filter(|c| c.activity.last().block.is_some_and(is_recent));
         used.map(|c| c.peer).collect()
     }
 
@@ -351,7 +310,7 @@ impl Connections {
 
     /// Returns the connections that have received nothing since `time`.
     pub(super) fn silent_since(&self, time: Instant) -> Vec<ConnectionId> {
-        let is_silent = |c: &Connection| c.worked < time && *lock(&c.activity.read) < Some(time);
+        let is_silent = |c: &Connection| c.worked < time && c.activity.last().read < Some(time);
         self.lock().iter().filter(|(_, c)| is_silent(c)).map(|(id, _)| *id).collect()
     }
 
@@ -363,7 +322,7 @@ impl Connections {
     pub(super) fn record_ping_failure(&self, id: ConnectionId, now: Instant) -> Vec<ConnectionId> {
         let mut table = self.lock();
         let Some(failed) = table.get_mut(&id) else { return Vec::new() };
-        if lock(&failed.activity.read).is_some_and(|read| now < read + SILENCE_MAX) {
+        if failed.activity.last().read.is_some_and(|read| now < read + SILENCE_MAX) {
             return Vec::new();
         }
         failed.ping_failures += 1;
@@ -427,6 +386,7 @@ impl Connections {
 #[expect(clippy::disallowed_methods, reason = "the tests need an arbitrary instant")]
 mod tests {
     use super::*;
+    use crate::net::activity::BLOCK_BYTES_MIN;
 
     const RTT: Duration = Duration::from_millis(300);
 
@@ -483,6 +443,17 @@ mod tests {
         assert_eq!(connections.idle_duplicates(old, idle, now), []);
         assert_eq!(connections.idle_duplicates(old, idle, now + 2 * idle), [new]);
         assert_eq!(connections.idle_duplicates(new, idle, now + 2 * idle), []);
+    }
+
+    #[test]
+    fn a_peer_is_a_block_partner_for_a_limited_time() {
+        let (connections, [id, _]) = pair(Duration::ZERO);
+        let now = Instant::now();
+        for (bytes, partners) in [(BLOCK_BYTES_MIN - 1, 0), (BLOCK_BYTES_MIN, 1)] {
+            connections.activity(id).record_transfer(bytes, now);
+            assert_eq!(connections.block_partners(now).len(), partners);
+        }
+        assert!(connections.block_partners(now + BLOCK_PARTNER_TIME).is_empty());
     }
 
     #[test]

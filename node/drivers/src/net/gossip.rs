@@ -45,6 +45,7 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 
 use super::identity::peer_from_libp2p;
+use super::members::MemberSet;
 use super::settings::StartError;
 
 const TOPIC: &str = "shoal/catalogs/1";
@@ -244,10 +245,10 @@ pub(super) fn is_graylisted(behaviour: &Behaviour, peer: &PeerId) -> bool {
     behaviour.peer_score(peer).is_some_and(|score| score < GRAYLIST_THRESHOLD)
 }
 
-/// Returns the connected peers that are graylisted.
-pub(super) fn graylisted(behaviour: &Behaviour) -> Vec<PeerId> {
+/// Returns the connected non-members that are graylisted.
+pub(super) fn graylisted(behaviour: &Behaviour, members: &MemberSet) -> Vec<PeerId> {
     let connected = behaviour.all_peers().map(|(peer, _)| *peer);
-    connected.filter(|peer| is_graylisted(behaviour, peer)).collect()
+    connected.filter(|peer| !members.contains(peer) && is_graylisted(behaviour, peer)).collect()
 }
 
 /// Sends this peer's subscription again, after one of several connections to a peer opened or closed.

@@ -12,6 +12,7 @@
 //!
 //! The *overlay* is the network that peers of all clusters form to find and read public content.
 
+mod activity;
 mod addresses;
 mod behaviour;
 mod connection_limits;

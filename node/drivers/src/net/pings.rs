@@ -5,7 +5,8 @@
 //!
 //! Pings are also most of an idle member's work in a large cluster. Only one end of a connection
 //! between members therefore sends them, and the other takes over when they stop. In a large
-//! cluster, a connection has the short interval only while this end sends something else on it.
+//! cluster, a connection has the short interval only while it carries blocks. Otherwise any bytes that
+//! arrive, such as gossip, replace a ping.
 
 #![expect(clippy::disallowed_methods, reason = "drivers use the real clock")]
 
@@ -31,6 +32,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol};
 use tokio::time::timeout;
 
+use super::activity::Activity;
 use super::addresses::{is_quic, is_relayed};
 use super::connections::Connections;
 use super::members::MemberSet;
@@ -61,7 +63,7 @@ const LATENESS_MAX: Duration = Duration::from_millis(500);
 /// How many of its own pings in a row this end omits. It needs one now and then for the round-trip time.
 const OMITTED_MAX: u32 = 5;
 
-pub(super) const PAYLOAD_BYTES: usize = 32;
+const PAYLOAD_BYTES: usize = 32;
 
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 type Outcome = Result<Duration, Failure>;
@@ -137,9 +139,9 @@ impl LastPing {
 
     /// Returns how much longer the peer's next ping may take, unless it is overdue. The peer sends
     /// it only after the echo of the last one, so it shows that both directions work.
-    fn next_within(&self, interval: Duration, now: Instant) -> Option<Duration> {
+    fn next_within(&self, now: Instant) -> Option<Duration> {
         let last = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
-        (last + interval + LATENESS_MAX).checked_duration_since(now)
+        (last + INTERVAL + LATENESS_MAX).checked_duration_since(now)
     }
 }
 
@@ -164,7 +166,7 @@ impl Pace {
             && !self.has_new_connection()
         {
             let activity = self.connections.activity(self.connection);
-            let (rest, in_use) = (pin!(self.rest()), pin!(activity.in_use.notified()));
+            let (rest, in_use) = (pin!(self.rest(&activity)), pin!(activity.in_use.notified()));
             if let Either::Left(_) = select(rest, in_use).await {
                 return;
             }
@@ -175,25 +177,32 @@ impl Pace {
                 return;
             }
             if self.members.contains(&self.peer) {
-                return self.wait_while_pinged(INTERVAL).await;
+                return self.wait_while_pinged().await;
             }
         }
     }
 
-    /// Waits on an idle connection. It sleeps in one piece, because Yamux sends a ping of its own
-    /// whenever the connection's task wakes after ten seconds.
-    async fn rest(&self) {
-        sleep(LONG_INTERVAL).await;
-        self.wait_while_pinged(LONG_INTERVAL).await;
+    /// Waits until a connection has been silent for the long interval. It wakes rarely, because Yamux
+    /// sends a ping of its own whenever the connection's task wakes after ten seconds.
+    async fn rest(&self, activity: &Activity) {
+        let mut seen = activity.last().read;
+        for _ in 0..=OMITTED_MAX {
+            let since = seen.map_or(Duration::ZERO, |read| read.elapsed());
+            sleep(LONG_INTERVAL.saturating_sub(since)).await;
+            let read = activity.last().read;
+            if std::mem::replace(&mut seen, read) == read {
+                return;
+            }
+        }
     }
 
     fn is_in_large_cluster(&self) -> bool {
         self.members.count() > SMALL_CLUSTER_MAX
     }
 
-    async fn wait_while_pinged(&self, interval: Duration) {
+    async fn wait_while_pinged(&self) {
         for _ in 0..=OMITTED_MAX {
-            match self.last_inbound.next_within(interval, Instant::now()) {
+            match self.last_inbound.next_within(Instant::now()) {
                 Some(pause) if !self.has_new_connection() => sleep(pause).await,
                 Some(_) | None => return,
             }
@@ -325,14 +334,16 @@ mod tests {
     use libp2p::core::ConnectedPoint;
 
     use super::*;
+    use crate::net::activity::BLOCK_BYTES_MIN;
 
     #[tokio::test(start_paused = true)]
     async fn only_an_idle_connection_in_a_large_cluster_has_the_long_interval() {
         let large = SMALL_CLUSTER_MAX + 1;
-        for (size, written, interval) in [
+        for (size, read, interval) in [
             (SMALL_CLUSTER_MAX, 0, INTERVAL),
-            (large, PAYLOAD_BYTES, LONG_INTERVAL),
-            (large, PAYLOAD_BYTES + 1, INTERVAL),
+            (large, 0, LONG_INTERVAL),
+            (large, BLOCK_BYTES_MIN - 1, 2 * LONG_INTERVAL),
+            (large, BLOCK_BYTES_MIN, INTERVAL),
         ] {
             let (peer, connection) = (PeerId::random(), ConnectionId::new_unchecked(1));
             let (members, connections) = (MemberSet::default(), Connections::default());
@@ -345,8 +356,9 @@ mod tests {
                 .handler(connection, peer, &Multiaddr::empty())
                 .pace;
             let start = tokio::time::Instant::now();
-            futures::join!(pace.wait(), async { activity.record_write(written, Instant::now()) });
-            assert_eq!(start.elapsed().as_secs(), interval.as_secs(), "{size}, {written}");
+            futures::join!(pace.wait(), async { activity.record_read(read, Instant::now()) });
+            let error = start.elapsed().abs_diff(interval);
+            assert!(error < INTERVAL / 2, "{size}, {read}: off by {error:?}");
         }
     }
 }

@@ -22,7 +22,8 @@ use tokio_util::io::{InspectReader, InspectWriter};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::connections::{Activity, Connections};
+use super::activity::Activity;
+use super::connections::Connections;
 use super::identity::peer_from_libp2p;
 use super::metrics::NetMetrics;
 use super::outboxes::{Outboxes, PerClass};

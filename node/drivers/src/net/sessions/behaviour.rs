@@ -154,6 +154,10 @@ impl Sessions {
         self.admission.admits(peer)
     }
 
+    pub(in crate::net) const fn dials_on_demand(&self) -> bool {
+        self.dials_on_demand
+    }
+
     /// Retries the session with a connected peer that refused it earlier.
     pub(in crate::net) fn begin(&mut self, peer: PeerId) {
         if self.admits(&peer) {

@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, info};
 
 use super::SwarmTask;
-use crate::net::connections::Activity;
+use crate::net::activity::Activity;
 use crate::net::transport::{BlockSocket, HANDSHAKE_TIMEOUT, SocketPort};
 
 /// Two for each of 32 members. A transfer to any further member uses Yamux.

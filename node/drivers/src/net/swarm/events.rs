@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::{ConnectionId, DialError, ListenError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, autonat, identify, ping, request_response};
+use libp2p::{Multiaddr, PeerId, autonat, identify, kad, ping, request_response};
 use node_runtime::env::{GuestProtocol, NetEvent};
 use tracing::{debug, info, warn};
 
@@ -22,19 +22,23 @@ use crate::net::members::Role;
 use crate::net::sessions::SessionEvent;
 use crate::net::transport::is_block_socket;
 
-/// A second connection to a friend's peer closes after this long without a transfer.
+/// A second connection that is not wanted closes after this long without a transfer.
 const DUPLICATE_IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// How long a connection has to respond to a ping after this peer has lost an address.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns whether an event recurs on an idle peer, and leaves no work for the next tick.
+/// Returns whether an event recurs on an idle peer, and leaves no urgent work for the next tick.
 pub(super) fn is_routine(event: &SwarmEvent<ShoalBehaviourEvent>) -> bool {
     let SwarmEvent::Behaviour(event) = event else { return false };
     matches!(
         event,
         ShoalBehaviourEvent::Ping(ping::Event { result: Ok(_), .. })
             | ShoalBehaviourEvent::Autonat(autonat::Event::OutboundProbe(_))
+            | ShoalBehaviourEvent::Identify(
+                identify::Event::Sent { .. } | identify::Event::Received { .. }
+            )
+            | ShoalBehaviourEvent::Kad(kad::Event::InboundRequest { .. })
     )
 }
 
@@ -262,14 +266,23 @@ impl SwarmTask {
         }
     }
 
-    /// Friends that dial each other at once get several connections, and each costs idle traffic.
+    /// Returns whether this peer wants only one connection to `peer`.
+    fn wants_one_connection(&self, peer: PeerId, now: Instant) -> bool {
+        if self.parts.members.role(&peer) == Role::Member {
+            return self.swarm.behaviour().sessions.dials_on_demand()
+                && !self.parts.connections.block_partners(now).contains(&peer);
+        }
+        self.parts.members.role(&peer) == Role::Friend
+    }
+
+    /// Peers that dial each other at once get several connections, and each costs idle traffic.
     /// Only one side closes them, and not if one may carry a reservation.
     fn close_duplicates(&mut self, peer: PeerId, working: ConnectionId) {
-        if self.parts.members.role(&peer) == Role::Friend
-            && *self.swarm.local_peer_id() < peer
+        let now = Instant::now();
+        if *self.swarm.local_peer_id() < peer
             && !self.relay_peers.contains(&peer)
+            && self.wants_one_connection(peer, now)
         {
-            let now = Instant::now();
             for id in self.parts.connections.idle_duplicates(working, DUPLICATE_IDLE_MAX, now) {
                 self.swarm.close_connection(id);
             }

@@ -347,14 +347,15 @@ impl SwarmTask {
         self.close_orphaned(now);
         self.discovery.dial_bootstrap(&mut self.swarm, self.stream_tasks.is_empty(), now);
         self.discovery.providers.cancel_abandoned(&mut self.swarm.behaviour_mut().kad);
-        self.swarm.behaviour_mut().sessions.dial_due(&self.parts.connections.block_partners(), now);
+        let block_partners = self.parts.connections.block_partners(now);
+        self.swarm.behaviour_mut().sessions.dial_due(&block_partners, now);
         self.discovery.dial_discovered(&mut self.swarm, now);
         self.discovery.members.dial_found(&mut self.swarm);
         self.dial_friend(now);
         self.run_meetings(now);
         self.review_circuits(now);
         self.traverse(now);
-        for peer in gossip::graylisted(&self.swarm.behaviour().gossip) {
+        for peer in gossip::graylisted(&self.swarm.behaviour().gossip, &self.parts.members) {
             self.disconnect_graylisted(peer);
         }
     }

@@ -15,7 +15,8 @@ use libp2p::{PeerId, relay};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Sleep, sleep};
 
-use crate::net::connections::{Activity, Connections};
+use crate::net::activity::Activity;
+use crate::net::connections::Connections;
 use crate::net::members::{MemberSet, Role};
 use crate::net::nat::RelayQuota;
 
@@ -141,7 +142,7 @@ impl AsyncWrite for MeteredStream {
     ) -> Poll<io::Result<usize>> {
         self.limit_if_relaying(buffer)?;
         let bytes = ready!(Pin::new(&mut self.inner).poll_write(cx, buffer))?;
-        self.meter.activity.record_write(bytes, Instant::now());
+        self.meter.activity.record_transfer(bytes, Instant::now());
         Poll::Ready(Ok(bytes))
     }
 
