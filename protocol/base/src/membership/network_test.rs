@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Config, Counters, Input, Liveness, MemberFacts, Membership, Output};
 use crate::limits::FRAME_HEAD_BYTES_MAX;
+use crate::timeouts::TimeoutPreset::Wan;
 use crate::topology::{ReplicaCount, Topology, Zone};
 use crate::wire::{GossipEntry, GossipState, Message, Notice};
 use crate::{Instant, PeerId, Prng};
@@ -335,6 +336,23 @@ fn counters_detect_as_fast_and_entries_travel_only_after_a_change() {
     network.enable_counters(7, 48);
     network.run_until(secs(10), |network| network.all_know_all(48));
     assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
+}
+
+#[test]
+fn a_large_cluster_slows_its_rounds_and_suspects_only_a_frozen_peer() {
+    let mut network = settled(1, 100, 10);
+    (0..100).for_each(|number| network.enable_counters(number, 100));
+    (0..100).for_each(|one| (0..one).for_each(|other| network.dial(id(one), id(other))));
+    network.machines.values_mut().for_each(|it| it.set_config(Config::for_preset(Wan)));
+    let rounds = |network: &Network| network.machines[&id(0)].get(id(0)).unwrap().heartbeat;
+    let before = rounds(&network);
+    network.freeze(7);
+    let took = network.run_until(secs(66), |network| {
+        let mut infos = network.machines.values().flat_map(Membership::peers);
+        assert!(infos.all(|info| info.id == id(7) || info.liveness == Liveness::Alive));
+        network.all_report(7, Liveness::Dead)
+    });
+    assert!(rounds(&network) - before < took.as_secs());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::interface::Output;
 use super::machine::Membership;
-use super::table::{Liveness, PeerInfo};
+use super::table::{Liveness, PEERS_AT_FULL_SPEED, PeerInfo, scaled_timeout};
 use crate::limits::GOSSIP_ENTRIES_MAX;
 use crate::wire::{GossipEntry, Notice};
 use crate::{Instant, PeerId};
@@ -26,13 +26,28 @@ const FULL_TABLE_MESSAGES_MAX: usize = 26;
 /// message or dial every two seconds.
 const DEAD_TRIED_ONE_IN: u64 = 4;
 
+/// The rounds that a large cluster runs within the time after which it suspects a peer. Counters reach
+/// every peer in about half as many.
+const ROUNDS_BEFORE_SUSPICION: u32 = 12;
+
 impl Membership {
+    /// Returns the time between rounds. Counters cover every member, so their rounds can slow down as
+    /// the timeouts grow with the cluster. That bounds the bytes that a peer sends per second.
+    fn interval(&self) -> Duration {
+        let members = self.table.records.len();
+        if !self.uses_counters() || members <= PEERS_AT_FULL_SPEED {
+            return self.config.interval;
+        }
+        let suspect_after = scaled_timeout(self.config.suspect_after, members);
+        self.config.interval.max(suspect_after / ROUNDS_BEFORE_SUSPICION)
+    }
+
     /// Updates every peer's liveness and gossips to a few, if a round is due.
     pub(super) fn tick(&mut self, now: Instant, out: &mut Vec<Output>) {
         if now < self.round_at {
             return;
         }
-        let interval = self.config.interval.max(Duration::from_millis(1));
+        let interval = self.interval().max(Duration::from_millis(1));
         if let Some(last) = self.last_round {
             // Time in which this peer was suspended does not count as silence of the others.
             let lost = now.since(last).saturating_sub(interval * 2);

@@ -15,7 +15,7 @@ use core::time::Duration;
 ///
 /// In simulation with 10% loss, the longest silence of a live peer is 2.2 s among 50 peers, 4.1 s
 /// among 100, 8.7 s among 200 and 13 s among 400. It is 31 s among 1,000 without loss.
-const PEERS_AT_FULL_SPEED: usize = 50;
+pub(super) const PEERS_AT_FULL_SPEED: usize = 50;
 
 /// The highest accepted incarnation: the year 2248 in milliseconds. Without a limit, a forged value
 /// could leave its victim no higher one to refute it with.
@@ -290,7 +290,7 @@ impl PeerInfo {
 }
 
 /// Scales a timeout to a cluster of `members` peers.
-fn scaled_timeout(base: Duration, members: usize) -> Duration {
+pub(super) fn scaled_timeout(base: Duration, members: usize) -> Duration {
     let members = members.clamp(PEERS_AT_FULL_SPEED, CLUSTER_PEERS_MAX);
     let members = u32::try_from(members);
     let speed = u32::try_from(PEERS_AT_FULL_SPEED);
