@@ -395,8 +395,9 @@ impl<E: Env> Meta<E> {
         loop {
             for (raft_id, peer) in self.voters_without_latest_marker() {
                 if contacted.insert(raft_id) {
+                    let timeout = self.timeouts().scale(RECORD_TIMEOUT);
                     responses.push(async move {
-                        (raft_id, rollback_check.send_markers(raft_id, peer, RECORD_TIMEOUT).await)
+                        (raft_id, rollback_check.send_markers(raft_id, peer, timeout).await)
                     });
                 }
             }
