@@ -21,6 +21,8 @@ CLIENTS = 3
 
 
 class Swarm(Cluster):
+    simultaneous_writes = 1
+
     def __init__(self, scope, *flags, **options):
         super().__init__(scope, "--federate=false", *flags, **options)
         self.files = {}
@@ -29,9 +31,9 @@ class Swarm(Cluster):
     def store(self, count, size=BLOCK_BYTES):
         """Writes new files, and returns their names."""
         names = [f"files/{len(self.files) + number}" for number in range(count)]
-        for name in names:
-            self.files[name] = random_bytes(name, size)
-            self.put(name, self.files[name])
+        self.files |= {name: random_bytes(name, size) for name in names}
+        with ThreadPoolExecutor(self.simultaneous_writes) as pool:
+            list(pool.map(lambda name: self.put(name, self.files[name]), names))
         return names
 
     def assert_files(self):

@@ -11,7 +11,7 @@ from harness.processes import eventually, wait_until
 from swarm.fixture import Swarm
 
 # A request for the status or for a file's holders asks every member.
-POLL_S = 3
+POLL_S = 5
 VOTERS = 7
 
 
@@ -19,6 +19,8 @@ class LargeSwarm(Swarm):
     """The leader and a joining peer need far more CPU time than an equal share of one machine, so the others yield."""
 
     simultaneous_joins = 6
+    # Every peer commits its search index after a write, and simultaneous writes share that commit.
+    simultaneous_writes = 25
 
     def wait_for_joins(self, group):
         super().wait_for_joins(group)
@@ -33,9 +35,10 @@ def assert_dead(cluster, victim):
     assert states[victim.name] == "dead", states
 
 
-def assert_three_copies(cluster, name):
+def three_holders(cluster, name):
     found = cluster.api("GET", f"holders/{name}")
     assert found["peers_tolerated"] >= 2, f"{name}: {found}"
+    return {it["name"] for it in found["holders"] if it["confirmed"]}
 
 
 def full_test_hundred(scope, suite):
@@ -48,13 +51,13 @@ def full_test_hundred(scope, suite):
     cluster = LargeSwarm(scope, *flags, size=options.peers)
     report(f"{options.peers} peers have joined")
     cluster.wait_until_settled(POLL_S)
+    report("every peer has verified its copies")
     names = cluster.store(options.peers) + cluster.store(3, 5 * MIB)
     holders = {}
 
     def wait_for_copies(names):
         for name in names:
-            eventually(partial(assert_three_copies, cluster, name), POLL_S)
-            holders[name] = cluster.holders(name)
+            holders[name] = eventually(partial(three_holders, cluster, name), POLL_S)
         wait_until("repair to end", lambda: not cluster.api("GET", "repair")["blocks_missing_copies"], POLL_S)
 
     wait_for_copies(names)
