@@ -53,7 +53,7 @@ step_mypy() {
 }
 
 # Runs Prettier, ESLint and TypeScript.
-parts_eslint() { echo browser e2e/ipfs; }
+parts_eslint() { echo browser e2e/ipfs e2e/s3/javascript; }
 step_eslint() { npm --prefix "testnet/$1" run --silent check; }
 
 step_alerts() {
@@ -285,7 +285,7 @@ step_ipfs() { testnet/e2e/ipfs/run "$bin"; }
 
 step_oidc() { e2e oidc; }
 
-parts_s3() { echo s3-clients s3-memory s3-restore off-site; }
+parts_s3() { echo s3-clients s3-javascript s3-memory s3-restore off-site; }
 step_s3() { e2e "$1"; }
 
 step_webdav() { e2e webdav litmus rclone; }

@@ -12,6 +12,7 @@ from harness.suite import run_suite
 # A suite is imported only when it is chosen, because some need boto3.
 SUITES = {
     "s3-clients": "s3.clients",
+    "s3-javascript": "s3.node_clients",
     "s3-memory": "s3.memory",
     "s3-restore": "s3.restore",
     "s3-applications": "s3.applications",

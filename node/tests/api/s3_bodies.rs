@@ -73,6 +73,8 @@ async fn a_large_form_is_accepted_until_its_policy_expires() {
     let fields = [("key", "up/${filename}"), ("success_action_status", "201"), ("expires", "0")];
     let reply = earlier.form("box", &fields, &content).expect(201).await;
     assert_eq!(reply.elements("Key"), ["up/note.txt"]);
+    let url = format!("http://{}/box/up/note.txt", s3.address);
+    assert_eq!((reply.header("location"), reply.elements("Location")), (&*url, vec![&*url]));
     assert!(s3.get("box/up/note.txt").await == content);
 
     let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());

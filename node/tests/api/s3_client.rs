@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use protocol_api::s3::encode_query;
 use protocol_metadata::metadata::s3::hex;
 use reqwest::{Client, RequestBuilder};
 use serde_json::json;
@@ -69,12 +70,9 @@ impl S3 {
             ("x-amz-date", &date),
         ]);
         signed.extend(headers.iter().copied());
-        let names = signed.keys().copied().collect::<Vec<_>>().join(";");
-        let lines: Vec<_> =
-            signed.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
+        let (names, lines) = names_and_lines(&signed);
         let payload = signed["x-amz-content-sha256"];
-        let canonical =
-            format!("{method}\n{path}\n{query}\n{}\n{names}\n{payload}", lines.concat());
+        let canonical = format!("{method}\n{path}\n{query}\n{lines}\n{names}\n{payload}");
         let text =
             format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
         let authorization = format!(
@@ -88,15 +86,32 @@ impl S3 {
 
     /// Builds a request with a presigned URL from "METHOD /path".
     pub(crate) fn presigned(&self, line: &str) -> RequestBuilder {
+        self.presigned_with(line, &[], &[])
+    }
+
+    /// Like [`Self::presigned`], with `params` in the query. The signature also covers `headers`, but
+    /// the request does not send them.
+    pub(crate) fn presigned_with(
+        &self,
+        line: &str,
+        params: &[(&str, &str)],
+        headers: &[(&str, &str)],
+    ) -> RequestBuilder {
         let (date, scope) = self.date_and_scope();
-        let credential = format!("{}/{scope}", self.access_key).replace('/', "%2F");
-        let query = format!(
-            "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential={credential}&X-Amz-Date={date}\
-             &X-Amz-Expires=86400&X-Amz-SignedHeaders=host"
-        );
+        let credential = format!("{}/{scope}", self.access_key);
+        let mut signed = BTreeMap::from([("host", self.address.as_str())]);
+        signed.extend(headers.iter().copied());
+        let (names, lines) = names_and_lines(&signed);
+        let own = [
+            ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
+            ("X-Amz-Credential", &credential),
+            ("X-Amz-Date", &date),
+            ("X-Amz-Expires", "86400"),
+            ("X-Amz-SignedHeaders", &names),
+        ];
+        let query = encode_query(own.into_iter().chain(params.iter().copied()));
         let start = line.replace(' ', "\n");
-        let canonical =
-            format!("{start}\n{query}\nhost:{}\n\nhost\nUNSIGNED-PAYLOAD", self.address);
+        let canonical = format!("{start}\n{query}\n{lines}\n{names}\nUNSIGNED-PAYLOAD");
         let text =
             format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
         self.anonymous(&format!("{line}?{query}&X-Amz-Signature={}", self.sign(&scope, &text)))
@@ -150,6 +165,12 @@ impl S3 {
         let key = format!("AWS4{}", self.secret_key).into_bytes();
         hex(&scope.split('/').chain([text]).fold(key, |key, text| hmac(&key, text)))
     }
+}
+
+/// Returns the list of signed headers, and their canonical form.
+fn names_and_lines(signed: &BTreeMap<&str, &str>) -> (String, String) {
+    let lines: Vec<_> = signed.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
+    (signed.keys().copied().collect::<Vec<_>>().join(";"), lines.concat())
 }
 
 /// HMAC-SHA256 with a key of at most one block.

@@ -1,7 +1,7 @@
-//! Repeated completions of multipart uploads.
+//! The ids of multipart uploads, and the responses to their completions.
 
 use super::daemon::Expect;
-use super::s3::{fails, start};
+use super::s3::{fails, part, start, start_upload};
 
 const KEY_MD5: &str = "x-amz-server-side-encryption-customer-key-md5";
 
@@ -43,5 +43,39 @@ async fn a_repeated_completion_checks_the_customer_key() {
         let repeated = complete(key).expect(200).await;
         assert_eq!(repeated.body, first.body, "{name}");
         assert_eq!(repeated.headers.get(KEY_MD5), first.headers.get(KEY_MD5), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn an_upload_id_starts_with_a_letter_and_also_works_without_it() {
+    let (_daemon, s3) = start(&[]).await;
+    let (first, second) = (start_upload(&s3, "box/a").await, start_upload(&s3, "box/a").await);
+    let page = s3.request("GET /box?max-uploads=1&uploads=").expect(200).await;
+    assert_eq!(page.elements("UploadId"), [&first]);
+    assert_eq!(page.elements("NextUploadIdMarker"), [&first]);
+    for (number, id) in [(1, first.as_str()), (2, first.strip_prefix('u').unwrap())] {
+        let rest = s3.request(&format!("GET /box?key-marker=a&upload-id-marker={id}&uploads="));
+        assert_eq!(rest.expect(200).await.elements("UploadId"), [&second]);
+        part(&s3, "box/a", id, number, "content").await;
+    }
+    let parts = s3.request(&format!("GET /box/a?uploadId={first}")).expect(200).await;
+    assert_eq!(parts.elements("PartNumber"), ["1", "2"]);
+}
+
+#[tokio::test]
+async fn a_completion_gives_the_url_by_which_the_client_reaches_the_object() {
+    let (_daemon, s3) = start(&["--trusted-proxy", "127.0.0.1"]).await;
+    let id = start_upload(&s3, "box/a%2Bb/c").await;
+    let parts = part(&s3, "box/a%2Bb/c", &id, 1, "content").await;
+    for (scheme, host, path) in [
+        ("http", "s3.example.net:4781", "/box/a%2Bb/c"),
+        ("https", "s3.example.net", "/box/a%2Bb/c"),
+        ("http", "box.localhost:4781", "/a%2Bb/c"),
+    ] {
+        let headers = [("host", host), ("x-forwarded-proto", scheme)];
+        let request = s3.with(&format!("POST {path}?uploadId={id}"), &headers);
+        let body = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let done = request.body(body).expect(200).await;
+        assert_eq!(done.elements("Location"), [format!("{scheme}://{host}{path}")]);
     }
 }

@@ -27,6 +27,9 @@ async fn an_error_names_what_it_is_about() {
     ] {
         assert_eq!(request.expect(status).await.elements(name), [text]);
     }
+    // s3fs reports a file that changed during a read only if it finds this word.
+    let changed = get(("if-match", "\"other\"")).expect(412).await;
+    assert!(changed.elements("Message")[0].contains("pre-conditions"), "{}", changed.body);
 }
 
 #[tokio::test]

@@ -77,7 +77,7 @@ async fn responses_about_an_unusual_object_are_valid_xml() {
     let parts = part(&s3, name, &id, 1, "content").await;
     let listed = s3.get(&format!("{name}?uploadId={id}")).await;
     let done = complete(&s3, name, &id, &parts).expect(200).await;
-    assert_eq!(done.elements("Location"), [format!("/{name}")]);
+    assert_eq!(done.elements("Location"), [format!("http://{}/{name}", s3.address)]);
     for body in [missing.body, listed, done.body] {
         assert!(body.chars().all(is_xml_char) && !body.contains("&#x1;"), "{body:?}");
     }

@@ -119,6 +119,16 @@ pub mod feature {
     pub const FOLDER_RENAMES: FeatureLevel = FeatureLevel(7);
     /// Gossip that sends only the counters of the members that the receiver knows.
     pub const GOSSIP_COUNTERS: FeatureLevel = FeatureLevel(7);
+    /// The name `home-NAME`, which only its user's home can take.
+    pub const HOME_NAMES: FeatureLevel = FeatureLevel(7);
+    /// S3 upload ids that start with a letter.
+    pub const LETTERED_UPLOAD_IDS: FeatureLevel = FeatureLevel(7);
+    /// The setting that lets users list each other.
+    pub const LISTED_PEOPLE: FeatureLevel = FeatureLevel(7);
+    /// Private buckets that were not created as homes.
+    pub const PRIVATE_BUCKETS: FeatureLevel = FeatureLevel(7);
+    /// The time at which a moved file was saved.
+    pub const SAVE_TIMES: FeatureLevel = FeatureLevel(7);
     /// Part-time members, and the record of every member's absences.
     pub const PART_TIME: FeatureLevel = FeatureLevel(7);
 }

@@ -72,7 +72,8 @@ pub fn decode_form(body: &[u8], piece_bytes: usize) -> Result<(Form, Vec<u8>), R
     Err(FormReader::missing_file())
 }
 
-/// The canonical target means what the request meant, and no signature leaves a header out.
+/// The canonical target means what the request meant, no parameter replaces a header, and no signature
+/// leaves a header out.
 pub fn check_head(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let Ok(mut head) = parse(&text) else { return false };
@@ -82,6 +83,9 @@ pub fn check_head(input: &[u8]) -> bool {
     assert_eq!((&again.bucket, &again.key, &again.params), (&head.bucket, &head.key, &head.params));
     drop((BodyDecoder::of_request(&head, None), FormReader::of_request(&head)));
     let Ok(signature) = Signature::of_request(&head, NOW) else { return false };
+    let mut adopted = head.clone();
+    adopted.adopt_query_headers(signature.as_ref()).expect("the signature check has compared them");
+    assert!(head.headers.iter().all(|(name, value)| adopted.header(name) == Some(value)));
     if signature.is_some_and(|signature| signature.verify(&head, SECRET).is_ok()) {
         let widened = parse(&format!("{text}\nx-amz-meta-added: 1")).expect("it may be repeated");
         assert!(verify(&widened, NOW).is_err());

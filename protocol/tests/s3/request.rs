@@ -22,6 +22,17 @@ const PRESIGNED: &str = "GET /test.txt?X-Amz-Algorithm=AWS4-HMAC-SHA256\
 &X-Amz-Signature=aeeed9bbccd4d02ee5c0109b86d86835f995330da4c265957d157751f604d404
 host: examplebucket.s3.amazonaws.com";
 
+/// From `getSignedUrl` in version 2 of the AWS SDK for JavaScript. It lists headers as signed that
+/// only the query has.
+const PRESIGNED_PUT: &str = "PUT /box/a?Cache-Control=no-cache\
+&Content-MD5=kAFQmDzST7DWlj99KOF%2Fcg%3D%3D&Content-Type=image%2Fpng\
+&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=KEY%2F20270105%2Fus-east-1%2Fs3%2Faws4_request\
+&X-Amz-Date=20270105T131701Z&X-Amz-Expires=900\
+&X-Amz-Signature=ade94a67fdbb98e95fbe6a5bcb1f48778cea879b9df2ad2af79e21fff77e6a92\
+&X-Amz-SignedHeaders=cache-control%3Bcontent-md5%3Bhost%3Bx-amz-acl%3Bx-amz-meta-place\
+&x-amz-acl=public-read&x-amz-meta-place=Oslo
+host: localhost";
+
 const V2: &str = "GET /photos/puppy.jpg
 host: awsexamplebucket1.s3.amazonaws.com
 date: Tue, 27 Mar 2007 19:36:42 +0000
@@ -101,6 +112,45 @@ fn an_altered_presigned_url_is_refused() {
     assert_eq!(verdict(PRESIGNED, NOW.after_millis(86_400_000)), "ok");
     assert_eq!(verdict(PRESIGNED, NOW.after_millis(86_401_000)), "AccessDenied");
     assert_eq!(verdict(PRESIGNED, V2_NOW), "RequestTimeTooSkewed");
+}
+
+#[test]
+fn a_header_in_the_query_is_signed_and_cannot_be_contradicted() {
+    let (invalid, mismatch) = ("InvalidArgument", "SignatureDoesNotMatch");
+    check_edits(
+        PRESIGNED_PUT,
+        parse_date("20270105T131701Z").unwrap(),
+        &[
+            ("\nhost", "\ncontent-type: image/png\nx-amz-acl: public-read\nhost", "ok"),
+            ("\nhost", "\ncontent-type: text/html\nhost", invalid),
+            ("\nhost", "\ncontent-type:\nhost", invalid),
+            ("\nhost", "\ncache-control: no-cache\ncache-control: public\nhost", invalid),
+            ("\nhost", "\nx-amz-acl: private\nhost", invalid),
+            ("?", "?content-type=text%2Fhtml&", invalid),
+            ("?", "?Content-Length=3&", "MissingContentLength"),
+            ("?", "?Content-Language=nb&", mismatch),
+            ("image%2Fpng", "text%2Fhtml", mismatch),
+            ("&Content-Type=image%2Fpng", "", mismatch),
+            ("=public-read", "=private", mismatch),
+            ("%3Bx-amz-acl", "", mismatch),
+        ],
+    );
+}
+
+#[test]
+fn only_a_version_4_upload_takes_content_headers_from_the_query() {
+    let content_type = |text: &str, now| {
+        let mut head = parse(text).unwrap();
+        let signature = Signature::of_request(&head, now).unwrap();
+        head.adopt_query_headers(signature.as_ref()).unwrap();
+        head.headers.remove("content-type")
+    };
+    let typed = |text: &str| text.replacen('?', "?content-type=a%2Fb&", 1);
+    let put = |text: &str| typed(text).replacen("GET", "PUT", 1);
+    assert_eq!(content_type(&put(PRESIGNED), NOW).as_deref(), Some("a/b"));
+    assert_eq!(content_type(&typed(PRESIGNED), NOW), None);
+    assert_eq!(content_type(&put(V2_PRESIGNED), V2_NOW), None);
+    assert_eq!(content_type(&put("GET /box/a?"), NOW), None);
 }
 
 #[test]

@@ -36,6 +36,8 @@ use crate::common::client::context_of;
 pub(super) struct Call {
     pub(super) node: Node<RealEnv>,
     pub(super) bucket: BucketName,
+    /// See [`Received::bucket_url`].
+    pub(super) bucket_url: String,
     /// The request headers, including those that a presigned URL carries in its query.
     pub(super) headers: HeaderMap,
     pub(super) params: Params,
@@ -177,12 +179,12 @@ impl Call {
         method: &Method,
         mut extensions: Extensions,
     ) -> Result<Self> {
-        let Received { key, document, mut headers, params, trailers, .. } =
+        let Received { bucket_url, key, document, headers, params, trailers, .. } =
             extensions.remove().ok_or_else(Received::missing)?;
-        params.hoist_into(&mut headers)?;
         Ok(Self {
             node: node.clone(),
             bucket: fields::bucket_name(bucket)?,
+            bucket_url,
             wanted: Wanted::new(operation, action, key, &params),
             context: Arc::new(wanted::with_headers(&context_of(&extensions), &headers)?),
             document: document.get().cloned().unwrap_or_default(),

@@ -30,7 +30,7 @@ pub(super) const ACLS: [Acl; 4] =
 pub(super) const OBJECT_TAGS_MAX: usize = 10;
 
 /// Builds a new object's metadata from the request headers. `metadata` holds the `x-amz-meta-*`
-/// values as decoded by `s3s`. It omits any that came from the query of a presigned URL.
+/// values as decoded by `s3s`.
 ///
 /// Without a `Content-Type`, the media type is guessed from `key`.
 pub(super) fn new_object(

@@ -75,9 +75,8 @@ impl Streams {
         if let Some(name) = request.extensions.get::<OperationName>() {
             name.set(OPERATION);
         }
-        let Received { bucket, mut headers, params, .. } = received;
+        let Received { bucket, headers, params, .. } = received;
         screen::check_request(OPERATION, &headers, &params)?;
-        params.hoist_into(&mut headers)?;
         let text = |name| params.get(name).unwrap_or_default().to_owned();
         let subscription = Arc::new(Subscription {
             api: Arc::clone(&self.api),

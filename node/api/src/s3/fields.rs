@@ -6,36 +6,13 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use protocol_api::s3::parse_date;
 use protocol_base::WallTime;
-use protocol_metadata::metadata::s3::{
-    Algorithm, Condition, EtagMatch, S3Refusal, VersionId, VersionInfo,
-};
+use protocol_base::level::{FeatureLevel, feature};
+use protocol_metadata::metadata::s3::{Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
 use protocol_metadata::metadata::{BucketName, UserName};
 use s3s::dto::{Owner, Timestamp};
 use time::OffsetDateTime;
 
-use super::digest::{self, Hasher};
 use super::error::{Result, error};
-
-/// Prefixes of the headers that SDKs move into the query of a presigned URL. Only headers that
-/// affect an operation are listed.
-const PRESIGNED_HEADER_PREFIXES: [&str; 16] = [
-    "x-amz-acl",
-    "x-amz-bucket-",
-    "x-amz-bypass-",
-    "x-amz-checksum-",
-    "x-amz-if-",
-    "x-amz-meta-",
-    "x-amz-metadata-directive",
-    "x-amz-mp-object-size",
-    "x-amz-object-lock-",
-    "x-amz-tagging",
-    "x-amz-expected-bucket-owner",
-    "x-amz-object-ownership",
-    "x-amz-server-side-encryption",
-    "x-amz-source-expected-bucket-owner",
-    "x-amz-storage-class",
-    "x-amz-website-redirect-location",
-];
 
 /// The characters that are escaped in a URL-encoded key.
 pub(super) const URL_ESCAPED: &AsciiSet =
@@ -52,31 +29,6 @@ impl Params {
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(each, _)| each == name).map(|(_, value)| value.as_str())
     }
-
-    /// Copies the query parameters that a presigned URL uses in place of headers into `headers`.
-    pub(super) fn hoist_into(&self, headers: &mut HeaderMap) -> Result<()> {
-        for (name, value) in &self.0 {
-            let name = name.to_ascii_lowercase();
-            if !PRESIGNED_HEADER_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-                || is_placeholder(&name, value)
-            {
-                continue;
-            }
-            if header(headers, &name)?.is_some_and(|earlier| earlier != value) {
-                return Err(error!(InvalidArgument, "{name} is given twice with different values"));
-            }
-            insert_header(headers, &name, value)?;
-        }
-        Ok(())
-    }
-}
-
-/// Returns whether a parameter is the checksum of an empty body. SDKs add that to a presigned URL
-/// when they do not have the body.
-fn is_placeholder(name: &str, value: &str) -> bool {
-    let algorithm = Algorithm::ALL.into_iter().find(|each| digest::header_name(*each) == name);
-    let empty = algorithm.and_then(|algorithm| Hasher::digest(Some(algorithm), &[]).checksum);
-    empty.is_some_and(|checksum| digest::text_of(&checksum).1 == value)
 }
 
 pub(super) fn insert_header(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()> {
@@ -132,8 +84,15 @@ pub(super) fn reported_id(info: Option<VersionInfo>) -> Option<String> {
     (info.id != VersionId::NULL || info.is_marker).then(|| info.id.to_string())
 }
 
+/// Parses an upload id in either form that [`upload_id_text`] writes.
 pub(super) fn upload_id(text: &str) -> Result<u64> {
-    text.parse().map_err(|_| S3Refusal::NoUpload.into())
+    text.strip_prefix('u').unwrap_or(text).parse().map_err(|_| S3Refusal::NoUpload.into())
+}
+
+/// Formats an upload id. It starts with a letter, because the XML parser of MinIO's JavaScript
+/// client turns digits into a number, which the client then rejects. Older peers accept only digits.
+pub(super) fn upload_id_text(id: u64, level: FeatureLevel) -> String {
+    if level >= feature::LETTERED_UPLOAD_IDS { format!("u{id}") } else { id.to_string() }
 }
 
 /// Parses `If-Match` or `If-None-Match`, or one of their `x-amz-copy-source-` forms.
@@ -207,7 +166,18 @@ mod tests {
     use protocol_base::WallTime;
     use time::OffsetDateTime;
 
-    use super::{TIME_MS_MAX, http_date, timestamp};
+    use super::{FeatureLevel, TIME_MS_MAX, http_date, timestamp, upload_id, upload_id_text};
+
+    #[test]
+    fn an_upload_id_has_a_letter_once_every_peer_accepts_one() {
+        for (level, text) in [(6, "42"), (7, "u42")] {
+            assert_eq!(upload_id_text(42, FeatureLevel(level)), text);
+            assert_eq!(upload_id(text).unwrap(), 42);
+        }
+        for text in ["", "u", "uu42", "v42", "42u"] {
+            assert!(upload_id(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn a_stored_date_after_the_year_9999_can_be_shown() {

@@ -38,7 +38,7 @@ pub(super) async fn post(
         name.set(OPERATION);
     }
     let bucket = head.bucket.as_ref().ok_or_else(Received::missing)?;
-    let received = Received::of(head)?;
+    let received = Received::of(head, &parts.extensions)?;
     screen::check_request(OPERATION, &received.headers, &received.params)?;
     let (form, rest) = read_fields(&mut reader, &mut pieces).await?;
     let signature = Signature::of_form(&form)?;
@@ -47,6 +47,7 @@ pub(super) async fn post(
     let sizes = Policy::of_form(&form)?.check(&form, bucket, node.env().wall())?;
     let key = form.key()?;
     let success = Success::of(&form)?;
+    let url = format!("{}/{}", received.bucket_url, encode_path(&key));
 
     let pieces = stream::once(ready(Ok(rest))).chain(pieces).boxed();
     let file =
@@ -72,7 +73,7 @@ pub(super) async fn post(
     };
     let stored = Backend { node: node.clone() }.post_object(request).await.map_err(Error)?;
     let etag = stored.output.e_tag.as_ref().map(|etag| format!("\"{}\"", etag.value()));
-    let mut response = success.respond(bucket.as_str(), &key, &etag.unwrap_or_default())?;
+    let mut response = success.respond(bucket.as_str(), &key, &etag.unwrap_or_default(), url)?;
     response.headers_mut().extend(stored.headers);
     Ok(response)
 }
@@ -112,17 +113,23 @@ impl Success {
         }))
     }
 
-    fn respond(self, bucket: &str, key: &str, etag: &str) -> Result<s3s::HttpResponse> {
+    fn respond(
+        self,
+        bucket: &str,
+        key: &str,
+        etag: &str,
+        url: String,
+    ) -> Result<s3s::HttpResponse> {
         let mut response = s3s::HttpResponse::default();
         let (status, location) = match self {
-            Self::Redirect(url) => {
-                let (url, fragment) = url.split_at(url.find('#').unwrap_or(url.len()));
-                let separator = if url.contains('?') { '&' } else { '?' };
+            Self::Redirect(page) => {
+                let (page, fragment) = page.split_at(page.find('#').unwrap_or(page.len()));
+                let separator = if page.contains('?') { '&' } else { '?' };
                 let params = [("bucket", bucket), ("key", key), ("etag", etag)];
                 let query = params.map(|param| encode_query([param])).join("&");
-                (StatusCode::SEE_OTHER, format!("{url}{separator}{query}{fragment}"))
+                (StatusCode::SEE_OTHER, format!("{page}{separator}{query}{fragment}"))
             }
-            Self::Status(status) => (status, encode_path(&format!("/{bucket}/{key}"))),
+            Self::Status(status) => (status, url),
         };
         if status == StatusCode::CREATED {
             let document = PostResponse { location: &location, bucket, key, etag };

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{Extensions, HeaderMap, HeaderValue};
 use bytes::Bytes;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use protocol_api::s3::{Head, parse_date};
@@ -19,6 +19,7 @@ use super::auth::is_read;
 use super::describe::CONTENT_HEADERS;
 use super::error::{Error, Result, error};
 use super::fields::{Params, insert_header};
+use crate::common::client::context_of;
 
 /// Headers that `s3s` does not see, besides the content headers. With `Authorization` or
 /// `Content-Type` it would authenticate the request a second time. It rejects valid values of the
@@ -51,6 +52,8 @@ pub(super) type TrailerSlot = Arc<OnceLock<HeaderMap>>;
 #[derive(Clone)]
 pub(super) struct Received {
     pub(super) bucket: Option<BucketName>,
+    /// The bucket's URL as the client reaches it, without a final slash.
+    pub(super) bucket_url: String,
     /// Empty if the request addresses no object.
     pub(super) key: String,
     /// Receives the XML body of a request for a bucket.
@@ -61,7 +64,7 @@ pub(super) struct Received {
 }
 
 impl Received {
-    pub(super) fn of(head: &Head) -> Result<Self> {
+    pub(super) fn of(head: &Head, extensions: &Extensions) -> Result<Self> {
         let mut headers = HeaderMap::new();
         for (name, value) in &head.headers {
             insert_header(&mut headers, name, value)?;
@@ -81,6 +84,7 @@ impl Received {
         let params = Params(head.params.clone());
         Ok(Self {
             bucket,
+            bucket_url: head.bucket_url(context_of(extensions).is_secure),
             key,
             document: Arc::default(),
             headers,

@@ -147,7 +147,7 @@ impl Listener {
     async fn handle(&self, request: Request, exchange: &mut Exchange) -> Result<s3s::HttpResponse> {
         let (env, (mut parts, body)) = (self.node.env(), request.into_parts());
         let pieces = body::pieces(env.clone(), body).boxed();
-        let head = self.parse(&parts)?;
+        let mut head = self.parse(&parts)?;
         let signature = Signature::of_request(&head, env.wall());
         let is_anonymous = matches!(signature, Ok(None));
         let is_open_write = is_anonymous
@@ -166,9 +166,11 @@ impl Listener {
         if let Some(reader) = FormReader::of_request(&head)? {
             return Box::pin(form::post(&self.node, parts, &head, reader, pieces)).await;
         }
-        let received = Received::of(&head)?;
+        let signature = signature?;
+        head.adopt_query_headers(signature.as_ref())?;
+        let received = Received::of(&head, &parts.extensions)?;
         let mut reservation = Reservation::new(&self.buffered);
-        let (body, length) = match signature? {
+        let (body, length) = match signature {
             Some(signature) => {
                 let (caller, signer) = auth::authenticate(&self.node, &head, &signature).await?;
                 wanted::add_signature(&mut parts.extensions, &signature, &head, env.wall());

@@ -109,6 +109,19 @@ impl Head {
         format!("{path}?{}", self.canonical_query(omit))
     }
 
+    /// Returns the URL of the request's bucket, without a final slash, in the style of addressing
+    /// that the client used. Without a `Host` header, it is only a path.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bucket_url(&self, is_secure: bool) -> String {
+        let scheme = if is_secure { "https" } else { "http" };
+        let origin = self.header("host").map_or(String::new(), |host| format!("{scheme}://{host}"));
+        match &self.bucket {
+            Some(bucket) if !self.is_virtual_host => format!("{origin}/{bucket}"),
+            _ => origin,
+        }
+    }
+
     pub(super) fn canonical_query(&self, omit: &[&str]) -> String {
         let params = self.params.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         encode_query(params.filter(|(name, _)| !omit.contains(name)))

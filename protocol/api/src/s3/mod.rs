@@ -18,6 +18,7 @@ mod form;
 mod head;
 mod host;
 mod policy;
+mod query_headers;
 mod references;
 mod signature;
 mod v2;

@@ -8,7 +8,7 @@ use protocol_base::date::basic_format;
 use protocol_metadata::metadata::s3::hex;
 
 use super::signature::{check_expiry, check_skew, is_equal, request_date};
-use super::{Form, Head, Result, Signature, encode_path, number, parse_date};
+use super::{Form, Head, Result, Signature, encode_path, number, parse_date, query_headers};
 
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
@@ -140,9 +140,10 @@ fn signature(
     queries.extend(head.param("events").map(|_| head.query_sorted_by_name(&["X-Amz-Signature"])));
     // Clients differ in whether they encode the path again, and in what they take for a space.
     let paths = BTreeSet::from([encode_path(&head.path), head.raw_path.clone()]);
+    let in_query = query_headers::find(head, Some(&signed))?;
     let header_blocks = BTreeSet::from([
-        canonical_headers(head, &signed, char::is_whitespace),
-        canonical_headers(head, &signed, |each| each.is_ascii_whitespace()),
+        canonical_headers(head, &in_query, &signed, char::is_whitespace),
+        canonical_headers(head, &in_query, &signed, |each| each.is_ascii_whitespace()),
     ]);
     let mut candidates = Vec::new();
     for (path, query) in paths.iter().flat_map(|path| queries.iter().map(move |it| (path, it))) {
@@ -178,12 +179,18 @@ fn check_coverage(head: &Head, signed: &BTreeSet<String>) -> Result<()> {
     }
 }
 
-fn canonical_headers(head: &Head, names: &[String], is_space: fn(char) -> bool) -> String {
+fn canonical_headers(
+    head: &Head,
+    in_query: &BTreeMap<String, String>,
+    names: &[String],
+    is_space: fn(char) -> bool,
+) -> String {
     let mut block = String::new();
     for name in names {
         // Proxies answer `Expect` themselves and remove it. It has only one possible value.
         let absent = if name == "expect" { "100-continue" } else { "" };
-        let words = head.header(name).unwrap_or(absent).split(is_space);
+        let sent = head.headers.get(name).or(in_query.get(name));
+        let words = sent.map_or(absent, String::as_str).split(is_space);
         let value = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         block.extend([name.as_str(), ":", value.as_str(), "\n"]);
     }

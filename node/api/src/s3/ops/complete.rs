@@ -6,8 +6,8 @@ use axum::http::HeaderMap;
 use futures::FutureExt as _;
 use node_peer::objects::s3::assemble_as;
 use node_runtime::env::Env;
-use percent_encoding::utf8_percent_encode;
 use protocol_api::s3::customer_key::Nonce;
+use protocol_api::s3::encode_path;
 use protocol_base::Cid;
 use protocol_base::limits::S3_PARTS_MAX;
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
@@ -86,7 +86,7 @@ async fn run(call: Call, mut input: Input) -> Result<Output> {
         None => {}
     }
     let id = (is_versioned && version.id() != VersionId::NULL).then(|| version.id().to_string());
-    Ok(output(&name, &version.attributes, &root, id))
+    Ok(output(&call, &name, &version.attributes, &root, id))
 }
 
 async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) -> Result<Output> {
@@ -140,7 +140,7 @@ async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) 
     let info = call.commit(S3Op::Put(Box::new(put)), Some(staged)).await?;
     let expiration =
         info.and_then(|info| expiry::of_object(&rules, &name.key, &tags, size, info.modified));
-    Ok(Output { expiration, ..output(name, &attributes, &root, fields::reported_id(info)) })
+    Ok(Output { expiration, ..output(call, name, &attributes, &root, fields::reported_id(info)) })
 }
 
 fn listed_part(part: &CompletedPart) -> Result<ListedPart> {
@@ -215,10 +215,15 @@ fn combine(algorithm: Algorithm, kind: ChecksumType, parts: &[Part]) -> Option<C
     if kind == ChecksumType::Composite { composite.finish().checksum } else { Some(whole) }
 }
 
-fn output(name: &ObjectName, attributes: &Attributes, root: &Cid, id: Option<String>) -> Output {
-    let key = utf8_percent_encode(name.key.as_str(), fields::URL_ESCAPED);
+fn output(
+    call: &Call,
+    name: &ObjectName,
+    attributes: &Attributes,
+    root: &Cid,
+    id: Option<String>,
+) -> Output {
     let mut output = Output {
-        location: Some(format!("/{}/{key}", name.bucket)),
+        location: Some(format!("{}/{}", call.bucket_url, encode_path(name.key.as_str()))),
         bucket: Some(name.bucket.to_string()),
         key: Some(name.key.to_string()),
         e_tag: Some(ETag::Strong(attributes.etag(root))),

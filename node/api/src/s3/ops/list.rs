@@ -222,18 +222,19 @@ pub(in crate::s3) async fn uploads(
     input: ListMultipartUploadsInput,
 ) -> Result<ListMultipartUploadsOutput> {
     let listing = ListParams::parse(call, input.key_marker.as_deref(), input.max_uploads)?;
-    let id = input.upload_id_marker.as_deref().filter(|id| !id.is_empty()).map(str::parse);
+    let id = input.upload_id_marker.as_deref().filter(|id| !id.is_empty()).map(fields::upload_id);
     let id = id.transpose().map_err(|_| error!(InvalidArgument, "upload-id-marker is invalid"))?;
     let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
-        Ok((s3_query::uploads(state, &opened.bucket.name, &wanted, id)?, opened))
+        let page = s3_query::uploads(state, &opened.bucket.name, &wanted, id)?;
+        Ok((page, query::level(state)?, opened))
     };
-    let (page, opened) = call.read(read).await?;
+    let (page, level, opened) = call.read(read).await?;
     let uploads = page.rows.iter().map(|(key, upload)| {
         let (checksum_algorithm, checksum_type) = multipart::checksum_names(upload.checksum);
         MultipartUpload {
             key: Some(listing.encode(key.as_str())),
-            upload_id: Some(upload.id.to_string()),
+            upload_id: Some(fields::upload_id_text(upload.id, level)),
             initiated: Some(fields::timestamp(upload.initiated)),
             initiator: Some(multipart::initiator(upload)),
             owner: Some(fields::owner(opened.owner_of(&upload.initiator))),
@@ -252,7 +253,7 @@ pub(in crate::s3) async fn uploads(
         max_uploads: Some(fields::int(listing.query.limit)),
         is_truncated: Some(page.next.is_some()),
         next_key_marker: page.next.as_deref().map(|next| listing.encode(next)),
-        next_upload_id_marker: last.map(|(_, upload)| upload.id.to_string()),
+        next_upload_id_marker: last.map(|(_, upload)| fields::upload_id_text(upload.id, level)),
         uploads: Some(uploads.collect()),
         common_prefixes: Some(listing.prefixes(&page.prefixes)),
         encoding_type: listing.encoding,

@@ -20,8 +20,11 @@ pub enum S3Refusal {
         "object lock requires that versioning is enabled (`shoal bucket versioning enable`) and stays enabled"
     )]
     LockNeedsVersioning,
-    /// A condition does not hold.
-    #[error("a precondition does not hold; check the object's current state before retrying")]
+    /// A condition does not hold. s3fs recognises a file that changed during a read by the word
+    /// "pre-conditions" in the message.
+    #[error(
+        "one of the pre-conditions does not hold; check the object's current state before retrying"
+    )]
     PreconditionFailed,
     /// No version has the requested id.
     #[error("the version does not exist; list the object's versions")]
