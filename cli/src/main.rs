@@ -35,21 +35,21 @@ const HASHED_BYTES_VARIABLE: &str = "SHOAL_TEST_HASHED_BYTES";
 
 fn main() -> ExitCode {
     let argv: Vec<_> = std::env::args_os().collect();
-    let mut cli = match parse::parse(&argv) {
-        Ok(cli) => cli,
+    let mut parsed = match parse::parse(&argv) {
+        Ok(cli) => Ok(cli),
         // Help and version are printed as they are.
         Err(error) if error.exit_code() == 0 || error.kind() == SHOWS_HELP => error.exit(),
-        Err(error) => {
-            output::fault(&Fault::new(Kind::Invalid, parse::usage_message(&error, &argv)));
-            return ExitCode::from(Kind::Invalid.exit_status());
-        }
+        Err(error) => Err(Fault::new(Kind::Invalid, parse::usage_message(&error, &argv))),
     };
-    output::set_shows_ids(cli.common.shows_ids);
-    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for warning in parse::misspelled_variables(&variables.collect::<Vec<_>>()) {
-        output::warning(&warning);
+    let mut handles_signals = false;
+    if let Ok(cli) = &parsed {
+        output::set_shows_ids(cli.common.shows_ids);
+        let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        for warning in parse::misspelled_variables(&variables.collect::<Vec<_>>()) {
+            output::warning(&warning);
+        }
+        handles_signals = matches!(&cli.action, Action::Remote(command) if matches!(**command, Command::Lock(_) | Command::Mount(_)));
     }
-    let handles_signals = matches!(&cli.action, Action::Remote(command) if matches!(**command, Command::Lock(_) | Command::Mount(_)));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREADS)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
@@ -62,10 +62,16 @@ fn main() -> ExitCode {
             return ExitCode::from(Kind::Internal.exit_status());
         }
     };
+    let command = async {
+        match &mut parsed {
+            Ok(cli) => commands::run(cli).await,
+            Err(usage) => Err(Box::pin(commands::home_advice::explain(usage.clone().into())).await),
+        }
+    };
     let result = runtime.block_on(async {
         tokio::select! {
             biased; // a finished command beats a simultaneous Ctrl-C
-            result = commands::run(&mut cli) => Some(result),
+            result = command => Some(result),
             // Dropping the command cancels it and cleans up its unfinished work. `shoal lock`
             // forwards the signal to its child, and `shoal mount` first sends its changes.
             _ = tokio::signal::ctrl_c(), if !handles_signals => None,

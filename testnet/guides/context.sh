@@ -136,7 +136,6 @@ prepare() {
         friends:*'--folder home-admin/Ann') on 4 shoal cluster config --audience friends && command="on 4 $command" ;;
         friends:*'follow ls') eventually on 4 shoal stat home-admin/Ann/oslo.jpg && command="on 4 $command" ;;
         friends:*@(ann:|follow)*) eventually on 4 shoal cat ann:home-admin/Photos/oslo.jpg && command="on 4 $command" ;;
-        search:*papers*) shoal bucket create papers ;;
         search:*'notice period'*) eventually says lease.txt shoal search notice ;;
         sharing:*PASSWORD*) rm oslo.jpg && URL=$(shoal share create home-admin/Photos/oslo.jpg --password <<<"$PASSWORD") ;;
         sharing:*download*) URL=$(shoal share create home-admin/Photos/oslo.jpg) ;;

@@ -67,6 +67,8 @@ prepare_inline() {
             add docs/holiday.txt && command="eventually $command"
             ;;
         'shoal user quota') add ann ;;
+        'shoal user add ann') fill ann dora ;;
+        'shoal share create home-admin/Family/'*) shoal mkdir Family ;;
         'shoal folder add') add Documents shoal://docs/documents --no-service '&& shoal folder rm Documents' ;;
         'shoal folder merge')
             mkdir many && seq -f many/%g 200 | xargs touch && shoal sync --two-way many shoal://docs/many && rm many/* &&

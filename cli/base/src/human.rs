@@ -15,6 +15,12 @@ pub fn time_of_millis(millis: u64) -> String {
     time.map_or_else(|| "never".to_owned(), |time| relative(&time, &Local::now()))
 }
 
+/// Like [`time`], for text that is read on another day: `3 Jan 2025 07:35`.
+pub fn date_and_time(rfc3339: &str) -> String {
+    let local = DateTime::parse_from_rfc3339(rfc3339).map(|time| time.with_timezone(&Local));
+    local.map_or_else(|_| rfc3339.to_owned(), |time| time.format("%-d %b %Y %H:%M").to_string())
+}
+
 fn relative<A: TimeZone, B: TimeZone>(time: &DateTime<A>, now: &DateTime<B>) -> String {
     let time = time.with_timezone(&now.timezone()).naive_local();
     let days = (time.date() - now.date_naive()).num_days();

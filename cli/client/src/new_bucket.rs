@@ -40,9 +40,15 @@ fn warn_once(bucket: &str, text: &str) {
 
 fn notice(bucket: &CreatedBucket) -> String {
     let CreatedBucket { name, trash_period_ms, .. } = bucket;
-    let readers = match bucket.is_home {
-        true => format!("your home {name}, which only you and the administrators can read"),
-        false => format!("bucket {name}, which all unrestricted users can read, unlike a home"),
+    let readers = match (&bucket.home_of, bucket.is_home) {
+        (Some(user), _) => {
+            format!("{name}, the home of {user}, which only they and the administrators can read")
+        }
+        (None, true) => format!("your home {name}, which only you and the administrators can read"),
+        (None, false) if bucket.private => format!("private bucket {name}"),
+        (None, false) => {
+            format!("bucket {name}, which all unrestricted users can read, unlike a home")
+        }
     };
     let days = trash_period_ms / DAY_MS;
     let period = match trash_period_ms.is_multiple_of(DAY_MS) {
@@ -54,9 +60,13 @@ fn notice(bucket: &CreatedBucket) -> String {
         Some(true) | None => ("", ""),
     };
     let other_days = if days == 30 && flag.is_empty() { 90 } else { 30 };
+    let set = format!("shoal bucket set {}", shell_word(name));
+    let privacy = match bucket.is_home || bucket.private {
+        true => String::new(),
+        false => format!(". To make it private, run `{set} --private`"),
+    };
     format!(
         "created {readers}. It keeps deleted files for {period}{unsearched}; to change that, run \
-         `shoal bucket set {} --keep-deleted {other_days}d{flag}`",
-        shell_word(name)
+         `{set} --keep-deleted {other_days}d{flag}`{privacy}"
     )
 }

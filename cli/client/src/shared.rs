@@ -1,7 +1,7 @@
 //! Finds the bucket and key behind a path of the form `Shared/NAME[/PATH]`.
 
 use cli_base::target::BucketPrefix;
-use protocol_api::{GrantAccess, SHARED_FOLDER, SharedItem, SharedList};
+use protocol_api::{GrantAccess, SHARED_FOLDER, SharedBucket, SharedItem, SharedList};
 use protocol_base::{Fault, Kind};
 
 use crate::endpoint::Endpoints;
@@ -9,11 +9,18 @@ use crate::request::ApiRequest;
 
 /// Returns the user's usable shares. A share is absent while it is deleted, and at the end of a move.
 pub async fn received(endpoints: &Endpoints) -> Result<Vec<SharedItem>, Fault> {
+    Ok(received_with_buckets(endpoints).await?.0)
+}
+
+/// Like [`received`], and also returns the buckets on which the user has a grant.
+pub async fn received_with_buckets(
+    endpoints: &Endpoints,
+) -> Result<(Vec<SharedItem>, Vec<SharedBucket>), Fault> {
     let request = ApiRequest::get("shared", "list what is shared with you");
     match Box::pin(request.send::<SharedList>(endpoints)).await {
         // Earlier versions lack the route.
-        Err(fault) if fault.kind == Kind::NotFound => Ok(Vec::new()),
-        list => Ok(with_highest_access(list?.shared)),
+        Err(fault) if fault.kind == Kind::NotFound => Ok((Vec::new(), Vec::new())),
+        list => list.map(|list| (with_highest_access(list.shared), list.buckets)),
     }
 }
 

@@ -68,9 +68,9 @@ pub(crate) enum AccountCommand {
         #[arg(long)]
         revoke_keys: bool,
     },
-    /// Print a one-time link with which a user sets their own password
+    /// Print an invitation to send, with which a user sets their own password
     #[command(after_help = "Example: shoal user invite ann --expires 2d\n\n\
-                      The link names the endpoint that was used, and works with the address of any peer. \
+                      A pipe gets only the one-time link, which works with the address of any peer. \
                       It replaces the user's earlier link.")]
     Invite {
         /// Name of an existing user
@@ -138,7 +138,7 @@ pub(crate) enum SessionCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// Create a group; give it access with `shoal grant BUCKET --group NAME`
+    /// Create a group; share with it through `shoal share create --group`
     #[command(after_help = "Example: shoal group create family")]
     Create {
         /// Group name: 1 to 64 letters, digits, `.`, `_` or `-`
@@ -161,7 +161,7 @@ pub(crate) enum GroupCommand {
     /// Remove users from a group
     #[command(after_help = "Example: shoal group remove-user family bob")]
     RemoveUser(Members),
-    /// Remove a group and revoke its grants; its members remain as users
+    /// Remove a group and end its shares and grants; its members remain as users
     #[command(after_help = "Example: shoal group rm family")]
     Rm {
         /// Group name

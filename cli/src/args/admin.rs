@@ -183,11 +183,14 @@ pub(crate) struct BucketSettings {
     /// Let search find words inside the bucket's documents, including the existing ones
     #[arg(long, value_name = "BOOL")]
     pub(crate) index_contents: Option<bool>,
+    /// Hide the bucket from unrestricted users, like a home; grants, shares and links keep working. This cannot be undone
+    #[arg(long)]
+    pub(crate) private: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Create a restricted user and print their invitation link
+    /// Create a restricted user and print the invitation to send them
     #[command(
         after_help = "Example: shoal user add ann\n\nThey get a home when they accept, and see only that and what is shared with them."
     )]
@@ -210,7 +213,7 @@ pub(crate) enum UserCommand {
         /// Make the user an administrator
         #[arg(long)]
         admin: bool,
-        /// Show the user only the buckets that they own or were granted
+        /// Show the user only what they own or what is shared with them
         #[arg(long, conflicts_with = "admin")]
         restricted: bool,
     },
@@ -221,7 +224,7 @@ pub(crate) enum UserCommand {
         /// User name
         #[arg(value_name = "NAME", value_parser = identifier)]
         name: String,
-        /// Show the user only the buckets that they own or were granted
+        /// Show the user only what they own or what is shared with them
         #[arg(long, group = "change")]
         restricted: bool,
         /// Let the user read every bucket
@@ -233,7 +236,7 @@ pub(crate) enum UserCommand {
     },
     /// Show what a user stores, or limit it
     #[command(
-        after_help = "Example: shoal user quota ann --bytes 50GB --buckets 3\n\nThe user's buckets, pins and unfinished uploads count. A limit of 0 allows nothing."
+        after_help = "Example: shoal user quota ann --bytes 50GB\n\nThe user's buckets, pins and unfinished uploads count. A limit of 0 allows nothing."
     )]
     Quota {
         /// User name [default: the authenticated user]
@@ -451,6 +454,9 @@ pub(crate) enum ClusterCommand {
         /// Who can search and fetch what you publish: everyone, or friends, which also lists what remains open
         #[arg(long, value_name = "WHO", value_parser = super::friend::audience)]
         audience: Option<protocol_api::Audience>,
+        /// Let the users whom an administrator added see each other's names when they share
+        #[arg(long, value_name = "BOOL")]
+        list_people: Option<bool>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\

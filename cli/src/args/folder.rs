@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use cli_base::pattern::Pattern;
-use cli_base::target::{BucketPrefix, SCHEME};
+use cli_base::target::BucketPrefix;
 
 use super::sync::rate;
 
@@ -68,7 +68,7 @@ pub(crate) struct AddFolder {
     /// Local directory to sync
     #[arg(value_name = "DIR", value_parser = local)]
     pub(crate) directory: PathBuf,
-    /// Remote folder to sync it with, as shoal://BUCKET/PREFIX
+    /// Remote folder to sync it with, as [shoal://]BUCKET/PREFIX
     #[arg(value_name = "REMOTE", value_parser = remote)]
     pub(crate) remote: BucketPrefix,
     /// Ignore matching paths on both sides, such as '*.tmp' or /build/ (repeatable)
@@ -96,7 +96,8 @@ fn local(text: &str) -> Result<PathBuf, String> {
 }
 
 fn remote(text: &str) -> Result<BucketPrefix, String> {
-    if !text.starts_with(SCHEME) {
+    // A single word is more likely a folder in the home than a new bucket.
+    if !text.contains('/') {
         return Err("expected shoal://BUCKET/PREFIX".to_owned());
     }
     text.parse()

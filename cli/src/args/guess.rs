@@ -58,6 +58,8 @@ pub(super) fn rewrite(root: &Command, argv: &[OsString]) -> Vec<OsString> {
     let mut words = argv.iter();
     let mut rewritten = Vec::from_iter(words.next().cloned());
     let mut command = root;
+    let names_recipient =
+        argv.iter().any(|word| ["--user", "--with", "--group"].iter().any(|it| word == it));
     while let Some(word) = words.next() {
         let text = word.to_string_lossy();
         if text == "--" {
@@ -69,15 +71,14 @@ pub(super) fn rewrite(root: &Command, argv: &[OsString]) -> Vec<OsString> {
             let guessed = word.to_str().and_then(|text| options(command, &known, text));
             rewritten.extend(guessed.unwrap_or_else(|| vec![word.clone()]));
             let last = rewritten.last().and_then(|word| find(&known, word.to_str()?));
-            if last.is_some_and(|it| it.get_action().takes_values() && !it.is_require_equals_set())
-            {
+            if last.is_some_and(takes_word) {
                 rewritten.extend(words.next().cloned());
             }
         } else if let Some((names, found)) = subcommand(command, &text) {
             rewritten.extend(names.split(' ').map(OsString::from));
             command = found;
-        } else if command.get_name() == "share" && text.contains('/') {
-            // The slash keeps a mistyped subcommand from sharing a bucket of that name.
+        } else if command.get_name() == "share" && (text.contains('/') || names_recipient) {
+            // The slash or the recipient keeps a mistyped subcommand from sharing a bucket of that name.
             rewritten.extend(["create".into(), word.clone()]);
             command = command.find_subcommand("create").unwrap_or(command);
         } else {
@@ -125,7 +126,12 @@ fn options(command: &Command, known: &[&Arg], word: &str) -> Option<Vec<OsString
     Some(real)
 }
 
-fn find<'a>(known: &[&'a Arg], name: &str) -> Option<&'a Arg> {
+/// Returns whether the option's value may be the next word.
+pub(super) fn takes_word(option: &Arg) -> bool {
+    option.get_action().takes_values() && !option.is_require_equals_set()
+}
+
+pub(super) fn find<'a>(known: &[&'a Arg], name: &str) -> Option<&'a Arg> {
     known.iter().copied().find(|option| {
         option.get_long().is_some_and(|long| name.strip_prefix("--") == Some(long))
             || option.get_short().is_some_and(|short| name == format!("-{short}"))

@@ -258,7 +258,7 @@ pub(crate) struct Search {
 #[derive(Debug, Args)]
 pub(crate) struct Publish {
     /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --folder, BUCKET/PREFIX; with --bucket, BUCKET
-    #[arg(required = true, value_name = "NAME")]
+    #[arg(required = true, value_name = "TARGET")]
     pub(crate) names: Vec<String>,
     /// Include every existing object below KEY/ or in the bucket
     #[arg(short, long)]

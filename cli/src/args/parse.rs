@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
+use protocol_base::{Fault, Kind};
 
+use super::line::CommandLine;
 use super::{Action, Cli, Command, LocalCommand, guess, help, search};
 
 /// Commands that are suggested, but not run, for names whose meaning differs between tools.
@@ -55,6 +57,12 @@ pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
     Ok(cli)
 }
 
+/// Parses the words after the program name.
+pub(crate) fn words(words: &[String]) -> Result<Cli, clap::Error> {
+    let argv = ["shoal"].into_iter().chain(words.iter().map(String::as_str));
+    parse(&argv.map(OsString::from).collect::<Vec<_>>())
+}
+
 fn matches_of(argv: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let command = help::command();
     let argv = &search::escape_dashes(&command, argv);
@@ -99,7 +107,7 @@ fn endpoint_flags(argv: &[OsString]) -> Vec<String> {
     values.iter().flat_map(|value| value.split(',')).map(str::to_owned).collect()
 }
 
-/// Condenses a usage error to one line, with a suggestion if there is one.
+/// Condenses a usage error to one line, with a suggestion if there is one, and the command's example.
 pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
     let text = error.to_string();
     let problem = text.split("\n\n").next().unwrap_or(&text).trim_start_matches("error: ");
@@ -109,11 +117,25 @@ pub(crate) fn usage_message(error: &clap::Error, argv: &[OsString]) -> String {
         _ => None,
     };
     let tip = text.lines().find_map(|line| line.trim().strip_prefix("tip: "));
-    match (suggestion, tip) {
-        (Some(command), _) => format!("{problem} (did you mean `{command}`?); see --help"),
-        (None, Some(tip)) => format!("{problem} ({tip}); see --help"),
-        (None, None) => format!("{problem}; see --help"),
-    }
+    let (problem, meant) = match (suggestion, tip) {
+        (Some(command), _) => {
+            let meant = command.split(' ').map(OsString::from).collect();
+            (format!("{problem} (did you mean `{command}`?)"), meant)
+        }
+        (None, Some(tip)) => (format!("{problem} ({tip})"), argv.to_vec()),
+        (None, None) => (problem, argv.to_vec()),
+    };
+    with_example(&problem, &CommandLine::read(&meant))
+}
+
+/// Returns the usage error for an argument that the command parses itself, such as the path of `rm`.
+pub(crate) fn usage_fault(problem: &str) -> Fault {
+    Fault::new(Kind::Invalid, with_example(problem, &CommandLine::typed()))
+}
+
+fn with_example(problem: &str, line: &CommandLine) -> String {
+    let example = line.example().map(|example| format!("; example: `{example}`"));
+    format!("{problem}{}; see --help", example.unwrap_or_default())
 }
 
 /// Looks for a synonym, then for a nested command of that name, then for a one-letter typo.

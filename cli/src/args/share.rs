@@ -12,14 +12,16 @@ const LINK_OPTIONS: [&str; 7] =
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
     /// Share a file or folder with a user or a group, or create a link and print its URL
-    #[command(after_help = "Examples:\n  shoal share create home-admin/Photos/oslo.jpg\n  \
-                      shoal share create home-admin/Photos/2024/ --user kim --write\n  \
+    #[command(
+        after_help = "Examples:\n  shoal share create home-admin/Family/ --user ann --write\n  \
+                      shoal share create home-admin/Photos/oslo.jpg\n  \
                       shoal share create home-admin/Photos/2024/ --expires 7d --password\n  \
                       shoal share create home-admin/scan.pdf --fixed\n  \
                       shoal share create home-admin/Inbox/wedding/ --upload --max-size 20GB\n\n\
                       A user finds the share as Shared/NAME. Sharing it again changes their access.\n\n\
                       Anyone who has the URL can use the link, at the address of any peer. It serves the \
-                      current content unless it is --fixed, and it stops working if you lose access.")]
+                      current content unless it is --fixed, and it stops working if you lose access."
+    )]
     Create(NewShare),
     /// List links, with the URLs of your own, or shares with people
     #[command(
@@ -34,7 +36,7 @@ pub(crate) enum ShareCommand {
         /// List what you have shared with users and groups, instead of links
         #[arg(long)]
         people: bool,
-        /// List what others have shared with you
+        /// List what others have shared with you, and on a terminal also your bucket grants
         #[arg(long, conflicts_with_all = ["people", "target"])]
         received: bool,
     },
@@ -61,7 +63,7 @@ pub(crate) enum ShareCommand {
 #[command(group(ArgGroup::new("recipient").args(["user", "group"]).conflicts_with_all(LINK_OPTIONS)))]
 pub(crate) struct NewShare {
     /// A file as BUCKET/KEY, or a folder as BUCKET/PREFIX/ or BUCKET/
-    #[arg(value_name = "TARGET")]
+    #[arg(value_name = "BUCKET/PATH")]
     pub(crate) target: BucketPrefix,
     /// Share with this user, instead of by link
     #[arg(long, value_name = "NAME", value_parser = identifier)]

@@ -13,7 +13,7 @@ use protocol_api::{
 use reqwest::Method;
 use serde_json::json;
 
-use super::handover;
+use super::{handover, invitation, suggest};
 use crate::args::{KeyCommand, UserCommand};
 
 /// Runs a `shoal user` subcommand.
@@ -26,14 +26,19 @@ pub(crate) async fn users(
         UserCommand::Create { name, admin, restricted } => {
             let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
-            show_changed(&request.json(&body).send(endpoints).await?, json)
+            show_changed(&request.json(&body).send(endpoints).await?, json)?;
+            if json || !output::is_terminal() {
+                return Ok(());
+            }
+            let invite = suggest::command(&["user", "invite", name]);
+            output::suggestion(&format!("To get the invitation to send to {name}:"), &invite)
         }
         UserCommand::Add { name, admin } => {
             let body = NewUser { name: name.clone(), admin: *admin, restricted: !admin };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
             request.json(&body).execute(endpoints).await?;
-            output::warning(&format!("created user {name}, who chooses a password at this link"));
-            Box::pin(super::account::invite(endpoints, name, None, json)).await
+            output::warning(&format!("created user {name}"));
+            Box::pin(invitation::create(endpoints, name, None, json)).await
         }
         UserCommand::Set { name, display_name: Some(display_name), .. } => {
             let path = format!("users/{}/display-name", segment(name));
@@ -116,7 +121,7 @@ fn show_changed(user: &User, json: bool) -> Result<(), Failure> {
         "user" => output::warning(&format!(
             "{name} can read every bucket, including those of other users but not their homes, and \
              any file whose CID they know, even after its share has ended; to limit them to their \
-             own and granted buckets, run `shoal user set {name} --restricted`"
+             own files and those shared with them, run `shoal user set {name} --restricted`"
         )),
         _ => {}
     }

@@ -1,24 +1,18 @@
 //! `shoal user show`, `passwd` and `invite`, and `shoal session`: how users sign in.
 
-use std::time::Duration;
-
 use cli_base::failure::Failure;
 use cli_base::target::segment;
 use cli_base::{address, output};
-use cli_client::discovery::{base_text, link_base};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
-use cli_client::request::{ApiRequest, millis};
-use protocol_api::{
-    Account, BrowserSession, BrowserSessions, InvitationLink, NewInvitation, SecretText,
-    SetPassword, User,
-};
+use cli_client::request::ApiRequest;
+use protocol_api::{Account, BrowserSession, BrowserSessions, SecretText, SetPassword, User};
 use protocol_base::Fault;
 use reqwest::Method;
 use serde_json::json;
 
 use super::access::role;
-use super::{account_state, ca, secret};
+use super::{account_state, invitation, secret};
 use crate::args::{AccountCommand, SessionCommand};
 
 pub(super) async fn run(
@@ -57,7 +51,7 @@ pub(super) async fn run(
             done(name, &format!("revoked the invitation of {name}"), json)
         }
         AccountCommand::Invite { name, expires, .. } => {
-            invite(endpoints, name, *expires, json).await
+            invitation::create(endpoints, name, *expires, json).await
         }
     }
 }
@@ -122,30 +116,6 @@ async fn set_password(
     request.with_password().json(&body).execute(endpoints).await?;
     done(name, &format!("set the password of {name} and ended their browser sessions"), json)?;
     Ok(account_state::after_password_change(endpoints, name, revoke_keys).await?)
-}
-
-pub(super) async fn invite(
-    endpoints: &Endpoints,
-    name: &str,
-    expires: Option<Duration>,
-    json: bool,
-) -> Result<(), Failure> {
-    let path = format!("users/{}/invitation", segment(name));
-    let body = NewInvitation { expires_in_ms: expires.map(millis) };
-    let request = ApiRequest::write(Method::POST, path, format!("invite {name}"));
-    let link: InvitationLink = request.json(&body).send(endpoints).await?;
-    let base = link_base(endpoints).await;
-    let url = format!("{}{}", base_text(&base), link.path.0);
-    output::warning(&cli_base::reach::note(&base));
-    if let Some(steps) = Box::pin(ca::trust_instructions(endpoints, &base)).await {
-        output::warning(&format!("send this too: on a new device, {name} must first {steps}"));
-    }
-    if json {
-        let (user, expires) = (link.invitation.user, link.invitation.expires);
-        return output::json(&json!({ "user": user, "expires": expires, "url": url }));
-    }
-    // Print only the link, so that a script can capture it.
-    output::whole_line(&output::plain(&url))
 }
 
 /// Runs a `shoal session` subcommand.

@@ -27,7 +27,7 @@ pub(crate) async fn run(
         BucketCommand::Set { name, settings } => {
             if body_of(settings) == BucketUpdate::default() {
                 let detail = format!(
-                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --thin-history, --quota, --quota-objects or --index-contents"
+                    "nothing to change in bucket {name}; pass --class, --owner, --keep-versions, --keep-deleted, --thin-history, --quota, --quota-objects, --index-contents or --private"
                 );
                 return Err(Fault::new(Kind::Invalid, detail).into());
             }
@@ -97,6 +97,7 @@ fn body_of(settings: &BucketSettings) -> BucketUpdate {
         quota_objects: settings.quota_objects,
         index_contents: settings.index_contents,
         thin_history: settings.thin_history,
+        private: settings.private.then_some(true),
     }
 }
 
@@ -117,6 +118,9 @@ fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Fai
     }
     if changed.index_contents.is_some() {
         fields.push(("index-contents", bucket.index_contents.to_string()));
+    }
+    if changed.private {
+        fields.push(("private", bucket.private.to_string()));
     }
     if output::is_terminal() {
         return output::fields(&fields);
@@ -196,6 +200,9 @@ fn describe(
         let source = if bucket.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
         ("deleted kept", format!("{}{source}", period(millis)))
     }));
+    if bucket.private {
+        fields.push(("private", "yes: unrestricted users need a grant or a share".to_owned()));
+    }
     if bucket.thin_history {
         fields.push(("thin history", "yes: only current files count against quotas".to_owned()));
     }

@@ -51,7 +51,7 @@ pub(super) async fn run(endpoints: &Endpoints, args: &CaArgs, json: bool) -> Res
 }
 
 /// Returns the address for a login link. The endpoint in use may not have switched to HTTPS yet.
-async fn https_base(endpoints: &Endpoints) -> Option<Url> {
+pub(super) async fn https_base(endpoints: &Endpoints) -> Option<Url> {
     let is_https = |url: &Url| url.scheme() == "https";
     let base = link_base(endpoints).await;
     if is_https(&base) {
@@ -94,8 +94,8 @@ async fn wait_for_switch(endpoints: &Endpoints) {
     tokio::time::timeout(SWITCH_TIMEOUT, switched).await.ok();
 }
 
-/// Says where to get the cluster's root and how to check it, if a browser needs it to open `base`.
-pub(super) async fn trust_instructions(endpoints: &Endpoints, base: &Url) -> Option<String> {
+/// Returns the page that installs the cluster's root, if a browser needs that to open `base`.
+pub(super) async fn trust_page(endpoints: &Endpoints, base: &Url) -> Option<String> {
     let host = base.host_str().filter(|_| base.scheme() == "https")?;
     let port = base.port_or_known_default()?;
     let covers =
@@ -106,14 +106,17 @@ pub(super) async fn trust_instructions(endpoints: &Endpoints, base: &Url) -> Opt
             && (!is_public_name(host) || peer.tls_names.iter().any(covers))
     };
     let details = status::fetch(endpoints).await.ok()?.status.peer_details;
-    if !details.values().any(uses_own_ca) {
-        return None;
-    }
+    details.values().any(uses_own_ca).then(|| format!("http://{host}:{port}/trust"))
+}
+
+/// Says where to get the cluster's root and how to check it, if a browser needs it to open `base`.
+pub(super) async fn trust_instructions(endpoints: &Endpoints, base: &Url) -> Option<String> {
+    let page = trust_page(endpoints, base).await?;
     let fingerprint = match endpoints.root().await {
         Ok(root) => root.fingerprint(),
         Err(_) => "the one that `shoal cluster ca --fingerprint` prints".to_owned(),
     };
     Some(format!(
-        "trust the cluster at http://{host}:{port}/trust and check that the certificate's SHA-256 fingerprint is {fingerprint}"
+        "trust the cluster at {page} and check that the certificate's SHA-256 fingerprint is {fingerprint}"
     ))
 }

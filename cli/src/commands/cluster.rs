@@ -130,6 +130,7 @@ pub(crate) async fn run(
             degraded_writes,
             wait_for_zones,
             audience,
+            list_people,
         } => {
             let change = SetClusterSettings {
                 replicas: *replicas,
@@ -141,6 +142,7 @@ pub(crate) async fn run(
             options.degraded_writes = *degraded_writes;
             options.wait_for_zones = *wait_for_zones;
             options.audience = *audience;
+            options.list_people = *list_people;
             settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,

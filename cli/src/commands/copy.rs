@@ -16,6 +16,7 @@ use futures::stream::{self, StreamExt};
 use protocol_api::{Object, ObjectOp};
 use protocol_base::{Fault, Kind};
 
+use crate::args::parse::usage_fault;
 use crate::args::{Copy, Move};
 use crate::commands::path_advice;
 use crate::render::totals::Totals;
@@ -73,7 +74,9 @@ impl Operation<'_> {
         let endpoints = self.endpoints;
         let totals = Totals::to(if self.verb == "move" { "Moved" } else { "Copied" });
         if !recursive {
-            let (from, to) = self.names().map_err(|reason| self.fault(Kind::Invalid, &reason))?;
+            let (from, to) = self
+                .names()
+                .map_err(|reason| usage_fault(&self.fault(Kind::Invalid, &reason).detail))?;
             render::object(self.request(&from, &to).send(endpoints).await?, totals, json)?;
             path_advice::check_destination(endpoints, &to, Path::new(&from.key)).await;
             return Ok(());

@@ -30,6 +30,7 @@ use protocol_api::{FileAttributes, Object};
 use protocol_base::dag::{ByteRange, Content};
 use protocol_base::{Cid, Fault, Kind};
 
+use crate::args::parse::usage_fault;
 use crate::args::{Cat, Download};
 use crate::commands::place::{self, Place};
 use crate::commands::{import, object};
@@ -47,12 +48,8 @@ const PRESERVE_NEEDS: &str =
 /// # Errors
 /// [`Kind::Conflict`], before any transfer, if the target exists. Otherwise a fetch or write error.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> Result<(), Failure> {
-    let invalid = |reason: String| {
-        Fault::new(
-            Kind::Invalid,
-            format!("cannot download {:?}: {reason}; see --help", args.target),
-        )
-    };
+    let invalid =
+        |reason: String| usage_fault(&format!("cannot download {:?}: {reason}", args.target));
     let is_other_cluster =
         args.target.parse::<BucketPrefix>().is_ok_and(|it| split_cluster(&it.bucket).is_some());
     if args.preserve {

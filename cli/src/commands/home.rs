@@ -10,16 +10,18 @@ use protocol_base::{Fault, Kind};
 
 const NO_HOME: &str = "you have no home; `shoal home --create` creates one";
 
-pub(super) async fn run(endpoints: &Endpoints, create: bool, json: bool) -> Result<(), Failure> {
-    let home = fetch(endpoints, create).await?;
-    let Some(bucket) = &home.bucket else {
-        let detail = match create {
-            true => "cannot create your home: the cluster needs an upgrade to feature level 4",
-            false => NO_HOME,
-        };
-        return Err(Fault::new(Kind::NotFound, detail).into());
-    };
-    if json { output::json(&home) } else { output::whole_line(&output::plain(bucket)) }
+pub(super) async fn run(endpoints: &Endpoints, creates: bool, json: bool) -> Result<(), Failure> {
+    let bucket = if creates { create(endpoints).await? } else { name(endpoints).await? };
+    if json {
+        return output::json(&Home { bucket: Some(bucket) });
+    }
+    output::whole_line(&output::plain(&bucket))
+}
+
+/// Returns the name of the home, after creating it if the user has none.
+pub(super) async fn create(endpoints: &Endpoints) -> Result<String, Fault> {
+    let detail = "cannot create your home: the cluster needs an upgrade to feature level 4";
+    fetch(endpoints, true).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, detail))
 }
 
 /// Returns the name of the home, which is the default folder of some commands.

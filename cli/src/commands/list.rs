@@ -8,14 +8,14 @@ use cli_base::target::{BucketPrefix, Name, split_cluster};
 use cli_client::catalog;
 use cli_client::endpoint::Endpoints;
 use cli_client::home::check_spelling;
-use cli_client::listing::{Pages, list_request, public_versions};
+use cli_client::listing::{Page, Pages, list_request, public_versions};
 use cli_client::request::ApiRequest;
 use cli_client::shared::{SharedPath, is_folder, received};
 use protocol_api::{Bucket, Buckets, Listing, Object, SharedItem, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::{self, List};
-use crate::commands::{home, share_people, trash_list};
+use crate::commands::{home, path_advice, share_people, trash_list};
 use crate::render::files::{FileTable, VersionTable, page_text, version_text};
 use crate::render::visibility;
 
@@ -127,7 +127,9 @@ async fn list(
         None if is_for_person => table.add(&page),
         None => output::text(&page_text(&as_shared(page, share), has_bucket, args.public)),
     };
+    let mut is_empty = args.after.is_none();
     while let Some(mut page) = pages.next::<Listing>().await? {
+        is_empty &= page.row_count() == 0;
         page.objects.retain(|info| !args.public || !visibility::public_labels(info).is_empty());
         print(page)?;
     }
@@ -143,6 +145,9 @@ async fn list(
     }
     if is_for_person {
         table.finish()?;
+    }
+    if let Some(advice) = place.filter(|_| is_empty).and_then(path_advice::wildcard) {
+        output::warning(&advice);
     }
     match rows {
         Some(rows) => rows.close(&[("prefixes", prefixes.into()), ("next", pages.cursor())]),

@@ -10,8 +10,25 @@ use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
-pub(super) async fn run(endpoints: &Endpoints, name: &Name, json: bool) -> Result<(), Failure> {
-    let file = Name { key: name.key.trim_end_matches('/').to_owned(), ..name.clone() };
+use super::home;
+use crate::args::mkdir::NewFolder;
+use crate::args::parse::usage_fault;
+
+pub(super) async fn run(endpoints: &Endpoints, new: &NewFolder, json: bool) -> Result<(), Failure> {
+    let (file, place) = match new {
+        NewFolder::InBucket(name) => {
+            (Name { key: name.key.trim_end_matches('/').to_owned(), ..name.clone() }, "")
+        }
+        NewFolder::InHome(path) => {
+            let bucket = home::create(endpoints).await?;
+            if *path == bucket {
+                let detail =
+                    format!("{bucket} is your home, which exists; name a folder to create in it");
+                return Err(usage_fault(&detail).into());
+            }
+            (Name { bucket, key: path.clone() }, " in your home")
+        }
+    };
     match read_object(endpoints, &file, None).await {
         Ok(_) => return Err(Fault::new(Kind::Conflict, format!("{file} is a file")).into()),
         Err(fault) if fault.kind == Kind::NotFound => {}
@@ -29,5 +46,5 @@ pub(super) async fn run(endpoints: &Endpoints, name: &Name, json: bool) -> Resul
     if json {
         return output::json(&json!({ "bucket": folder.bucket, "key": folder.key }));
     }
-    output::line(&output::plain(&format!("Folder {folder} is ready")))
+    output::line(&output::plain(&format!("Folder {folder} is ready{place}")))
 }

@@ -27,7 +27,9 @@ mod grant;
 mod group;
 mod handover;
 mod home;
+pub(crate) mod home_advice;
 mod import;
+mod invitation;
 mod list;
 mod lock;
 mod login;
@@ -80,6 +82,14 @@ use cli_client::profile;
 use crate::args::{Action, BucketCommand, Cli, Command, LocalCommand};
 
 pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
+    Box::pin(home_advice::check_destination(cli.common.json)).await?;
+    match dispatch(cli).await {
+        Ok(()) => Ok(()),
+        Err(failure) => Err(Box::pin(home_advice::explain(failure)).await),
+    }
+}
+
+async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
     let options = &cli.common;
     match &mut cli.action {
         Action::Remote(command) => {

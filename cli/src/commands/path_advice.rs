@@ -1,4 +1,4 @@
-//! Says when a path is a folder or is deleted, and which command to run instead.
+//! Says when a path is a folder, is deleted or has a wildcard, and which command to run instead.
 //!
 //! Advice never changes an exit status. If the path cannot be resolved, the first error stands.
 
@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use cli_base::output;
-use cli_base::target::{BucketPrefix, Name, Target};
+use cli_base::target::{BucketPrefix, Name, Target, split_cluster};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::list_request;
 use cli_client::shared::{SharedPath, received};
@@ -74,10 +74,32 @@ impl Argument {
                 "the folder was deleted; to bring it back",
                 suggest::command(&["restore", "-r", &folder]),
             ),
-            (Place::Folder | Place::File | Place::Both | Place::Nothing, _) => return fault,
+            (Place::Nothing, _) => {
+                return Fault { detail: wildcard(&path).unwrap_or(fault.detail), ..fault };
+            }
+            (Place::Folder | Place::File | Place::Both, _) => return fault,
         };
         Fault::new(fault.kind, format!("cannot {verb} {text}: {reason}, run `{command}`"))
     }
+}
+
+/// Returns advice for a path that names nothing, if it has a wildcard, as in `Photos/*.jpg`.
+pub(super) fn wildcard(path: &BucketPrefix) -> Option<String> {
+    let (start, rest) = path.prefix.split_once(['*', '?'])?;
+    let (folder, name_start) = start.split_at(start.rfind('/').map_or(0, |slash| slash + 1));
+    // Punctuation at the ends of a word would be search syntax.
+    let words = rest.split(['*', '?', '/']).chain([name_start]);
+    let words = words.map(|word| word.trim_matches(|c: char| !c.is_alphanumeric()));
+    let query = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    let command = if rest.is_empty() || query.is_empty() || split_cluster(&path.bucket).is_some() {
+        suggest::command(&["ls", &format!("{}/{start}", path.bucket)])
+    } else {
+        let folder = format!("{}/{folder}", path.bucket);
+        suggest::command(&["search", &query, "--names-only", "--in", &folder])
+    };
+    Some(format!(
+        "nothing is named {path}, and paths have no wildcards; to find the files, run `{command}`"
+    ))
 }
 
 /// Returns the path that a command reads. `rm` and `publish` take several, and explain their own.

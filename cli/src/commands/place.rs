@@ -14,8 +14,8 @@ use protocol_base::{Fault, Kind};
 
 use super::trash;
 
-/// How long a finished command waits for an answer that can only add a notice.
-const NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for an answer that can only add advice.
+pub(super) const NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a path names. Live files and folders come before deleted ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

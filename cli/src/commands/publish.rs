@@ -25,6 +25,7 @@ use serde::Serialize;
 use super::path_advice::{self, Argument, IfFolder};
 use super::{friend, suggest};
 use crate::args::Publish;
+use crate::args::parse::usage_fault;
 use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
@@ -397,7 +398,7 @@ impl PublishCommand<'_> {
     }
 
     fn invalid(&self, text: &str, reason: &str) -> Fault {
-        Fault::new(Kind::Invalid, format!("cannot {} {text:?}: {reason}", verb(self.is_public)))
+        usage_fault(&format!("cannot {} {text:?}: {reason}", verb(self.is_public)))
     }
 }
 

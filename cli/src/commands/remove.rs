@@ -13,6 +13,7 @@ use reqwest::Method;
 use serde::Serialize;
 
 use crate::args::Remove;
+use crate::args::parse::usage_fault;
 use crate::commands::path_advice::{self, Argument, IfFolder};
 use crate::commands::{object, suggest, trash};
 use crate::render::totals::Totals;
@@ -136,8 +137,7 @@ enum Job {
 }
 
 fn job(text: &str, args: &Remove) -> Result<Job, Fault> {
-    let invalid =
-        |reason: String| Fault::new(Kind::Invalid, format!("cannot remove {text:?}: {reason}"));
+    let invalid = |reason: String| usage_fault(&format!("cannot remove {text:?}: {reason}"));
     match text.parse() {
         Ok(Target::Content(_)) if args.deleted => {
             Err(invalid("--deleted requires BUCKET/KEY; a CID has no trash".to_owned()))

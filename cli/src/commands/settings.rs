@@ -207,6 +207,7 @@ fn print(
             Audience::Everyone => ("Audience", "everyone".to_owned()),
             Audience::Friends => ("Audience", "friends".to_owned()),
         }));
+        fields.extend(options.list_people.map(|is_on| ("List people", is_on.to_string())));
     }
     output::fields(&fields)
 }

@@ -6,9 +6,10 @@ use cli_base::target::{BucketPrefix, segment};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
 use cli_client::request::ApiRequest;
-use cli_client::shared::{is_folder, received};
+use cli_client::shared::{is_folder, received_with_buckets};
 use protocol_api::{
-    CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SharedItem,
+    CreateFileGrant, FileGrantInfo, FileGrantList, GROUP_PREFIX, GrantAccess, SHARED_FOLDER,
+    SharedItem,
 };
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -109,7 +110,7 @@ pub(super) async fn list_received(
     with_hidden: bool,
     json: bool,
 ) -> Result<(), Failure> {
-    let mut shared = received(endpoints).await?;
+    let (mut shared, buckets) = received_with_buckets(endpoints).await?;
     shared.retain(|share| with_hidden || !share.hidden);
     if json {
         return output::json(&json!({ "shared": shared }));
@@ -119,7 +120,12 @@ pub(super) async fn list_received(
         let mark = if share.hidden { ",hidden" } else { "" };
         [share.id, share.owner, format!("{}{mark}", access_text(share.access)), name]
     };
-    let rows: Vec<_> = shared.into_iter().map(row).collect();
+    let mut rows: Vec<_> = shared.into_iter().map(row).collect();
+    // Scripts expect each row to be a share with an ID.
+    for grant in buckets.into_iter().filter(|_| output::is_terminal()) {
+        let name = format!("{}/  [bucket grant, outside {SHARED_FOLDER}/]", grant.bucket);
+        rows.push(["-".to_owned(), grant.owner, access_text(grant.access).to_owned(), name]);
+    }
     listing::table(["ID", "OWNER", "ACCESS", "NAME"], &rows, "Nothing is shared with you")
 }
 

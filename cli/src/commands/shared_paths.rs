@@ -14,6 +14,7 @@ use protocol_api::SharedItem;
 use protocol_base::{Fault, Kind};
 
 use super::suggest;
+use crate::args::mkdir::NewFolder;
 use crate::args::{CarCommand, Command, Copy};
 
 /// An argument that may name a remote file or folder.
@@ -78,7 +79,7 @@ fn arguments(command: &mut Command) -> Vec<&mut dyn PathArgument> {
         Command::Cat(args) => vec![erase(&mut args.target)],
         Command::Stat(args) => vec![erase(&mut args.target)],
         Command::Search(args) => args.folder.iter_mut().map(erase).collect(),
-        Command::Mkdir { folder } => vec![erase(folder)],
+        Command::Mkdir { folder: NewFolder::InBucket(name) } => vec![erase(name)],
         Command::Du { place } => place.iter_mut().map(erase).collect(),
         Command::Watch(args) => vec![erase(&mut args.location)],
         Command::Rm(args) => args.targets.iter_mut().map(erase).collect(),

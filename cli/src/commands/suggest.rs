@@ -1,7 +1,5 @@
 //! Writes the commands that messages suggest, so that they run as printed on the same cluster.
 
-use std::ffi::OsString;
-
 use protocol_api::doctor::text::shell_word;
 
 use crate::args::parse;
@@ -17,19 +15,25 @@ pub(crate) fn command(words: &[&str]) -> String {
 
 /// Returns the running command with changed arguments, if it is still valid.
 pub(super) fn edited(edit: impl FnOnce(&mut Vec<String>)) -> Option<String> {
-    let (_, mut words) = split_options(typed(), &["--token"]);
+    let mut words = typed().collect();
     edit(&mut words);
-    let words = || words.iter().map(String::as_str);
-    let argv: Vec<OsString> = ["shoal"].into_iter().chain(words()).map(OsString::from).collect();
-    parse::parse(&argv).is_ok().then(|| line(words()))
+    if_valid(words)
+}
+
+/// Returns the command with these arguments, if they parse.
+pub(super) fn if_valid(words: Vec<String>) -> Option<String> {
+    let (_, words) = split_options(words.into_iter(), &["--token"]);
+    parse::words(&words).is_ok().then(|| line(words.iter().map(String::as_str)))
 }
 
 /// Returns the running command with `-r`, unless one of its options excludes that.
 pub(super) fn recursive() -> Option<String> {
-    edited(|words| {
-        let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-        words.insert(options_end, "-r".to_owned());
-    })
+    edited(add_recursive)
+}
+
+pub(super) fn add_recursive(words: &mut Vec<String>) {
+    let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    words.insert(options_end, "-r".to_owned());
 }
 
 fn typed() -> impl Iterator<Item = String> {

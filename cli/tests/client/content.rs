@@ -400,7 +400,13 @@ fn usage_errors_exit_with_status_2() {
     ] {
         assert_exit(&run(args), 2, "see --help");
     }
-    assert_eq!(peer.requests_with(""), peer.requests_with("/bucket?"), "only `bucket/` is listed");
+    let lookups =
+        ["GET /api/v1/buckets/", "GET /api/v1/home", "/bucket?"].map(|it| peer.requests_with(it));
+    assert_eq!(
+        peer.requests_with(""),
+        lookups.iter().sum::<usize>(),
+        "only the advice makes requests"
+    );
     for args in [&["--help"][..], &["upload", "--help"], &["cluster", "status", "--help"]] {
         let help = run(args);
         assert_exit(&help, 0, "");

@@ -18,6 +18,7 @@ mod delta;
 mod fake;
 mod folder_service;
 mod folders;
+mod home_folders;
 mod https;
 mod integrity;
 mod local_edits;

@@ -78,13 +78,17 @@ fn several_files_and_trees_keep_their_own_names() {
     let run = |args: &[&str]| shoal(&[&peer.url], args, home.path());
     peer.state.lock().unwrap().requests.clear();
     assert_exit(
-        &run(&["upload", "b", "tree/../b", "--to", "b/p/"]),
+        &run(&["upload", "b", "tree/../b", "--to", "box/p/"]),
         2,
-        "another file gets the name b/p/b",
+        "another file gets the name box/p/b",
     );
-    assert_exit(&run(&["upload", "-", "--to", "b/p/"]), 2, "no file name");
-    assert_exit(&run(&["upload", "tree", "--to", "b/p", "--if-match", "7"]), 2, "about one object");
-    assert_exit(&run(&["upload", "a.png", "missing", "--to", "b/p"]), 3, "missing");
+    assert_exit(&run(&["upload", "-", "--to", "box/p/"]), 2, "no file name");
+    assert_exit(
+        &run(&["upload", "tree", "--to", "box/p", "--if-match", "7"]),
+        2,
+        "about one object",
+    );
+    assert_exit(&run(&["upload", "a.png", "missing", "--to", "box/p"]), 3, "missing");
     assert!(peer.state.lock().unwrap().requests.is_empty(), "refused before anything is sent");
 }
 
@@ -394,10 +398,10 @@ fn supports_keys_with_dot_segments() {
 
     // URL parsers remove the keys `.` and `..`, so only a request body can name them.
     let before = peer.state.lock().unwrap().requests.len();
-    for name in ["b/..", "b/."] {
+    for name in ["box/..", "box/."] {
         assert_exit(&run(&["stat", name]), 2, "no URL can name");
         assert_exit(&run(&["upload", "in", "--to", name]), 2, "shoal mv");
-        assert_exit(&run(&["cp", "b/a/..", "c/"]), 2, "write out the new name");
+        assert_exit(&run(&["cp", "box/a/..", "box/c/"]), 2, "write out the new name");
     }
     assert_eq!(peer.state.lock().unwrap().requests.len(), before);
     peer.script("POST /api/v1/objects/b/l", &[(200, &meta(cid, 1))]);

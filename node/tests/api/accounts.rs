@@ -249,7 +249,11 @@ async fn people_have_display_names_and_their_keys_have_makers() {
     }
     let suggest = async || daemon.admin("GET /api/v1/people?prefix=öz").expect(200).await.json();
     assert_eq!(suggest().await["display_names"], json!({ "ann": "Ann Özel" }));
-    assert_eq!(bob.request("GET people?prefix=öz").expect(200).await.json()["users"], json!([]));
+    for (is_on, found) in [(true, json!(["ann"])), (false, json!([]))] {
+        let setting = json!({ "list_people": is_on });
+        daemon.admin("PATCH /api/v1/cluster/options").json(&setting).expect(200).await;
+        assert_eq!(bob.request("GET people?prefix=öz").expect(200).await.json()["users"], found);
+    }
 
     let phone = ann.request("POST tokens?device=true").json(&json!({})).expect(201).await;
     let create = daemon.guest("POST /api/v1/s3-keys").bearer_auth(phone.text("token"));

@@ -14,21 +14,21 @@ async fn a_change_is_validated_first_and_applied_once() {
     let daemon = Daemon::start(&[]).await;
     let invalid = json!({ "url": "https://reef.local/files", "degraded_writes": true });
     daemon.admin(PATCH).json(&invalid).expect(400).await;
-    let defaults = json!({ "url": null, "degraded_writes": false, "wait_for_zones": true, "audience": "everyone" });
+    let defaults = json!({ "url": null, "degraded_writes": false, "wait_for_zones": true, "audience": "everyone", "list_people": true });
     assert_eq!(daemon.admin(GET).expect(200).await.json(), defaults);
 
-    let both = json!({ "url": "https://reef.local", "degraded_writes": true, "wait_for_zones": false, "audience": "friends" });
+    let both = json!({ "url": "https://reef.local", "degraded_writes": true, "wait_for_zones": false, "audience": "friends", "list_people": false });
     let set_both = || daemon.admin(PATCH).header("x-shoal-request", REQUEST_ID).json(&both);
     assert_eq!(set_both().expect(200).await.json(), both);
     assert_eq!(daemon.admin("GET /api/v1/endpoints").expect(200).await.json()["url"], both["url"]);
     let without_url = daemon.admin(PATCH).json(&json!({ "url": "" })).expect(200).await;
     assert_eq!(
         without_url.json(),
-        json!({ "url": null, "degraded_writes": true, "wait_for_zones": false, "audience": "friends" })
+        json!({ "url": null, "degraded_writes": true, "wait_for_zones": false, "audience": "friends", "list_people": false })
     );
     daemon
         .admin(PATCH)
-        .json(&json!({ "degraded_writes": false, "wait_for_zones": true, "audience": "everyone" }))
+        .json(&json!({ "degraded_writes": false, "wait_for_zones": true, "audience": "everyone", "list_people": true }))
         .expect(200)
         .await;
     assert_eq!(set_both().expect(200).await.json(), defaults);

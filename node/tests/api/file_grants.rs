@@ -5,7 +5,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::content_search::{set_indexed, wait_for_hits};
-use super::daemon::{Daemon, Expect, User};
+use super::daemon::{Daemon, Expect, User, eventually};
+use super::people::set_list_people;
 use super::policy_documents::deny;
 use super::s3_client::S3;
 
@@ -62,9 +63,9 @@ async fn a_share_is_changed_moved_and_revoked() {
         ann.request("POST file-grants").json(&body).expect(status).await;
     }
     assert_eq!(get(&ann, "buckets/box").await["objects"], 4);
-    let typo = json!({ "bucket": "box", "key": "plan.txt", "user": "Bob", "access": "read" });
+    let typo = json!({ "bucket": "box", "key": "plan.txt", "user": "bop", "access": "read" });
     let refusal = ann.request("POST file-grants").json(&typo).expect(404).await.body;
-    assert!(refusal.contains("user Bob does not exist; check the spelling"), "{refusal}");
+    assert!(refusal.contains("user bop does not exist; check the spelling"), "{refusal}");
 
     let id = share(&ann, "box/all/trip/", "bob", "read").await;
     assert_eq!(share(&ann, "box/all/trip/", "bob", "write").await, id);
@@ -162,6 +163,7 @@ async fn a_search_covers_exactly_the_shared_files() {
 #[tokio::test]
 async fn suggestions_name_only_contacts_and_a_group_share_reaches_its_members() {
     let daemon = Daemon::start(&[]).await;
+    set_list_people(&daemon, false).await;
     let ann = owner(&daemon).await;
     let bea = daemon.restricted("bea").await;
     for (user, group) in [("ben", "band"), ("bob", "board")] {
@@ -185,6 +187,51 @@ async fn suggestions_name_only_contacts_and_a_group_share_reaches_its_members() 
     bea.request("GET objects/box/plan.txt").expect(200).await;
     daemon.admin("DELETE /api/v1/groups/band/members/bea").expect(204).await;
     bea.request("GET objects/box/plan.txt").expect(404).await;
+}
+
+#[tokio::test]
+async fn each_granted_bucket_is_listed_once_with_its_highest_access() {
+    let daemon = Daemon::start(&[]).await;
+    let (ann, bob) = (owner(&daemon).await, daemon.restricted("bob").await);
+    assert_eq!(get(&bob, "shared").await, json!({ "shared": [] }));
+    daemon.admin("POST /api/v1/groups").json(&json!({ "name": "band" })).expect(201).await;
+    for member in ["ann", "bob"] {
+        daemon.admin(&format!("PUT /api/v1/groups/band/members/{member}")).expect(204).await;
+    }
+    for (grantee, access, listed) in [
+        ("bob", "read", json!({ "bucket": "box", "owner": "ann", "access": "read" })),
+        (
+            "@band",
+            "write",
+            json!({ "bucket": "box", "owner": "ann", "access": "write", "group": "band" }),
+        ),
+        ("bob", "write", json!({ "bucket": "box", "owner": "ann", "access": "write" })),
+    ] {
+        let grant = ann.request(&format!("PUT grants/box/{grantee}"));
+        grant.json(&json!({ "access": access })).expect(200).await;
+        assert_eq!(get(&bob, "shared").await, json!({ "shared": [], "buckets": [listed] }));
+    }
+    assert_eq!(get(&ann, "shared").await, json!({ "shared": [] }));
+}
+
+#[tokio::test]
+async fn a_move_does_not_make_a_file_recent() {
+    let daemon = Daemon::start(&[]).await;
+    let ann = daemon.restricted("ann").await;
+    put(&ann, "old/a.bin").await;
+    let saved = get(&ann, "objects/box/old/a.bin?meta").await["modified"].clone();
+    eventually("a later save", async || {
+        ann.request("PUT objects/box/b.bin").body("b").send().await.unwrap();
+        (get(&ann, "objects/box/b.bin?meta").await["modified"] != saved).then_some(())
+    })
+    .await;
+    rename(&ann, "old/a.bin", "new/a.bin").await;
+    let hits = eventually("the moved file", async || {
+        let hits = get(&ann, "search?q=size:>0&mode=best&local=true").await["hits"].take();
+        (keys(&hits) == ["b.bin", "new/a.bin"]).then_some(hits)
+    })
+    .await;
+    assert!(hits[0]["key"] == "b.bin" && hits[1]["modified"] == saved, "{hits}");
 }
 
 #[tokio::test]

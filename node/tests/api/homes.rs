@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::content_search::wait_for_hits;
-use super::daemon::{Daemon, Expect};
+use super::daemon::{Daemon, Expect, eventually};
 use super::s3_client::S3;
 use super::trash::{shoal, shoal_output};
 
@@ -41,12 +41,56 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
     let (_, errors) = shoal_output(&daemon, &ann.token, &line, 0).await;
     assert!(errors.contains("created your home home-ann"), "{errors}");
 
+    shoal(&daemon, "bucket create home-cy", 0).await;
     shoal(&daemon, "user create cy", 0).await;
+    shoal(&daemon, "bucket set home-cy --owner cy", 0).await;
     let token = shoal(&daemon, "key create --user cy", 0).await;
-    shoal_output(&daemon, token.trim(), "bucket create home-cy", 0).await;
     let line = format!("upload {files} --to home-cy/private/");
     let (_, errors) = shoal_output(&daemon, token.trim(), &line, 0).await;
     assert!(errors.lines().count() == 1 && errors.contains("home-cy is not your home"), "{errors}");
+}
+
+#[tokio::test]
+async fn the_name_of_a_home_belongs_to_its_user() {
+    let daemon = Daemon::start(&[]).await;
+    let (ann, bob) = (daemon.restricted("ann").await, daemon.restricted("bob").await);
+    daemon.admin("PATCH /api/v1/users/bob").json(&json!({ "restricted": false })).expect(200).await;
+    let written = daemon.admin("PUT /api/v1/objects/home-ann/a").body("a").expect(201).await;
+    assert!(written.header("x-shoal-created-bucket").contains(r#""home_of":"ann""#));
+    assert_eq!(ann.request("POST home").expect(200).await.text("bucket"), "home-ann");
+    ann.request("GET objects/home-ann/a").expect(200).await;
+    bob.request("GET objects/home-ann/a").expect(404).await;
+
+    let refused = ann.request("PUT objects/home-admin/a").body("a").expect(403).await;
+    assert!(refused.body.contains("your own home is home-ann"), "{}", refused.body);
+
+    let create = bob.request("PUT buckets/home-bob").json(&json!({ "index_contents": false }));
+    let bucket = create.expect(201).await.json();
+    assert!(bucket["private"] == true && bucket["index_contents"] == false, "{bucket}");
+    bob.request("PATCH buckets/home-bob").json(&json!({ "private": false })).expect(400).await;
+}
+
+#[tokio::test]
+async fn each_remedy_for_a_bucket_that_only_looks_like_a_home_works() {
+    let daemon = Daemon::start(&[]).await;
+    let bob = daemon.restricted("bob").await;
+    daemon.admin("PATCH /api/v1/users/bob").json(&json!({ "restricted": false })).expect(200).await;
+    let remedy = async || {
+        let status = daemon.admin("GET /api/v1/status").expect(200).await.json();
+        let found = status["findings"].as_array().unwrap().iter().find(|it| it["check"] == "homes");
+        found.map(|it| it["remedy"].as_str().unwrap().to_owned())
+    };
+    for (user, command, status) in [("ann", 1, 404), ("cy", 3, 200)] {
+        let read = format!("GET objects/home-{user}/a");
+        daemon.put(&format!("home-{user}/a"), "a").await;
+        let named = daemon.restricted(user).await;
+        bob.request(&read).expect(200).await;
+        let text = eventually("the finding", &remedy).await;
+        shoal(&daemon, text.split('`').nth(command).unwrap().trim_start_matches("shoal "), 0).await;
+        bob.request(&read).expect(404).await;
+        named.request(&read).expect(status).await;
+        eventually("its end", async || remedy().await.is_none().then_some(())).await;
+    }
 }
 
 #[tokio::test]

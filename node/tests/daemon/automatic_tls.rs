@@ -173,7 +173,7 @@ fn plain_http_serves_only_the_trust_page_and_its_files() {
         assert_eq!(download(daemon.connect(), path, ""), download(peer.connect(), path, ""));
     }
     let (status, response) = daemon.request(daemon.connect(), "GET /", "");
-    assert!(status == 307 && response.contains("location: /trust\r\n"), "{response}");
+    assert!(status == 307 && response.contains("location: /trust#\r\n"), "{response}");
 
     peer.retry("PUT /api/v1/objects/box/a?public=true", "content");
     for line in [

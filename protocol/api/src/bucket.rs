@@ -20,8 +20,14 @@ pub struct CreatedBucket {
     pub name: String,
     /// Milliseconds for which it keeps deleted objects.
     pub trash_period_ms: u64,
-    /// Whether it is a home. Every unrestricted user can read any other bucket.
+    /// Whether it is a home.
     pub is_home: bool,
+    /// The user whose home it is, unless that is the caller. Older daemons omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub home_of: Option<String>,
+    /// Whether it is hidden from unrestricted users, as every home is. Older daemons omit it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
     /// Whether search covers the text inside its documents; null if the cluster cannot do that yet.
     pub index_contents: Option<bool>,
 }
@@ -55,6 +61,9 @@ pub struct BucketUpdate {
     /// feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thin_history: Option<bool>,
+    /// `true` hides the bucket from unrestricted users, for good. Needs feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub private: Option<bool>,
 }
 
 /// A bucket.
@@ -139,6 +148,9 @@ pub struct Bucket {
     /// The part of `bytes` that counts against quotas. Omitted if all of it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counted_bytes: Option<u64>,
+    /// Whether it is hidden from unrestricted users, as every home is. Omitted if it is not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }
 
 /// A page of buckets. Response to `GET buckets`.

@@ -20,6 +20,9 @@ pub struct ClusterOptions {
     /// Who can search and fetch what is published. Older daemons omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audience: Option<Audience>,
+    /// Whether the users whom an administrator added can list each other. Older daemons omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub list_people: Option<bool>,
 }
 
 /// Body of `PATCH cluster/options`. Absent fields are unchanged.
@@ -39,4 +42,8 @@ pub struct SetClusterOptions {
     /// Who can search and fetch what is published. `friends` needs feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<Audience>,
+    /// Whether the users whom an administrator added can list each other. Turning it on needs
+    /// feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub list_people: Option<bool>,
 }

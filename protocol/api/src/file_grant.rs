@@ -110,11 +110,29 @@ pub struct SharedItem {
     pub hidden: bool,
 }
 
+/// A whole bucket on which the caller has a grant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SharedBucket {
+    /// Bucket name.
+    pub bucket: String,
+    /// The user who owns it.
+    pub owner: String,
+    /// The highest access that the caller's grants give.
+    pub access: GrantAccess,
+    /// The group that holds that grant; absent if the caller does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+}
+
 /// Response to `GET shared`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SharedList {
     /// Everything that is shared with the caller or their groups, sorted by name.
     pub shared: Vec<SharedItem>,
+    /// The buckets of others that are granted to the caller or their groups, sorted by name.
+    /// Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub buckets: Vec<SharedBucket>,
     /// Display names of the users in this list, by user name. Omitted if none has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub display_names: BTreeMap<String, String>,
@@ -127,6 +145,9 @@ pub struct People {
     pub users: Vec<String>,
     /// Group names, sorted.
     pub groups: Vec<String>,
+    /// Whether further users or groups match. Omitted if none does.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub more: bool,
     /// Display names of these users, by user name. Omitted if none has one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub display_names: BTreeMap<String, String>,

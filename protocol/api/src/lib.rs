@@ -104,7 +104,7 @@ pub use endpoints::{
 pub use file_attributes::{FileAttributes, InvalidAttribute};
 pub use file_grant::{
     CreateFileGrant, FileGrantInfo, FileGrantList, HOME_FOLDER, Home, People, SHARED_FOLDER,
-    SharedItem, SharedList,
+    SharedBucket, SharedItem, SharedList,
 };
 pub use follow::{
     AddFollow, FollowDiagnosis, FollowInfo, FollowList, FollowState, SetFollow, StalledFollower,

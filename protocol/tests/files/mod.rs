@@ -4,6 +4,7 @@ mod fixed_links;
 mod golden;
 mod grants;
 mod links;
+mod save_times;
 mod saves;
 
 use std::sync::Arc;

@@ -36,6 +36,22 @@ fn the_records_of_attendance_keep_their_encoding() {
 }
 
 #[test]
+fn the_list_of_people_is_off_after_an_upgrade_and_keeps_its_encoding() {
+    let mut cluster = cluster();
+    let set = |is_on| Op::Setting(SettingOp::ListPeople(is_on));
+    assert!(refusal(&mut cluster, Actor::System, set(true)).to_string().contains("level 7"));
+    cluster.raise_level(FeatureLevel::LATEST);
+    refusal(&mut cluster, Actor::User(name("ann")), set(true));
+    assert_eq!(query::lists_people(&cluster.state), Ok(false));
+    for is_on in [false, true] {
+        cluster.admin(set(is_on));
+        assert_eq!(query::lists_people(&cluster.state), Ok(is_on));
+    }
+    assert!(command_line(set(true)).ends_with("1301"), "{}", command_line(set(true)));
+    assert_eq!(option_rows(&cluster), [(Bytes::from_static(b"+\x07"), Bytes::new())]);
+}
+
+#[test]
 fn encodings_are_unchanged() {
     let mut lines = Vec::new();
     for op in commands() {

@@ -41,6 +41,7 @@ FIRST_ID = 100
 STEADY_TIMEOUT_S = 60
 TICKET = r"shoal\w{60,}"
 TIMESTAMP = r"\d{4}-\d\d-\d\dT[\d:.]+Z"
+DATE = r"\b\d\d? [A-Z][a-z]{2} \d{4}"
 VERSION = r"(?<= )\d\.\d+[.…][\w-]+"
 # What varies. Each character becomes `#`, so that the columns stay as they were.
 VARYING = [
@@ -99,7 +100,7 @@ def replaced(pattern: str, placeholder: str, line: str) -> str:
 
 
 def masked(line: str) -> str:
-    line = replaced(VERSION, "#.#.#", replaced(TICKET, "<ticket>", line))
+    line = replaced(VERSION, "#.#.#", replaced(TICKET, "<ticket>", replaced(DATE, "<date>", line)))
     for pattern in VARYING:
         line = re.sub(pattern, lambda found: "#" * len(found[0]), line)
     return line

@@ -85,10 +85,14 @@ pub(super) async fn create(
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
     if let Some(Json(mut set)) = body {
-        // A new bucket is already replicated, and neither indexed nor thinned, at every feature level.
+        // A new bucket is already replicated at every feature level. Unless it becomes a home, it is
+        // also neither indexed, thinned nor private.
         set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
-        set.index_contents.take_if(|is_on| !*is_on);
-        set.thin_history.take_if(|is_on| !*is_on);
+        if !new_bucket::may_become_home(&api, &name).await? {
+            for setting in [&mut set.index_contents, &mut set.thin_history, &mut set.private] {
+                setting.take_if(|is_on| !*is_on);
+            }
+        }
         if set != api::BucketUpdate::default() {
             ops.extend(setting_ops(&name, set)?);
         }
@@ -107,8 +111,9 @@ pub(super) async fn create(
         }
         return Err(fault.into());
     }
-    let created = (StatusCode::CREATED, Json(bucket(&api, &services, caller, name.clone()).await?));
-    Ok(new_bucket::announce(&api, name, created.into_response()).await)
+    let created = bucket(&api, &services, caller.clone(), name.clone()).await?;
+    let created = (StatusCode::CREATED, Json(created));
+    Ok(new_bucket::announce(&api, &caller, name, created.into_response()).await)
 }
 
 /// Returns the commands of one request, unless the cluster would reject any of them.
@@ -124,7 +129,7 @@ async fn checked(
     Ok(ops)
 }
 
-/// Updates a bucket's owner, quotas, history, trash period, storage class or content indexing.
+/// Updates a bucket's owner, quotas, history, trash period, storage class, privacy or content indexing.
 ///
 /// A new class converts the existing data in the background. If the class or another setting is
 /// refused, nothing changes.
@@ -230,7 +235,13 @@ fn setting_ops(name: &BucketName, mut set: api::BucketUpdate) -> Result<Vec<Op>,
     if let Some(class) = set.class.take() {
         ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));
     }
+    if set.private == Some(false) {
+        return Err(Failure::invalid(
+            "private can only be true; grant access to open a bucket again",
+        ));
+    }
     let settings = [
+        set.private.take().map(|_| BucketSetting::Private),
         set.keep_deleted_ms.take().map(|ms| BucketSetting::KeepDeleted((ms > 0).then_some(ms))),
         set.index_contents.take().map(BucketSetting::IndexContents),
         set.thin_history.take().map(BucketSetting::ThinHistory),

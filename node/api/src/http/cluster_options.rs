@@ -1,4 +1,5 @@
-//! `/api/v1/cluster/options`: the cluster's URL, its audience, and the copies that an upload waits for.
+//! `/api/v1/cluster/options`: the cluster's URL, its audience, whether users can list each other, and
+//! the copies that an upload waits for.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::common::problem::Failure;
 
 type Options = Result<Json<api::ClusterOptions>, Failure>;
 
-/// Returns the cluster's URL, its audience, and the copies that an upload waits for.
+/// Returns the cluster's URL, its audience, and its options for uploads and sharing.
 ///
 /// Works without quorum.
 #[utoipa::path(get, path = "/api/v1/cluster/options", responses((status = 200, body = api::ClusterOptions)))]
@@ -28,7 +29,7 @@ pub(super) async fn show(State(api): State<Arc<Api>>) -> Options {
     describe(&api, Freshness::Local).await
 }
 
-/// Changes the cluster's URL, its audience, or the copies that an upload waits for.
+/// Changes the cluster's URL, its audience, or its options for uploads and sharing.
 ///
 /// Requires an administrator and feature level 4.
 #[utoipa::path(patch, path = "/api/v1/cluster/options", request_body = api::SetClusterOptions,
@@ -45,17 +46,19 @@ pub(super) async fn set(
         Some("") => Some(SettingOp::ClusterUrl(None)),
         Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
     };
-    // Below level 5 only the defaults of these two are accepted. They go first, so that a
-    // refused request changes nothing.
+    // Below its feature level, an option accepts only its default. The highest level goes first,
+    // so that a refused request changes nothing.
     let level = api.node.meta().read(Freshness::Latest, query::level).await?;
     let zones = change.wait_for_zones.filter(|waits| !waits || level >= feature::ZONE_WAITS);
     let audience = change.audience.and_then(|audience| match audience {
         api::Audience::Friends => Some(Audience::Friends),
         api::Audience::Everyone => (level >= feature::FRIENDS).then_some(Audience::Everyone),
     });
-    for op in audience
-        .map(SettingOp::Audience)
+    let people = change.list_people.filter(|is_on| *is_on || level >= feature::LISTED_PEOPLE);
+    for op in people
+        .map(SettingOp::ListPeople)
         .into_iter()
+        .chain(audience.map(SettingOp::Audience))
         .chain(zones.map(SettingOp::WaitForZones))
         .chain(url)
         .chain(change.degraded_writes.map(SettingOp::DegradedWrites))
@@ -72,6 +75,7 @@ async fn describe(api: &Api, freshness: Freshness) -> Options {
         options.degraded_writes = query::allows_degraded_writes(state)?;
         options.wait_for_zones = Some(query::waits_for_zones(state)?);
         options.audience = Some(audience_document(friends::query::audience(state)?));
+        options.list_people = Some(query::lists_people(state)?);
         Ok(options)
     };
     Ok(Json(api.node.meta().read(freshness, read).await?))

@@ -23,10 +23,10 @@ use protocol_metadata::metadata::{
 };
 use utoipa_axum::router::OpenApiRouter;
 
-use super::grants::{access_document, access_of};
+use super::grants::{access_document, access_of, received_buckets};
 use super::groups::group_name;
 use super::objects::name_of;
-use super::people::display_names;
+use super::people::{display_names, resolve};
 use super::{documents, id_of, limit_of, named, proposed, request_id};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
@@ -56,7 +56,7 @@ async fn create(
 ) -> Result<Json<api::FileGrantInfo>, Failure> {
     if body.key.is_empty() {
         return Err(Failure::invalid(
-            "key must name a file or folder; a whole bucket takes a grant",
+            "key must name a file or folder; to share several files, put them in a folder and share that",
         ));
     }
     let name = name_of(&body.bucket, &body.key)?;
@@ -67,6 +67,7 @@ async fn create(
             return Err(Failure::invalid("exactly one of user and group is required"));
         }
     };
+    let recipient = resolve(&api, &caller, recipient).await?;
     let ObjectName { bucket, key } = name.clone();
     let op = Op::from(PathGrantOp::Set { bucket, key, recipient, access: access_of(body.access) });
     let meta = caller.meta(&api);
@@ -165,7 +166,8 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Lists the files and folders that are shared with the caller or their groups.
+/// Lists the files and folders that are shared with the caller or their groups, and the buckets
+/// that are granted to them.
 #[utoipa::path(get, path = "/api/v1/shared", responses((status = 200, body = api::SharedList)))]
 async fn received(
     State(api): State<Arc<Api>>,
@@ -175,9 +177,12 @@ async fn received(
     let read = move |state: &dyn Source| {
         let found = path_grant::query::received(state, &caller.principal)?;
         let hidden = path_grant::query::hidden(state, &caller.user().name)?;
-        let display_names = display_names(state, found.iter().map(|it| it.grant.giver.as_str()))?;
+        let buckets = received_buckets(state, &caller.user().name)?;
+        let givers = found.iter().map(|it| it.grant.giver.as_str());
+        let owners = buckets.iter().map(|it| it.owner.as_str());
+        let display_names = display_names(state, givers.chain(owners))?;
         let shared = found.into_iter().map(|share| item(share, &hidden, now)).collect();
-        Ok(api::SharedList { shared, display_names })
+        Ok(api::SharedList { shared, buckets, display_names })
     };
     Ok(Json(api.node.meta().read(GUARDED, read).await?))
 }

@@ -55,7 +55,7 @@ async fn add(
         Ok(id) => (StatusCode::CREATED, describe(&api, &caller, id).await?).into_response(),
         Err(fault) => Failure(fault).into_response(),
     };
-    Ok(destination.report(&api, response).await)
+    Ok(destination.report(&api, &caller, response).await)
 }
 
 /// Changes the size limit of a copy.

@@ -1,5 +1,6 @@
 //! `/api/v1/grants`: access to buckets for users who do not own them, and for groups.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use axum::Json;
@@ -7,7 +8,8 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use protocol_api::{self as api, GROUP_PREFIX, GrantAccess};
 use protocol_base::Fault;
-use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupName, GroupOp};
+use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupGrant, GroupOp};
+use protocol_metadata::metadata::path_grant::Recipient;
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::{
     Access, AccessOp, BucketName, Grant, Op, Principal, Refusal, Source, SourceError, UserName,
@@ -15,33 +17,25 @@ use protocol_metadata::metadata::{
 };
 
 use super::groups::group_name;
-use super::people::display_names;
+use super::people::{display_names, resolve};
 use super::{named, proposed};
 use crate::common::Api;
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 
-/// Who holds a grant. The API writes a group as `@NAME`.
-#[derive(Clone, PartialEq, Eq)]
-enum Grantee {
-    User(UserName),
-    Group(GroupName),
+/// Parses the holder of a grant. The API writes a group as `@NAME`.
+fn parse_grantee(text: &str) -> Result<Recipient, Failure> {
+    match text.strip_prefix(GROUP_PREFIX) {
+        Some(name) => group_name(name).map(Recipient::Group),
+        None => named(UserName::new(text)).map(Recipient::User),
+    }
 }
 
-impl Grantee {
-    fn parse(text: &str) -> Result<Self, Failure> {
-        match text.strip_prefix(GROUP_PREFIX) {
-            Some(name) => group_name(name).map(Self::Group),
-            None => named(UserName::new(text)).map(Self::User),
-        }
-    }
-
-    fn text(&self) -> String {
-        match self {
-            Self::User(user) => user.to_string(),
-            Self::Group(group) => format!("{GROUP_PREFIX}{group}"),
-        }
+fn grantee_text(grantee: &Recipient) -> String {
+    match grantee {
+        Recipient::User(user) => user.to_string(),
+        Recipient::Group(group) => format!("{GROUP_PREFIX}{group}"),
     }
 }
 
@@ -60,8 +54,8 @@ pub(super) async fn list(
 ) -> Result<Json<api::Grants>, Failure> {
     let mut params = Params::new(query);
     let bucket = params.take("bucket")?.map(|text| named(BucketName::new(&text))).transpose()?;
-    let grantee = params.take("user")?.map(|text| Grantee::parse(&text)).transpose()?;
-    let own = Grantee::User(caller.user().name.clone());
+    let grantee = params.take("user")?.map(|text| parse_grantee(&text)).transpose()?;
+    let own = Recipient::User(caller.user().name.clone());
     if bucket.is_none() && grantee.as_ref().is_some_and(|grantee| *grantee != own) {
         caller.must_be_admin()?;
     }
@@ -71,7 +65,7 @@ pub(super) async fn list(
         let rights = rights.ok_or_else(|| Refusal::NoBucket { bucket: bucket.clone() });
         let allowed = rights.and_then(|rights| rights.check_owner(Action::GetBucketAcl));
         let mut grants = given_on(state, bucket)?;
-        grants.retain(|grant| grantee.as_ref().is_none_or(|only| only.text() == grant.user));
+        grants.retain(|grant| grantee.as_ref().is_none_or(|only| grantee_text(only) == grant.user));
         Ok(allowed.map(|()| grants))
     };
     let mut grants = api.node.meta().read(GUARDED, read).await?.map_err(Fault::from)?;
@@ -84,26 +78,26 @@ pub(super) async fn list(
 fn given_on(state: &dyn Source, bucket: &BucketName) -> Result<Vec<api::Grant>, SourceError> {
     let mut grants: Vec<_> = query::grants_on(state, bucket)?.into_iter().map(of_user).collect();
     for (group, access) in accounts::query::grants_on(state, bucket)? {
-        grants.push(document(bucket, &Grantee::Group(group), access));
+        grants.push(document(bucket, &Recipient::Group(group), access));
     }
     Ok(grants)
 }
 
 fn held_by(
     state: &dyn Source,
-    grantee: &Grantee,
+    grantee: &Recipient,
 ) -> Result<Result<Vec<api::Grant>, Refusal>, SourceError> {
     let mut grants = Vec::new();
     let mut groups = Vec::new();
     match grantee {
-        Grantee::User(user) => {
+        Recipient::User(user) => {
             if query::user(state, user)?.is_none() {
                 return Ok(Err(Refusal::NoUser { user: user.clone() }));
             }
             grants.extend(query::grants_of(state, user)?.into_iter().map(of_user));
             groups.extend(accounts::query::groups_of(state, user)?);
         }
-        Grantee::Group(group) => {
+        Recipient::Group(group) => {
             if accounts::query::group(state, group)?.is_none() {
                 return Ok(Err(AccountRefusal::NoGroup(group.clone()).into()));
             }
@@ -112,10 +106,37 @@ fn held_by(
     }
     for group in &groups {
         for GroupGrant { bucket, group, access } in accounts::query::grants_of(state, group)? {
-            grants.push(document(&bucket, &Grantee::Group(group), access));
+            grants.push(document(&bucket, &Recipient::Group(group), access));
         }
     }
     Ok(Ok(grants))
+}
+
+/// Returns the buckets of others on which a user has a grant, each with the highest such grant.
+pub(super) fn received_buckets(
+    state: &dyn Source,
+    user: &UserName,
+) -> Result<Vec<api::SharedBucket>, SourceError> {
+    let direct = query::grants_of(state, user)?.into_iter();
+    let mut grants: Vec<_> = direct.map(|it| (it.bucket, Reverse(it.access), None)).collect();
+    for group in accounts::query::groups_of(state, user)? {
+        let held = accounts::query::grants_of(state, &group)?.into_iter();
+        grants.extend(held.map(|it| (it.bucket, Reverse(it.access), Some(it.group))));
+    }
+    grants.sort();
+    grants.dedup_by(|later, first| later.0 == first.0);
+    let mut buckets = Vec::new();
+    for (name, Reverse(access), group) in grants {
+        if let Some(bucket) = query::bucket(state, &name)?.filter(|it| it.owner != *user) {
+            buckets.push(api::SharedBucket {
+                bucket: name.into(),
+                owner: bucket.owner.into(),
+                access: access_document(access),
+                group: group.map(|group| group.to_string()),
+            });
+        }
+    }
+    Ok(buckets)
 }
 
 /// Gives a user, or a group written as `@GROUP`, read or write access to a bucket.
@@ -131,18 +152,18 @@ pub(super) async fn set(
     Json(set): Json<api::SetGrant>,
 ) -> Result<Json<api::Grant>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let grantee = Grantee::parse(&user)?;
+    let grantee = resolve(&api, &caller, parse_grantee(&user)?).await?;
     let access = access_of(set.access);
     let name = bucket.clone();
     let grant = document(&bucket, &grantee, access);
     let op = match grantee.clone() {
-        Grantee::User(user) => Op::Access(AccessOp::Grant(Grant { bucket, user, access })),
-        Grantee::Group(group) => Op::Group(GroupOp::Grant(GroupGrant { bucket, group, access })),
+        Recipient::User(user) => Op::Access(AccessOp::Grant(Grant { bucket, user, access })),
+        Recipient::Group(group) => Op::Group(GroupOp::Grant(GroupGrant { bucket, group, access })),
     };
     proposed(&api, &caller, &headers, op).await?;
     let mut unrestricted = false;
-    if let Grantee::User(user) = grantee {
-        // Being unrestricted gives no access to a home.
+    if let Recipient::User(user) = grantee {
+        // Being unrestricted gives no access to a private bucket.
         let read = move |state: &dyn Source| {
             let found = Principal::named(state, &user)?;
             Ok(found.is_some_and(|user| !user.is_restricted()) && !home::is_private(state, &name)?)
@@ -163,21 +184,26 @@ pub(super) async fn revoke(
     headers: HeaderMap,
 ) -> Result<StatusCode, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let op = match Grantee::parse(&user)? {
-        Grantee::User(user) => Op::Access(AccessOp::Revoke { bucket, user }),
-        Grantee::Group(group) => Op::Group(GroupOp::Revoke { bucket, group }),
+    let op = match resolve(&api, &caller, parse_grantee(&user)?).await? {
+        Recipient::User(user) => Op::Access(AccessOp::Revoke { bucket, user }),
+        Recipient::Group(group) => Op::Group(GroupOp::Revoke { bucket, group }),
     };
     proposed(&api, &caller, &headers, op).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 fn of_user(Grant { bucket, user, access }: Grant) -> api::Grant {
-    document(&bucket, &Grantee::User(user), access)
+    document(&bucket, &Recipient::User(user), access)
 }
 
-fn document(bucket: &BucketName, grantee: &Grantee, access: Access) -> api::Grant {
+fn document(bucket: &BucketName, grantee: &Recipient, access: Access) -> api::Grant {
     let access = access_document(access);
-    api::Grant { bucket: bucket.to_string(), user: grantee.text(), access, unrestricted: None }
+    api::Grant {
+        bucket: bucket.to_string(),
+        user: grantee_text(grantee),
+        access,
+        unrestricted: None,
+    }
 }
 
 pub(super) const fn access_of(access: GrantAccess) -> Access {

@@ -53,7 +53,7 @@ pub(super) async fn create(
     let name = home.bucket.as_deref().and_then(|name| BucketName::new(name).ok());
     let response = Json(home).into_response();
     Ok(match name.filter(|_| !had_home) {
-        Some(name) => new_bucket::announce(&api, name, response).await,
+        Some(name) => new_bucket::announce(&api, &caller, name, response).await,
         None => response,
     })
 }

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::s3::{
 };
 use protocol_metadata::metadata::thinning::BucketHistory;
 use protocol_metadata::metadata::{
-    NamedObject, ObjectName, ObjectVersion, Pin, Source, SourceError, query, trash,
+    NamedObject, ObjectName, ObjectVersion, Pin, Source, SourceError, home, query, trash,
 };
 
 use super::documents::{self, time_text};
@@ -187,6 +187,7 @@ pub(super) fn bucket_with_all_settings(
         lifecycle: if with_rules { rules.iter().map(lifecycle_rule).collect() } else { Vec::new() },
         index_contents: query::indexes_contents(state, name)?,
         thin_history: history.is_thinned(),
+        private: home::is_private(state, name)?,
         counted_bytes: Some(history.counted_bytes(&record)).filter(|it| *it != record.bytes),
     };
     if !rights.allows(&Operation::listing(Action::ListBucket, "", None)) {

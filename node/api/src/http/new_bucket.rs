@@ -1,5 +1,4 @@
-//! Tells a client that its request has created a bucket, and makes a user's first write to the name
-//! of their home create the home.
+//! Tells a client that its request has created a bucket, and prepares the first write to a home.
 
 use std::sync::Arc;
 
@@ -7,12 +6,13 @@ use axum::extract::{Path, Request, State};
 use axum::http::{HeaderName, Method};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use node_peer::objects::{new_request, propose};
+use node_peer::objects::{dry_run, new_request, propose};
 use node_services::meta::Freshness;
 use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket, NOT_HOME_HEADER};
-use protocol_base::Fault;
+use protocol_base::level::feature;
+use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::{
-    BucketName, FeatureLevel, Op, SettingOp, Source, home, query, trash,
+    Bucket, BucketName, FeatureLevel, Op, SettingOp, Source, home, query, trash,
 };
 
 use crate::common::auth::Caller;
@@ -31,7 +31,7 @@ pub(super) async fn around_object(
     let caller = request.extensions().get::<Caller>().filter(|_| is_write).cloned();
     let Some(caller) = caller else { return next.run(request).await };
     match Box::pin(prepare(&api, &caller, &bucket)).await {
-        Ok(missing) => missing.report(&api, next.run(request).await).await,
+        Ok(missing) => missing.report(&api, &caller, next.run(request).await).await,
         Err(fault) => {
             // Dropping the stream drains it, so that the client sees the response instead of a reset.
             drop(body::pieces(api.node.env().clone(), request.into_body()));
@@ -48,18 +48,23 @@ pub(super) enum Destination {
     Missing(BucketName),
     /// It has just been created as the caller's home.
     NewHome(BucketName),
-    /// It exists under the name of the caller's home, but is another bucket.
+    /// It exists under the name of the caller's home, but is not their private bucket.
     NotHome(BucketName),
 }
 
 impl Destination {
     /// Adds a header to the write's response if the bucket is new, or could be taken for a home.
-    pub(super) async fn report(self, api: &Api, mut response: Response) -> Response {
+    pub(super) async fn report(
+        self,
+        api: &Api,
+        caller: &Caller,
+        mut response: Response,
+    ) -> Response {
         match self {
             Self::Missing(name) if response.status().is_success() => {
-                Box::pin(announce(api, name, response)).await
+                Box::pin(announce(api, caller, name, response)).await
             }
-            Self::NewHome(name) => Box::pin(announce(api, name, response)).await,
+            Self::NewHome(name) => Box::pin(announce(api, caller, name, response)).await,
             Self::NotHome(name) if response.status().is_success() => {
                 insert(&mut response, HeaderName::from_static(NOT_HOME_HEADER), name.as_str());
                 response
@@ -82,10 +87,9 @@ pub(super) async fn prepare(
     for freshness in [Freshness::Local, Freshness::Latest] {
         let (name, user) = (name.clone(), user.clone());
         let existing = move |state: &dyn Source| {
-            if query::bucket(state, &name)?.is_none() {
-                return Ok(None);
-            }
-            let misleads = is_named_as_home && home::of(state, &user)?.as_ref() != Some(&name);
+            let Some(bucket) = query::bucket(state, &name)? else { return Ok(None) };
+            let misleads =
+                is_named_as_home && !(bucket.owner == user && home::is_private(state, &name)?);
             Ok(Some(if misleads {
                 Destination::NotHome(name.clone())
             } else {
@@ -99,20 +103,47 @@ pub(super) async fn prepare(
     let lacks_home = move |state: &dyn Source| {
         Ok(query::level(state)? >= FeatureLevel::FILES && home::of(state, &user)?.is_none())
     };
-    if !is_named_as_home || !api.node.meta().read(Freshness::Local, lacks_home).await? {
-        return Ok(Destination::Missing(name));
+    let (meta, request) = (caller.meta(api), new_request(api.node.env()));
+    // A copy or a move creates no bucket, and below level 7 a write would create an ordinary one.
+    if is_named_as_home && api.node.meta().read(Freshness::Local, lacks_home).await? {
+        propose(&meta, request, Op::Setting(SettingOp::CreateHome), caller.actor()).await?;
+        return Ok(Destination::NewHome(name));
     }
-    let op = Op::Setting(SettingOp::CreateHome);
-    propose(&caller.meta(api), new_request(api.node.env()), op, caller.actor()).await?;
-    Ok(Destination::NewHome(name))
+    // The commit would refuse another user's home too, but only after the whole body was sent.
+    if may_become_home(api, &name).await? {
+        let create = [Op::CreateBucket { name: name.clone() }];
+        match dry_run(&meta, request, &create, &caller.actor()).await {
+            Err(fault) if fault.kind == Kind::Denied => return Err(fault),
+            // The write reports any other obstacle.
+            Ok(()) | Err(_) => {}
+        }
+    }
+    Ok(Destination::Missing(name))
+}
+
+/// Returns whether creating a bucket of this name could make a home.
+pub(super) async fn may_become_home(api: &Api, name: &BucketName) -> Result<bool, Fault> {
+    Ok(name.as_str().starts_with(home::NAME_PREFIX)
+        && api.node.meta().read(Freshness::Latest, query::level).await? >= feature::HOME_NAMES)
 }
 
 /// Describes a new bucket in a header. The change is committed, so a failed read only omits that.
-pub(super) async fn announce(api: &Api, name: BucketName, mut response: Response) -> Response {
+pub(super) async fn announce(
+    api: &Api,
+    caller: &Caller,
+    name: BucketName,
+    mut response: Response,
+) -> Response {
+    let user = caller.user().name.clone();
     let describe = move |state: &dyn Source| {
         let mut created = CreatedBucket::default();
         created.trash_period_ms = trash::period(state, &name)?;
-        created.is_home = home::is_private(state, &name)?;
+        created.private = home::is_private(state, &name)?;
+        if let Some(Bucket { owner, .. }) = query::bucket(state, &name)?
+            && home::of(state, &owner)?.as_ref() == Some(&name)
+        {
+            (created.is_home, created.home_of) = (true, (owner != user).then(|| owner.into()));
+        }
         created.index_contents = (query::level(state)? >= FeatureLevel::FILES)
             .then_some(query::indexes_contents(state, &name)?);
         created.name = name.to_string();

@@ -41,7 +41,8 @@ pub fn plain_router(api: Arc<Api>) -> Router {
         response
     };
     router()
-        .route("/", get(async || Redirect::temporary("/trust")))
+        // Without the empty fragment, a browser would carry an invitation's secret over to that page.
+        .route("/", get(async || Redirect::temporary("/trust#")))
         .route("/console/{*path}", get_service(crate::console::router::<()>()))
         .fallback(refuse)
         .method_not_allowed_fallback(refuse)

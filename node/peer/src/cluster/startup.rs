@@ -197,6 +197,11 @@ pub(crate) async fn ensure_member<E: Env>(
             if let Some(op) = meta.plan_upgrade().await? {
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;
             }
+            // An upgraded cluster keeps its names hidden, so only founding turns this on.
+            let list_people = Op::Setting(SettingOp::ListPeople(true));
+            if meta.read(Freshness::Local, query::level).await? >= list_people.required_level() {
+                meta.propose(list_people, Actor::System, SETUP_TIMEOUT).await?;
+            }
             if is_part_time {
                 let op = Op::Setting(SettingOp::PartTime { peer, is_part_time });
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;

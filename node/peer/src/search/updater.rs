@@ -110,6 +110,7 @@ impl<E: Env> IndexUpdater<E> {
                     continue;
                 };
                 version.public = query::is_object_public(state, &name.bucket, &version)?;
+                version.modified = query::saved_at(state, name, &version)?;
                 batch.has_public |= version.public;
                 let document = document_of(name, &version);
                 match MediaFile::of(state, name, &version)? {
@@ -129,16 +130,23 @@ impl<E: Env> IndexUpdater<E> {
 
     /// Indexes objects from a listing. Photos and videos are looked up again for their attributes.
     async fn put_listed(&self, objects: Vec<NamedObject>) -> Result<(), Fault> {
-        let mut media = BTreeSet::new();
-        let mut others = Vec::new();
-        for NamedObject { name, object } in objects {
-            let document = document_of(&name, &object);
-            if MediaKind::of(&document.key, &document.content_type, document.size).is_some() {
-                media.insert(name);
-            } else {
-                others.push(IndexChange::Put(Box::new(document)));
-            }
+        if objects.is_empty() {
+            return Ok(());
         }
+        let read = self.context.meta.read(Freshness::Local, move |state| {
+            let (mut media, mut others) = (BTreeSet::new(), Vec::new());
+            for NamedObject { name, object } in &objects {
+                let mut document = document_of(name, object);
+                if MediaKind::of(&document.key, &document.content_type, document.size).is_some() {
+                    media.insert(name.clone());
+                } else {
+                    document.modified_ms = query::saved_at(state, name, object)?.as_unix_millis();
+                    others.push(IndexChange::Put(Box::new(document)));
+                }
+            }
+            Ok((media, others))
+        });
+        let (media, others) = read.await?;
         self.change(others).await?;
         self.reindex(media).await.map(drop)
     }

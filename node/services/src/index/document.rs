@@ -102,7 +102,7 @@ pub struct Document {
     pub content_type: String,
     /// Tag names and values.
     pub tags: BTreeMap<String, String>,
-    /// Modification time, in milliseconds since the Unix epoch.
+    /// When the file was saved, in milliseconds since the Unix epoch. A local move keeps it.
     pub modified_ms: u64,
     /// The object's version, or a catalog entry's sequence number.
     pub version: u64,

@@ -170,6 +170,16 @@ async fn a_sign_in_finishes_on_another_peer_and_can_connect_devices() {
 }
 
 #[tokio::test]
+async fn a_user_of_the_provider_is_not_listed_and_gets_no_list() {
+    let office = Office::start().await;
+    let bob = office.daemon.restricted("bob").await;
+    let session = office.finish(&office.attempt().await, 200).await;
+    let of_ann = browser(&office.daemon, session.cookie(), "GET people").expect(200).await;
+    assert_eq!(of_ann.json()["users"], json!([]));
+    assert_eq!(bob.request("GET people").expect(200).await.json()["users"], json!(["admin"]));
+}
+
+#[tokio::test]
 async fn a_wrong_token_or_state_is_refused_and_rotated_keys_work() {
     let office = Office::start().await;
     for (claim, value, reason) in [

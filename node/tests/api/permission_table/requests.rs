@@ -66,8 +66,23 @@ fn send(line: impl Into<String>) -> Template {
 }
 
 pub(super) fn of(row: &Row) -> Template {
-    let template = if row.is_s3() { s3(row) } else { native(row) };
+    let template = match (row.variant, row.is_s3()) {
+        ("another's home", _) => create_home(row.operation),
+        (_, true) => s3(row),
+        (_, false) => native(row),
+    };
     Template { is_s3: row.is_s3(), ..template }
+}
+
+/// Returns a request that would create the bucket `home-NAME` of a new user.
+fn create_home(operation: &str) -> Template {
+    match operation {
+        "CreateBucket" => send("PUT /home-{user}"),
+        "PUT /api/v1/buckets/{name}" => send("PUT /api/v1/buckets/home-{user}"),
+        "MKCOL /dav/{path}" => send("MKCOL /dav/home-{user}"),
+        "POST /api/v1/follows" => send(operation).json(&follow_document("{friend}", "home-{user}")),
+        _ => send("PUT /api/v1/objects/home-{user}/a").body("a"),
+    }
 }
 
 /// Returns the `bucket/key` template of the object that a row's variant targets.
@@ -359,6 +374,7 @@ impl Native<'_> {
             }
             ("PATCH buckets/{name}", "index contents") => set(json!({ "index_contents": true })),
             ("PATCH buckets/{name}", "thin history") => set(json!({ "thin_history": true })),
+            ("PATCH buckets/{name}", "private") => set(json!({ "private": true })),
             ("PATCH buckets/{name}", "quota") => set(json!({ "quota_bytes": 5 })),
             ("PATCH buckets/{name}", "class") => set(json!({ "class": "replicated" })),
             ("PATCH buckets/{name}", "class and quota") => {

@@ -40,14 +40,14 @@ pub(super) async fn served(daemon: &Daemon) -> BTreeSet<String> {
     served
 }
 
-/// Returns every path literal in a file that calls `.route`.
+/// Returns every path literal in a file that calls `.route`. One with a fragment is a link, not a route.
 fn undocumented_paths(source: &str) -> Vec<&str> {
     if !source.contains(".route(") {
         return Vec::new();
     }
     let code = source.lines().filter(|line| !line.contains("utoipa::path") && !line.contains("//"));
     let literals = code.flat_map(|line| line.split('"').skip(1).step_by(2));
-    literals.filter(|literal| literal.starts_with('/')).collect()
+    literals.filter(|literal| literal.starts_with('/') && !literal.contains('#')).collect()
 }
 
 /// Returns the text of the files below a directory of `src/api`.

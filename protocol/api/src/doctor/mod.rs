@@ -14,6 +14,7 @@ mod disks_test;
 mod features;
 mod finding;
 mod follows;
+mod homes;
 mod https;
 mod links;
 mod machines;
@@ -31,6 +32,8 @@ pub mod text;
 mod timeouts;
 
 use std::cmp::Reverse;
+
+use protocol_metadata::metadata::{Bucket, UserName};
 
 use crate::oidc::OidcSettings;
 use crate::{
@@ -86,6 +89,8 @@ pub struct Facts {
     pub follows: Input<Vec<FollowInfo>>,
     /// Whether a peer has paused garbage collection for the newer names on its disk.
     pub is_held_for_names: Input<bool>,
+    /// The buckets that only look like the homes of these users. Empty below feature level 7.
+    pub false_homes: Input<Vec<(Bucket, UserName)>>,
     pub stalled_followers: Vec<crate::StalledFollower>,
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::Severity::{self, Failure, Warning};
 use super::{
-    Check, Facts, alert_path, capacity, checks, classes, copies, disks, features, follows, https,
-    links, machines, newer_names, part_time, reclaimable, space, timeouts,
+    Check, Facts, alert_path, capacity, checks, classes, copies, disks, features, follows, homes,
+    https, links, machines, newer_names, part_time, reclaimable, space, timeouts,
 };
 use crate::Status;
 
@@ -139,6 +139,9 @@ pub const RULES: &[Rule] = &[
     Rule::new("encryption", features::encryption, "some machines do not encrypt")
         .never_alerts(CHOSEN),
     Rule::new("admin-token", features::admin_token, "an old administrator's token still works")
+        .never_alerts(CHOSEN)
+        .private(),
+    Rule::new("homes", homes::check, "a bucket is named like a home but is not private")
         .never_alerts(CHOSEN)
         .private(),
     Rule::new("versions", machines::versions, "an upgrade is unfinished")

@@ -229,6 +229,12 @@ const ROWS: &[Row] = &[
         let file = AdminTokenFile { id: Some(PRIVATE.into()), ..AdminTokenFile::default() };
         f.admin_token = Some(Ok(file));
     }),
+    ("homes", Warning, "home-ann looks like the home of ann", SILENT, |_, f| {
+        let bucket = json!({
+            "name": "home-ann", "owner": PRIVATE, "created": 0, "objects": 0, "versions": 0, "bytes": 0,
+        });
+        f.false_homes = Some(Ok(vec![from_value(json!([bucket, "ann"])).unwrap()]));
+    }),
     ("versions", Warning, "older version runs on b", SILENT, |s, _| {
         details(s).supported_level = Some(5);
     }),

@@ -9,7 +9,7 @@ use protocol_metadata::metadata::accounts::oidc::{
 use protocol_metadata::metadata::accounts::{AccountOp, GroupGrant, GroupName, GroupOp, LoginOp};
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
-    QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, UserName,
+    QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, SettingOp, UserName, home,
 };
 
 use super::inputs::*;
@@ -41,6 +41,17 @@ fn dependent_tokens(world: &mut World) {
         }
     }
     world.measure(admin(), [Op::RevokeToken { id }]);
+}
+
+/// The long names of all users start alike, so each would get the same name for a home.
+pub(super) fn namesakes(world: &mut World) {
+    world.state = "most users with one name for their homes";
+    for number in (1..).take(usize::try_from(USERS_MAX).expect("the limit is small") - 2) {
+        world.run(Op::CreateUser { name: user(number), role: Role::User });
+    }
+    let name = home::preferred_name(user(0).as_str()).parse().expect("the name is valid");
+    world.measure_and_run(owner(), Op::CreateBucket { name });
+    world.measure(Actor::User(user(1)), [Op::Setting(SettingOp::CreateHome)]);
 }
 
 pub(super) fn users(world: &mut World) {

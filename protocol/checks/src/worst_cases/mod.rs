@@ -32,6 +32,7 @@ pub const GROUPS: &[fn(&mut World)] = &[
     buckets::removal,
     buckets::webhooks,
     accounts::users,
+    accounts::namesakes,
     accounts::groups,
     accounts::administrators,
     peers::members,

@@ -55,6 +55,7 @@ pub(super) fn largest_records(world: &mut World) {
             Op::Setting(SettingOp::ClusterUrl(Some(format!("https://{}:65535", domain(0))))),
             Op::Setting(SettingOp::DegradedWrites(true)),
             Op::Setting(SettingOp::WaitForZones(false)),
+            Op::Setting(SettingOp::ListPeople(true)),
         ],
     );
     let revision = 2;

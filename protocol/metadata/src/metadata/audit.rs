@@ -123,6 +123,9 @@ impl AuditEntry {
             Op::Setting(SettingOp::WaitForZones(waits)) => {
                 ("cluster.set", format!("change the cluster: wait for zones {waits}"))
             }
+            Op::Setting(SettingOp::ListPeople(is_on)) => {
+                ("cluster.set", format!("change the cluster: list people {is_on}"))
+            }
             Op::Setting(SettingOp::PartTime { peer, is_part_time }) => {
                 ("peer.set", format!("change peer {peer}: part-time {is_part_time}"))
             }

@@ -74,14 +74,45 @@ impl Checkpoint {
     }
 }
 
-/// The cluster times of a version that checkpoints cannot supply. Most versions have no such row.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The times of a version that its record and the checkpoints cannot supply. Most versions have no such row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct VersionTimes {
     /// The cluster time from which lifecycle rules count the version's age. If `None`, the age counts from the command
     /// whose log index is the version number.
     pub(super) written: Option<WallTime>,
     /// The cluster time at which the version's retention period ends.
     pub(super) retained_until: Option<WallTime>,
+    /// The wall time at which the file was saved, if a move wrote this version. Rows from below
+    /// feature level 7 end before this field, so it is encoded only if it has a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) saved: Option<WallTime>,
+}
+
+impl VersionTimes {
+    pub(super) fn of(
+        source: &dyn Source,
+        bucket: &BucketName,
+        key: &ObjectKey,
+        version: u64,
+    ) -> Result<Self, ApplyError> {
+        let key = times_key(bucket, key, version);
+        let Some(row) = source.get(&key)? else { return Ok(Self::default()) };
+        let mut reader = table::RowReader::new(&key, &row)?;
+        let (written, retained_until) = reader.take()?;
+        let saved = if reader.remaining() > 0 { reader.take()? } else { None };
+        Ok(Self { written, retained_until, saved })
+    }
+}
+
+/// Returns when a version was saved. Unlike its modification time, this survives a move from
+/// feature level 7. Cost: one read.
+pub fn saved_at(
+    source: &dyn Source,
+    name: &ObjectName,
+    version: &ObjectVersion,
+) -> Result<WallTime, SourceError> {
+    let times = VersionTimes::of(source, &name.bucket, &name.key, version.version)?;
+    Ok(times.saved.unwrap_or(version.modified))
 }
 
 pub(super) fn clock_key() -> Vec<u8> {
@@ -138,8 +169,7 @@ impl ClusterClock {
         name: &ObjectName,
         version: &ObjectVersion,
     ) -> Result<WallTime, ApplyError> {
-        let key = times_key(&name.bucket, &name.key, version.version);
-        match table::get::<VersionTimes>(source, &key)?.and_then(|times| times.written) {
+        match VersionTimes::of(source, &name.bucket, &name.key, version.version)?.written {
             Some(written) => Ok(written),
             None => self.time_of(source, version.version, version.modified),
         }

@@ -212,6 +212,7 @@ impl SettingOp {
             Self::Alert(AlertOp::Add(_) | AlertOp::Remove { .. }) => (feature::ALERTS, ByHandler),
             Self::PartTime { .. } => (feature::PART_TIME, Verbatim),
             Self::Presence { .. } => (feature::PART_TIME, Never),
+            Self::ListPeople(_) => (feature::LISTED_PEOPLE, Verbatim),
         }
     }
 }
@@ -229,6 +230,7 @@ impl BucketSetting {
             | Self::KeepDeleted(_) => (DATA_SAFETY, Verbatim),
             Self::IndexContents(_) => (FILES, Verbatim),
             Self::ThinHistory(_) => (feature::THINNING, Verbatim),
+            Self::Private => (feature::PRIVATE_BUCKETS, Verbatim),
         }
     }
 }

@@ -1,12 +1,20 @@
 //! Homes: the bucket that holds a user's own files. They need feature level 4.
 //!
 //! A home is *private*: being unrestricted gives no access to it. If it gets another owner, it stays
-//! private but is nobody's home. Every query fails only if the state cannot be read.
+//! private but is nobody's home. From level 7 any bucket can be made private, and a new bucket
+//! cannot take the name of a home that is yet to be created. Every query fails only if the state
+//! cannot be read.
+
+use std::collections::BTreeMap;
 
 use super::keys::{self, Key};
 use super::name::{BucketName, UserName};
 use super::source::{Source, SourceError};
-use super::table;
+use super::value::Bucket;
+use super::{query, table};
+
+/// How the name of a home starts.
+pub const NAME_PREFIX: &str = "home-";
 
 /// The letters of a user's name that a home's name uses. That leaves room for any log index.
 const NAME_LETTERS_MAX: usize = 36;
@@ -16,7 +24,7 @@ const NAME_LETTERS_MAX: usize = 36;
 pub fn preferred_name(user: &str) -> String {
     let letters = user.to_ascii_lowercase().replace(['.', '_'], "-");
     let letters: String = letters.chars().take(NAME_LETTERS_MAX).collect();
-    format!("home-{letters}").trim_end_matches('-').to_owned()
+    format!("{NAME_PREFIX}{letters}").trim_end_matches('-').to_owned()
 }
 
 /// The key of the name of a user's home.
@@ -37,9 +45,40 @@ pub fn of(source: &dyn Source, user: &UserName) -> Result<Option<BucketName>, So
     Ok(table::get(source, &home_key(user))?)
 }
 
-/// Returns whether a bucket was created as a home. Cost: one read.
+/// Returns whether a bucket was created as a home, or made private. Cost: one read.
 pub fn is_private(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&private_key(bucket))?.is_some())
+}
+
+/// Returns the users who have no home yet, and whose [`preferred_name`] passes `is_wanted`.
+/// Cost: one scan of the users, and a read for each match.
+pub(super) fn claimants(
+    source: &dyn Source,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<UserName>, SourceError> {
+    let mut found = Vec::new();
+    for user in query::user_names(source)? {
+        if is_wanted(&preferred_name(user.as_str())) && of(source, &user)?.is_none() {
+            found.push(user);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the buckets that are named like a user's home but are not private, each with that user.
+/// Of several users who share a name, the bucket's owner is preferred. Cost: two reads per user.
+pub fn lookalikes(source: &dyn Source) -> Result<Vec<(Bucket, UserName)>, SourceError> {
+    let mut found = BTreeMap::new();
+    for user in query::user_names(source)? {
+        if let Ok(name) = BucketName::try_from(preferred_name(user.as_str()))
+            && !is_private(source, &name)?
+            && let Some(bucket) = query::bucket(source, &name)?
+            && (bucket.owner == user || !found.contains_key(&name))
+        {
+            found.insert(name, (bucket, user));
+        }
+    }
+    Ok(found.into_values().collect())
 }
 
 /// Returns whether any bucket but the user's own home is private. Cost: at most two reads.

@@ -59,6 +59,8 @@ pub(super) const SINGLE_COPIES: &[u8] = &[table::OPTION, 4];
 pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
 /// The audience of published content, absent until it is first set.
 pub(super) const AUDIENCE: &[u8] = &[table::OPTION, 6];
+/// Present while users can list each other.
+pub(super) const LIST_PEOPLE: &[u8] = &[table::OPTION, 7];
 
 /// The prefix of the members' records of attendance.
 pub(super) const ATTENDANCE: &[u8] = &[table::OPTION, 32];

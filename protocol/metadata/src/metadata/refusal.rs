@@ -324,7 +324,7 @@ pub enum Refusal {
     },
 
     /// The actor's token was revoked.
-    #[error("token {id} was revoked or its user was removed; use another token")]
+    #[error("you were signed out, or your token was revoked; sign in again")]
     TokenRevoked {
         /// The token's id.
         id: u64,
@@ -352,7 +352,7 @@ pub enum Refusal {
         user: UserName,
     },
     /// The token's lifetime has ended.
-    #[error("token {id} has expired; use another token")]
+    #[error("your token has expired; sign in again")]
     TokenExpired {
         /// The token's id.
         id: u64,

@@ -63,6 +63,8 @@ pub enum SettingOp {
     PartTime { peer: PeerId, is_part_time: bool },
     /// Records whether the leader sees a member online. For peers.
     Presence { peer: PeerId, is_online: bool },
+    /// Sets whether the users whom an administrator added can list each other. For administrators.
+    ListPeople(bool),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
@@ -83,6 +85,8 @@ pub enum BucketSetting {
     IndexContents(bool),
     /// Whether old versions are thinned instead of counting against quotas. Needs feature level 5.
     ThinHistory(bool),
+    /// Hides the bucket from unrestricted users, like a home, for good. Needs feature level 7.
+    Private,
 }
 
 impl BucketSetting {
@@ -94,7 +98,7 @@ impl BucketSetting {
             Self::Policy(None) => Action::DeleteBucketPolicy,
             Self::PublicAccessBlock(_) => Action::PutBucketPublicAccessBlock,
             Self::Ownership(_) => Action::PutBucketOwnershipControls,
-            Self::Acl(_) => Action::PutBucketAcl,
+            Self::Acl(_) | Self::Private => Action::PutBucketAcl,
             Self::Website(Some(_)) => Action::PutBucketWebsite,
             Self::Website(None) => Action::DeleteBucketWebsite,
             Self::Encryption(_) => Action::PutEncryptionConfiguration,
@@ -121,6 +125,7 @@ impl BucketSetting {
             Self::KeepDeleted(None) => (false, "the period for deleted objects"),
             Self::IndexContents(is_on) => return format!("index contents {is_on}"),
             Self::ThinHistory(is_on) => return format!("thin history {is_on}"),
+            Self::Private => return "make it private".to_owned(),
         };
         format!("{} {what}", if is_set { "set" } else { "remove" })
     }
@@ -188,14 +193,24 @@ pub enum SettingRefusal {
     TooManyFolders,
     #[error("alert receiver {0} does not exist; `shoal alert ls` lists them")]
     NoAlertReceiver(u64),
+    /// `own` is the actor's home, or the name that creates it, unless another bucket has that name.
+    #[error(
+        "the name {bucket} is reserved for another user's home; {}",
+        own.as_ref().map_or_else(
+            || "`shoal home --create` creates your own".to_owned(),
+            |own| format!("your own home is {own}"),
+        )
+    )]
+    HomeOfAnother { bucket: BucketName, own: Option<BucketName> },
 }
 
 impl SettingRefusal {
     pub(super) const fn kind(&self) -> Kind {
         match self {
-            Self::ByPolicy { .. } | Self::PublicAccessBlocked | Self::JoinUnencrypted => {
-                Kind::Denied
-            }
+            Self::ByPolicy { .. }
+            | Self::PublicAccessBlocked
+            | Self::JoinUnencrypted
+            | Self::HomeOfAnother { .. } => Kind::Denied,
             Self::UnknownPrincipal(_) => Kind::Invalid,
             Self::Trash(refusal) => refusal.kind(),
             Self::Friend(refusal) => refusal.kind(),

@@ -5,6 +5,7 @@ mod following;
 mod golden;
 mod handover;
 mod history;
+mod home_names;
 mod homes;
 mod late_edits;
 mod lifetime;

@@ -74,6 +74,8 @@ fn a_new_peer_copies_blocks_before_the_settling_time() {
         for _ in 0..20 {
             store(&first, OBJECT_BYTES).await;
         }
+        // A peer recognises a join only if it has seen the topology and the commits before it.
+        cluster.world.clock().sleep(Duration::from_secs(5)).await;
         let host = cluster.add(Zone::default());
         join(cluster, &host).await;
         let node = host.node().expect("the peer is running");

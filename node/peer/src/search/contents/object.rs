@@ -45,6 +45,7 @@ impl CurrentObject {
     ) -> Result<Self, SourceError> {
         let attributes = s3::query::attributes(state, &name.bucket, &name.key, version.version)?;
         let has_customer_key = attributes.sealed_key().is_some();
+        version.modified = query::saved_at(state, &name, &version)?;
         version.public =
             !has_customer_key && query::is_object_public(state, &name.bucket, &version)?;
         let mut reread_with = None;

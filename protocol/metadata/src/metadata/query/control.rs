@@ -56,6 +56,11 @@ pub fn waits_for_zones(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::SKIP_SLOW_ZONES)?.is_none())
 }
 
+/// Returns whether the users whom an administrator added can list each other.
+pub fn lists_people(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::LIST_PEOPLE)?.is_some())
+}
+
 /// Returns the members that may hold the only copy of a degraded write, each with the log index of
 /// its latest mark. A peer that rejoins keeps its blocks and its id, and therefore its mark.
 pub fn single_copies(source: &dyn Source) -> Result<BTreeMap<PeerId, u64>, SourceError> {

@@ -25,7 +25,7 @@ use protocol_base::limits::LIST_ROWS_MAX;
 use super::name::ObjectName;
 use super::value::ObjectVersion;
 
-pub use super::clock::cluster_clock;
+pub use super::clock::{cluster_clock, saved_at};
 pub use access::{audit_log, grants_of, grants_on, token_expiry};
 pub use blocks::{roots_of, upload_roots};
 pub use class::{
@@ -41,8 +41,8 @@ pub use content::{
     committed_upload, committed_uploads, contents, open_uploads,
 };
 pub use control::{
-    allows_degraded_writes, cluster_url, encrypts, gc_paused, level, recovery, requires_encryption,
-    single_copies, timeouts, waits_for_zones,
+    allows_degraded_writes, cluster_url, encrypts, gc_paused, level, lists_people, recovery,
+    requires_encryption, single_copies, timeouts, waits_for_zones,
 };
 pub use history_count::{HistoryBytes, HistoryCount};
 pub use indexed_buckets::{content_buckets, indexes_contents};
@@ -59,7 +59,7 @@ pub use public_bucket::{
 pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
-pub use user::{is_valid, tokens, user, user_ignoring_case, user_of_token, users};
+pub use user::{is_valid, tokens, user, user_ignoring_case, user_names, user_of_token, users};
 
 pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use class::all_members;

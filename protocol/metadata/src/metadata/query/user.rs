@@ -1,5 +1,7 @@
 //! Queries for users and their tokens.
 
+use protocol_base::limits::USERS_MAX;
+
 use super::page;
 use crate::metadata::accounts;
 use crate::metadata::actor::Actor;
@@ -57,6 +59,13 @@ pub fn users(
 ) -> Result<Vec<User>, SourceError> {
     let from = after.map(|after| keys::next(keys::user(after)));
     Ok(table::values(source, &[keys::table::USER], from.as_deref(), page(limit))?)
+}
+
+/// Returns the names of all users, sorted. Cost: one scan.
+pub fn user_names(source: &dyn Source) -> Result<Vec<UserName>, SourceError> {
+    let limit = usize::try_from(USERS_MAX).unwrap_or(usize::MAX);
+    let users: Vec<User> = table::values(source, &[keys::table::USER], None, limit)?;
+    Ok(users.into_iter().map(|user| user.name).collect())
 }
 
 /// Looks up a token by the SHA-256 of its secret, and returns its user and id. Cost: two reads.

@@ -14,7 +14,7 @@ use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
 use crate::metadata::path_grant::{PathGrant, PathGrantOp, Recipient};
 use crate::metadata::testing::{World, bucket, key};
 use crate::metadata::{
-    Access, FeatureLevel, ObjectName, Op, SettingOp, accounts, home, keys, query, table,
+    Access, BucketName, FeatureLevel, ObjectName, Op, SettingOp, accounts, home, keys, query, table,
 };
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -150,13 +150,16 @@ fn check_references(world: &World, grant: &PathGrant) {
 
 /// The random commands name no other buckets than [`BUCKETS`], so all others are homes.
 fn check_homes(world: &World) {
-    let mut homes = query::buckets(&world.map, None, usize::MAX).unwrap();
-    homes.retain(|bucket| !BUCKETS.contains(&bucket.name.as_str()));
+    let is_home = |name: &BucketName| !BUCKETS.contains(&name.as_str());
+    let mut private = query::buckets(&world.map, None, usize::MAX).unwrap();
+    private.retain(|it| is_home(&it.name) || home::is_private(&world.map, &it.name).unwrap());
     let mut expected = Rows::new();
-    for bucket in &homes {
-        expected.insert(home::home_key(&bucket.owner), encoded(&bucket.name));
+    for bucket in &private {
+        if is_home(&bucket.name) {
+            expected.insert(home::home_key(&bucket.owner), encoded(&bucket.name));
+        }
         expected.insert(home::private_key(&bucket.name), Vec::new());
-        expected.insert(home::PRIVATE_COUNT_KEY.to_vec(), encoded(&homes.len()));
+        expected.insert(home::PRIVATE_COUNT_KEY.to_vec(), encoded(&private.len()));
     }
     assert_eq!(stored(world, keys::table::HOME), expected);
 }

@@ -13,7 +13,7 @@ impl Generator {
     pub(super) fn setting_op(&mut self) -> SettingOp {
         let name = self.object();
         let is_set = !self.one_in(3);
-        let setting = match self.below(18) {
+        let setting = match self.below(19) {
             0 => return SettingOp::AuthenticatedRead { name, version: None },
             1 => return SettingOp::RequireEncryption(is_set),
             2 => return SettingOp::Encrypts { raft_id: self.below(3) },
@@ -38,6 +38,7 @@ impl Generator {
             8..=10 => return self.cluster_option(is_set),
             11 => BucketSetting::IndexContents(is_set),
             16 | 17 => BucketSetting::ThinHistory(is_set),
+            18 => BucketSetting::Private,
             _ => BucketSetting::Policy(is_set.then(|| self.policy(&name.bucket))),
         };
         SettingOp::Bucket { name: name.bucket, setting }
@@ -47,7 +48,7 @@ impl Generator {
         let revision = self.pick(&[1, 1, 2]);
         let domain = self.pick(&["example.com", "example.net", "/"]).to_owned();
         let holder = member(self.below(3)).peer;
-        match self.below(12) {
+        match self.below(13) {
             0 => SettingOp::ClusterUrl(is_set.then(|| format!("https://{domain}"))),
             1 => SettingOp::DegradedWrites(is_set),
             2 => {
@@ -59,6 +60,7 @@ impl Generator {
             5 => SettingOp::WaitForZones(is_set),
             10 => SettingOp::PartTime { peer: holder, is_part_time: is_set },
             11 => SettingOp::Presence { peer: holder, is_online: is_set },
+            12 => SettingOp::ListPeople(is_set),
             6 => SettingOp::Https(HttpsOp::ReplaceAuthority {
                 authority: Box::new(Authority { revision, ..Authority::default() }),
                 cross_certificates: Vec::new(),

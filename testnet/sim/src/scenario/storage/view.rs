@@ -92,6 +92,8 @@ pub(super) struct View {
     pub(super) buckets: BTreeMap<BucketName, BucketView>,
     /// The versions of each key, newest first.
     pub(super) objects: BTreeMap<ObjectName, Vec<Version>>,
+    /// When each version with content was saved.
+    pub(super) saved: BTreeMap<(ObjectName, u64), WallTime>,
     pub(super) shares: BTreeMap<u64, Share>,
     /// The ids of the links that have lost their file or folder.
     pub(super) ended_shares: BTreeSet<u64>,
@@ -166,7 +168,12 @@ impl View {
             let bucket = record.name.clone();
             let name = |key| ObjectName { bucket: bucket.clone(), key };
             for (key, (version, _)) in s3::query::versions(state, &bucket, &all, None)?.rows {
-                view.objects.entry(name(key)).or_default().push(version);
+                let name = name(key);
+                if !version.object.is_delete_marker() {
+                    let saved = query::saved_at(state, &name, &version.object)?;
+                    view.saved.insert((name.clone(), version.object.version), saved);
+                }
+                view.objects.entry(name).or_default().push(version);
             }
             for (key, upload) in s3::query::uploads(state, &bucket, &all, None)?.rows {
                 let parts = s3::query::parts(state, upload.id, 0, LIST_ROWS_MAX)?;

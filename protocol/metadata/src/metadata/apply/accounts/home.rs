@@ -3,10 +3,11 @@
 use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{BUCKETS_MAX, HOME_TRASH_MS};
 
-use crate::metadata::apply::step::{Step, Stop, check_limit, invalid};
+use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::refusal::{Bounded, Refusal};
+use crate::metadata::setting::SettingRefusal;
 use crate::metadata::trash::rows::{self as trash_rows, BucketTrash};
 use crate::metadata::value::{Bucket, Role, User};
 use crate::metadata::{home, keys, query};
@@ -44,6 +45,30 @@ impl Step<'_> {
         }
     }
 
+    /// Creates a bucket as a home if its name belongs to a user who has none yet, and returns
+    /// whether it did. Only that user or an administrator may ask.
+    ///
+    /// `ann.b` and `ann_b` would both get `home-ann-b`. It goes to the first of them who asks, and
+    /// is an ordinary name for everyone else.
+    pub(crate) fn claim_home(&mut self, name: &BucketName) -> Result<bool, Stop> {
+        if !name.as_str().starts_with(home::NAME_PREFIX) || self.level()? < feature::HOME_NAMES {
+            return Ok(false);
+        }
+        let claimants = home::claimants(&self.draft, |preferred| preferred == name.as_str())?;
+        let own_claim = claimants.iter().find(|user| self.user() == Some(*user));
+        let user = match (own_claim, claimants.as_slice(), &self.privilege) {
+            (Some(user), _, _) | (None, [user], Privilege::System | Privilege::Admin(_)) => user,
+            (None, [_], Privilege::User(actor)) => {
+                let preferred = self.free_name(home::preferred_name(actor.as_str()))?;
+                let own = home::of(&self.draft, actor)?.or(preferred);
+                return Err(SettingRefusal::HomeOfAnother { bucket: name.clone(), own }.into());
+            }
+            (None, _, _) => return Ok(false),
+        };
+        self.insert_home(user, name)?;
+        Ok(true)
+    }
+
     /// Checks that a user may own another bucket, and returns a free name for their home.
     pub(super) fn plan_home(&self, user: &User) -> Result<BucketName, Stop> {
         check_limit(Bounded::Buckets, self.totals()?.buckets, BUCKETS_MAX)?;
@@ -52,15 +77,29 @@ impl Step<'_> {
             return Err(Refusal::UserBucketsExceeded { user: user.name.clone(), limit }.into());
         }
         let stem = home::preferred_name(user.name.as_str());
-        for number in (1..=NUMBERED_NAMES_MAX).chain([self.index]) {
-            let text = if number == 1 { stem.clone() } else { format!("{stem}-{number}") };
-            if let Ok(name) = BucketName::try_from(text)
-                && !self.draft_has(&keys::bucket(&name))?
+        if let Some(name) = self.free_name(stem.clone())? {
+            return Ok(name);
+        }
+        let numbers = (2..=NUMBERED_NAMES_MAX).chain([self.index]);
+        let mut numbered: Vec<_> = numbers.map(|number| format!("{stem}-{number}")).collect();
+        if self.level()? >= feature::HOME_NAMES {
+            // `home-ann-2` belongs to the user `ann-2`, if there is one.
+            for other in home::claimants(&self.draft, |it| numbered.iter().any(|name| name == it))?
             {
+                numbered.retain(|name| *name != home::preferred_name(other.as_str()));
+            }
+        }
+        for text in numbered {
+            if let Some(name) = self.free_name(text)? {
                 return Ok(name);
             }
         }
         Err(invalid("cannot find a free name for the home; try again"))
+    }
+
+    fn free_name(&self, text: String) -> Result<Option<BucketName>, Stop> {
+        let Ok(name) = BucketName::try_from(text) else { return Ok(None) };
+        Ok((!self.draft_has(&keys::bucket(&name))?).then_some(name))
     }
 
     pub(super) fn insert_home(&mut self, user: &UserName, name: &BucketName) -> Result<(), Stop> {
@@ -70,9 +109,16 @@ impl Step<'_> {
         self.set(trash_rows::bucket(name), &trash)?;
         self.set_index_contents(name, true)?;
         self.set_thin_history(name, self.level()? >= feature::THINNING)?;
-        self.set_flag(home::private_key(name));
-        self.increment(home::PRIVATE_COUNT_KEY.to_vec())?;
+        self.make_private(name)?;
         Ok(self.set(home::home_key(user), name)?)
+    }
+
+    pub(crate) fn make_private(&mut self, name: &BucketName) -> Result<(), Stop> {
+        if !home::is_private(&self.draft, name)? {
+            self.set_flag(home::private_key(name));
+            self.increment(home::PRIVATE_COUNT_KEY.to_vec())?;
+        }
+        Ok(())
     }
 
     /// Leaves a bucket's owner without a home, if the bucket is their home.

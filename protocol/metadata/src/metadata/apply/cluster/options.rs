@@ -71,6 +71,14 @@ impl Step<'_> {
                 }
                 self.effect(Effect::SettingsChanged);
             }
+            SettingOp::ListPeople(is_on) => {
+                self.require_admin()?;
+                self.require_level(feature::LISTED_PEOPLE)?;
+                match is_on {
+                    true => self.set_flag(keys::LIST_PEOPLE.to_vec()),
+                    false => self.delete(keys::LIST_PEOPLE.to_vec()),
+                }
+            }
             SettingOp::MarkSingleCopies { holder } => self.mark_single_copies(*holder)?,
             SettingOp::ClearSingleCopies { holder, index } => {
                 self.clear_single_copies(*holder, *index)?;
@@ -128,6 +136,11 @@ impl Step<'_> {
             self.authorize_owner(name, setting.action())?;
             return self.set_thin_history(name, *is_on);
         }
+        if *setting == BucketSetting::Private {
+            self.require_level(feature::PRIVATE_BUCKETS)?;
+            self.authorize_owner(name, setting.action())?;
+            return self.make_private(name);
+        }
         self.authorize(name, &Operation::on_bucket(setting.action()))?;
         let mut settings = access_settings(&self.draft, name)?;
         match setting {
@@ -166,6 +179,7 @@ impl Step<'_> {
             BucketSetting::Acl(_)
             | BucketSetting::KeepDeleted(_)
             | BucketSetting::ThinHistory(_)
+            | BucketSetting::Private
             | BucketSetting::IndexContents(_) => {}
         }
         self.set_access_settings(name, &settings)

@@ -151,7 +151,7 @@ impl Step<'_> {
         let Folder { bucket, prefix } = &follow.to;
         match native::bucket(&self.draft, bucket)? {
             Some(record) => self.require_visible(&record)?,
-            None => self.insert_bucket(bucket, follow.user.clone())?,
+            None => self.add_bucket(bucket)?,
         }
         // Each copy is checked again, with its own key and tags.
         self.checked(bucket, |rights| {

@@ -29,14 +29,23 @@ impl Step<'_> {
         Ok(Outcome::Done)
     }
 
-    /// Creates a bucket that the actor owns.
+    /// Like [`Self::add_bucket`], with an audit entry.
     pub(super) fn new_bucket(&mut self, name: &BucketName) -> Result<(), Stop> {
+        self.add_bucket(name)?;
+        self.audit(Op::CreateBucket { name: name.clone() })
+    }
+
+    /// Creates a bucket under a name that the actor chose. The actor owns it, unless the name makes
+    /// it another user's home.
+    pub(crate) fn add_bucket(&mut self, name: &BucketName) -> Result<(), Stop> {
+        if self.claim_home(name)? {
+            return Ok(());
+        }
         let owner = match &self.privilege {
             Privilege::System => UserName::admin(),
             Privilege::Admin(user) | Privilege::User(user) => user.clone(),
         };
-        self.insert_bucket(name, owner)?;
-        self.audit(Op::CreateBucket { name: name.clone() })
+        self.insert_bucket(name, owner)
     }
 
     pub(crate) fn insert_bucket(&mut self, name: &BucketName, owner: UserName) -> Result<(), Stop> {

@@ -1,14 +1,14 @@
 //! Moves an object to another name. From feature level 3 its older versions move with it.
 
 use bytes::Bytes;
-use protocol_base::level::FeatureLevel;
+use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::MOVE_VERSIONS_MAX;
 
 use super::object::{NewVersion, check, no_object};
 use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop, invalid};
-use crate::metadata::clock::VersionTimes;
+use crate::metadata::clock::{VersionTimes, saved_at};
 use crate::metadata::keys;
 use crate::metadata::name::ObjectName;
 use crate::metadata::notification::EventKind;
@@ -50,6 +50,7 @@ impl Step<'_> {
             self.authorize_write(&to.bucket, &new.described(&to.key, &attributes, Some(from)))?;
         check(from_precondition, Some(&current))?;
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
+        let saved = Some(saved_at(&self.draft, from, &current)?);
         // The source goes first, so that a rename fits in a bucket that is at its quota.
         match self.movable_history(from, to, &target)? {
             Some(history) => {
@@ -60,7 +61,12 @@ impl Step<'_> {
             }
             None => _ = self.mark_deleted(&source, &from.key)?,
         }
-        self.write(&target, &to.key, new, attributes)
+        let outcome = self.write(&target, &to.key, new, attributes)?;
+        if self.level()? >= feature::SAVE_TIMES {
+            let times = VersionTimes { saved, ..self.times(&to.bucket, &to.key, self.index)? };
+            self.set_times(&to.bucket, &to.key, self.index, times)?;
+        }
+        Ok(outcome)
     }
 
     /// Returns all versions of `from`, newest first, or `None` if they stay under the old name.
@@ -216,7 +222,8 @@ impl Step<'_> {
             if attributes != PackedAttributes::default() {
                 self.store_packed_attributes(bucket, key, &object, &attributes)?;
             }
-            let times = VersionTimes { written: restart.or(times.written), retained_until: None };
+            let times =
+                VersionTimes { written: restart.or(times.written), retained_until: None, ..times };
             self.set_times(bucket, key, object.version, times)?;
         }
         Ok(self.set_bucket_value(&record)?)

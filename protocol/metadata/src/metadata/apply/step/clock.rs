@@ -82,7 +82,7 @@ impl Step<'_> {
         if self.clock.is_none() {
             return Ok(VersionTimes::default());
         }
-        Ok(self.get(&times_key(bucket, key, version))?.unwrap_or_default())
+        Ok(VersionTimes::of(&self.draft, bucket, key, version)?)
     }
 
     /// Stores a version's times. The default removes the row.
@@ -116,10 +116,12 @@ impl Step<'_> {
     ) -> Result<(), Stop> {
         let Some(clock) = self.clock else { return Ok(()) };
         let name = ObjectName { bucket: bucket.clone(), key: key.clone() };
-        let written =
-            (old.modified == new.modified).then(|| clock.written(&self.draft, &name, old));
-        let times =
-            VersionTimes { written: written.transpose()?, ..self.times(bucket, key, old.version)? };
+        let mut times = self.times(bucket, key, old.version)?;
+        if old.modified == new.modified {
+            times.written = Some(clock.written(&self.draft, &name, old)?);
+        } else {
+            (times.written, times.saved) = (None, None);
+        }
         self.set_times(bucket, key, new.version, times)
     }
 

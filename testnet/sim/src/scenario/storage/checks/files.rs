@@ -57,6 +57,27 @@ pub(super) fn links(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// A version keeps the time at which it was saved, a move passes that on, and an upload sets it.
+pub(super) fn save_times(change: &Change<'_>) -> Result<(), String> {
+    let Change { before, after, command, .. } = change;
+    for ((name, number), saved) in &after.saved {
+        let current = after.versions(name).first().map(|it| &it.object);
+        let current = current.filter(|it| it.version == *number);
+        let expected = if let Some(kept) = before.saved.get(&(name.clone(), *number)) {
+            Some(kept)
+        } else if let (Op::Move { from, to, .. }, Some(_)) = (&command.op, current) {
+            let moved = before.versions(from).first().filter(|_| to == name);
+            moved.and_then(|it| before.saved.get(&(from.clone(), it.object.version)))
+        } else {
+            current.filter(|_| matches!(command.op, Op::Put { .. })).map(|it| &it.modified)
+        };
+        if expected.is_some_and(|expected| expected != saved) {
+            return Err(format!("version {number} of {name:?} counts as saved at {saved:?}"));
+        }
+    }
+    Ok(())
+}
+
 /// A late edit must not bring a deleted file back below a link that is newer than the deletion.
 pub(super) fn late_edits(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, command, context, .. } = change;

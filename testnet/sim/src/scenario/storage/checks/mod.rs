@@ -4,6 +4,7 @@ pub(super) mod classes;
 mod deadlines;
 pub(super) mod feed;
 mod files;
+mod homes;
 mod locks;
 pub(super) mod notifications;
 mod oidc;
@@ -39,6 +40,7 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Kept, classes::codings),
     (Property::Kept, settings::sealed_keys),
     (Property::Named, trash::restores),
+    (Property::Named, files::save_times),
     (Property::Deadline, trash::periods),
     (Property::Deadline, deadlines::grace),
     (Property::Deadline, deadlines::lifecycle),
@@ -54,7 +56,9 @@ pub(super) const CHECKS: &[(Property, Check)] = &[
     (Property::Permitted, files::late_edits),
     (Property::Permitted, files::fixed_links),
     (Property::Permitted, path_grants::check),
-    (Property::Permitted, path_grants::homes),
+    (Property::Permitted, homes::owners),
+    (Property::Permitted, homes::names),
+    (Property::Permitted, homes::privacy),
     (Property::Permitted, recipients::check),
     (Property::Permitted, recipients::handovers),
     (Property::Quota, quotas::buckets),

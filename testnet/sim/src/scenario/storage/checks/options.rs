@@ -20,6 +20,7 @@ pub(in crate::scenario::storage) struct OptionsView {
     url: Option<String>,
     degraded_writes: bool,
     waits_for_zones: bool,
+    lists_people: bool,
     part_time: BTreeSet<PeerId>,
     /// Whether the current topology has exactly the marks of its storage peers.
     is_topology_marked: bool,
@@ -54,6 +55,7 @@ impl OptionsView {
             url: query::cluster_url(state)?,
             degraded_writes: query::allows_degraded_writes(state)?,
             waits_for_zones: query::waits_for_zones(state)?,
+            lists_people: query::lists_people(state)?,
             authority: https::authority(state)?.unwrap_or_default(),
             acme: records.into_iter().map(|record| (record.domain.clone(), record)).collect(),
             acme_pauses,
@@ -110,6 +112,10 @@ pub(in crate::scenario::storage) fn check(
             SettingOp::Presence { .. } => is_peer,
             SettingOp::WaitForZones(waits) => {
                 expected.waits_for_zones = *waits;
+                is_admin
+            }
+            SettingOp::ListPeople(is_on) => {
+                expected.lists_people = *is_on;
                 is_admin
             }
             SettingOp::Https(HttpsOp::SetAuthority(authority)) => {

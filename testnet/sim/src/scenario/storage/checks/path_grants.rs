@@ -28,23 +28,6 @@ pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// A home belongs to its user, and stays private as long as it exists.
-pub(super) fn homes(change: &Change<'_>) -> Result<(), String> {
-    let Change { before, after, .. } = change;
-    for (user, name) in &after.homes {
-        let is_owned = after.buckets.get(name).is_some_and(|it| it.record.owner == *user);
-        let is_adopted = before.homes.get(user) != Some(name) && before.buckets.contains_key(name);
-        if !is_owned || is_adopted || !after.private_buckets.contains(name) {
-            return Err(format!("bucket {name} cannot be the home of {user}"));
-        }
-    }
-    let mut opened = before.private_buckets.difference(&after.private_buckets);
-    match opened.find(|name| after.buckets.contains_key(*name)) {
-        Some(name) => Err(format!("bucket {name} is no longer private")),
-        None => Ok(()),
-    }
-}
-
 fn defect_of(change: &Change<'_>, new: &PathGrant) -> Option<&'static str> {
     let Change { before, after, command, .. } = change;
     let is_missing = after.missing_grants.contains(&new.id);

@@ -164,6 +164,7 @@ fn native_settings<'a>(view: &'a View, name: &BucketName) -> Option<impl Partial
         bucket.record.keep_versions,
         bucket.trash_period,
         bucket.is_thinned,
+        view.private_buckets.contains(name),
         &bucket.grants,
         &bucket.group_grants,
         bucket.class,

@@ -5,7 +5,10 @@ use protocol_metadata::metadata::s3::{
     BucketChange, DefaultRetention, Expiration, LifecycleRule, Period, RetentionMode, RuleFilter,
     S3Op,
 };
-use protocol_metadata::metadata::{Access, AccessOp, Actor, BucketName, Grant, Label, Op, QuotaOp};
+use protocol_metadata::metadata::{
+    Access, AccessOp, Actor, BucketName, BucketSetting, Grant, Label, Op, QuotaOp, SettingOp,
+    UserName,
+};
 use protocol_samples::ops;
 
 use crate::properties::Property;
@@ -24,6 +27,35 @@ pub(super) async fn create_bucket(mut client: Client) -> Result<(), Fault> {
 pub(super) async fn remove_bucket(mut client: Client) -> Result<(), Fault> {
     let name = bucket(SPARE_BUCKET);
     client.send(&name, Access::Manage, Op::RemoveBucket { name: name.clone() }).await
+}
+
+/// Creates a user, lets someone ask for the name of their home, and removes both again.
+pub(super) async fn claim_home(mut client: Client) -> Result<(), Fault> {
+    let (user, name) = (UserName::new("Guest").expect("the name is valid"), bucket("home-guest"));
+    let admin = Actor::User(UserName::admin());
+    let other = client.user()?;
+    let asker = Actor::User(client.pick([user.clone(), UserName::admin(), other])?);
+    let create = if client.one_in(2) {
+        Op::CreateBucket { name: name.clone() }
+    } else {
+        let (name, object_lock, location) = (name.clone(), client.one_in(4), Label::default());
+        Op::S3(S3Op::CreateBucket { name, object_lock, public_read: false, location })
+    };
+    // An interrupted request may have left the user or the bucket behind.
+    let add = Op::Access(AccessOp::CreateRestrictedUser { name: user.clone() });
+    client.commit(admin.clone(), add, None).await.ok();
+    let created = client.commit(asker, create, None).await;
+    for op in [Op::RemoveBucket { name }, Op::RemoveUser { name: user }] {
+        client.commit(admin.clone(), op, None).await.ok();
+    }
+    created.map(drop)
+}
+
+/// A bucket stays private, so this mostly picks the one that clients create again.
+pub(super) async fn make_private(mut client: Client) -> Result<(), Fault> {
+    let name = if client.one_in(3) { client.bucket()? } else { bucket(SPARE_BUCKET) };
+    let op = SettingOp::Bucket { name: name.clone(), setting: BucketSetting::Private };
+    client.send(&name, Access::Manage, Op::Setting(op)).await
 }
 
 async fn configure(

@@ -36,6 +36,11 @@ pub(super) async fn set_wait_for_zones(mut client: Client) -> Result<(), Fault> 
     send(client, Actor::User(UserName::admin()), op).await
 }
 
+pub(super) async fn set_list_people(mut client: Client) -> Result<(), Fault> {
+    let op = SettingOp::ListPeople(client.one_in(2));
+    send(client, Actor::User(UserName::admin()), op).await
+}
+
 /// Marks one member at a time, and only where enough others keep their votes to survive a lost disk.
 pub(super) async fn set_part_time(mut client: Client) -> Result<(), Fault> {
     let read = |state: &dyn Source| Ok((all_members(state)?, attendance::part_time(state)?));

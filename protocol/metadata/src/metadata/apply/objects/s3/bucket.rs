@@ -6,6 +6,7 @@ use protocol_base::limits::S3_RULES_MAX;
 use serde::Serialize;
 
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::home;
 use crate::metadata::name::{BucketName, Label};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Acl, Operation};
@@ -23,14 +24,25 @@ impl Step<'_> {
         location: &Label,
     ) -> Result<Outcome, Stop> {
         self.create_bucket(name)?;
+        let is_home = home::is_private(&self.draft, name)?;
+        if is_home && (object_lock || public_read) {
+            return Err(invalid(format!(
+                "{name} names a home, which starts without object lock or a public ACL; choose another name"
+            )));
+        }
+        let versioning = match (is_home, object_lock) {
+            (true, _) => Versioning::Native,
+            (false, true) => Versioning::Enabled,
+            (false, false) => Versioning::Unversioned,
+        };
         let config = BucketConfig {
-            versioning: if object_lock { Versioning::Enabled } else { Versioning::Unversioned },
+            versioning,
             object_lock,
             default_retention: None,
             public_read,
             location: location.clone(),
         };
-        self.set(Section::Config.of(name), &config)?;
+        self.set_section(Section::Config, name, &config, config == BucketConfig::default())?;
         Ok(Outcome::Done)
     }
 
