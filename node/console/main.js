@@ -11,6 +11,7 @@ import {
 } from "./api/session.js";
 import { html, keyed } from "./lib/lit.js";
 import { currentRoute } from "./lib/routes.js";
+import { finishStartup } from "./lib/startup.js";
 import { restoreTheme } from "./lib/theme.js";
 import { mount } from "./lib/view.js";
 import { accountPage } from "./pages/account.js";
@@ -152,6 +153,7 @@ function openPage() {
   if (start instanceof HTMLElement) start.focus({ preventScroll: true });
 }
 
+document.getElementById("starting")?.remove();
 captureCallback();
 restoreTheme();
 refuseStrayDrops();
@@ -159,6 +161,7 @@ watchConnection();
 mount(root, spinner);
 await checkSession().catch((error) => toastError("Cannot restore your session", error));
 openPage();
+void finishStartup();
 sessionEvents.addEventListener("change", openPage);
 window.addEventListener("hashchange", openPage);
 window.addEventListener("beforeunload", (event) => {

@@ -8,7 +8,7 @@ import { toolGroups } from "./pages/tools.js";
 import { clusterWarning } from "./ui/cluster-warning.js";
 import { connectionNotice } from "./ui/connection.js";
 import { formDialog } from "./ui/dialog.js";
-import { iconButton, userText } from "./ui/elements.js";
+import { iconButton, logo, userText } from "./ui/elements.js";
 import { icon } from "./ui/icons.js";
 import { toastError } from "./ui/toast.js";
 import { uploadPanel } from "./uploads/panel.js";
@@ -67,7 +67,7 @@ export function shell({ user, cluster }, section, content) {
   return html`<div class="shell">
     <header class="sidebar">
       <div class="brand">
-        <img src="/console/logo.svg" alt="" width="34" height="34" />
+        ${logo(34)}
         <div class="grow">
           <strong>Shoal</strong
           >${isTechnical() ? html`<small>Cluster ${userText(cluster.name)}</small>` : nothing}

@@ -4,6 +4,7 @@ import { plainError } from "../lib/plain-errors.js";
 import { withQuery } from "../lib/routes.js";
 
 export const PAGE_ROWS = 100;
+export const SESSION_ENDED = "Your session has ended. Sign in again to continue.";
 
 const CSRF_HEADER = { "X-Shoal-CSRF": "1" };
 const COPIES_HEADER = "X-Shoal-Copies";
@@ -16,7 +17,10 @@ const STALL_TIMEOUT_MS = 50_000;
 /** After the last byte has left the browser, it may still have a slow link to cross. */
 const RESPONSE_TIMEOUT_MS = 300_000;
 
-/** Dispatches `unauthorized` when the peer rejects the session, and `unreachable` when it is silent. */
+/**
+ * Dispatches `unauthorized` when the peer rejects the session, `denied` when it refuses a change,
+ * and `unreachable` when it is silent.
+ */
 export const apiEvents = new EventTarget();
 
 let hasPlainErrors = false;
@@ -91,12 +95,17 @@ export function apiUrl(path, query) {
 }
 
 /**
+ * @param {string} method
  * @param {number} status
  * @param {{ detail?: string } | null} problem Null if a proxy produced the response.
  * @param {boolean} isSignIn A wrong password does not end the current session.
  */
-function failure(status, problem, isSignIn = false) {
-  if (status === 401 && !isSignIn) apiEvents.dispatchEvent(new Event("unauthorized"));
+function failure(method, status, problem, isSignIn = false) {
+  if (status === 401 && !isSignIn) {
+    apiEvents.dispatchEvent(new Event("unauthorized"));
+    return new ApiError(status, SESSION_ENDED);
+  }
+  if (status === 403 && method !== "GET") apiEvents.dispatchEvent(new Event("denied"));
   if (status === 412) {
     return new ApiError(
       status,
@@ -155,7 +164,7 @@ export async function send(
   });
   if (!response.ok) {
     const isSignIn = method === "POST" && url === apiUrl(["session"]);
-    throw failure(response.status, await response.json().catch(() => null), isSignIn);
+    throw failure(method, response.status, await response.json().catch(() => null), isSignIn);
   }
   if (response.headers.get(COPIES_HEADER) === "1") onSingleCopy?.();
   return response;
@@ -220,7 +229,7 @@ export function sendFile(url, file, { method = "PUT", headers, signal, onProgres
     xhr.onload = () => {
       if (xhr.getResponseHeader(COPIES_HEADER) === "1") onSingleCopy();
       if (xhr.status < 300) resolve(xhr.response);
-      else reject(failure(xhr.status, xhr.response));
+      else reject(failure(method, xhr.status, xhr.response));
     };
     xhr.onerror = () => uploadError(file).then(reject);
     xhr.onabort = () => reject(signal.reason ?? new NetworkError("The connection stalled."));

@@ -1,6 +1,6 @@
-// How far the cluster has got with reading the text of documents for search.
+// The text of documents, and how far the cluster has got with reading it for search.
 
-import { apiUrl, request } from "./client.js";
+import { apiUrl, request, send } from "./client.js";
 
 /** @import { Indexing, ObjectName, TextStatus, UnreadableFiles, UnreadableScope } from "./types.js" */
 
@@ -21,6 +21,19 @@ export function getIndexing(signal, bucket) {
  */
 export function getTextStatus({ bucket, key }, signal) {
   return request("GET", apiUrl(["text-status", bucket, key]), { signal });
+}
+
+/**
+ * Returns the status of a file's text and, once it is indexed, the text.
+ * @param {ObjectName} name
+ * @param {AbortSignal} signal
+ * @returns {Promise<TextStatus & { text?: string }>}
+ */
+export async function getIndexedText(name, signal) {
+  const status = await getTextStatus(name, signal);
+  if (status.state !== "indexed") return status;
+  const response = await send("GET", apiUrl(["text", name.bucket, name.key]), { signal });
+  return { ...status, text: await response.text() };
 }
 
 /**

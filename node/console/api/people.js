@@ -18,14 +18,24 @@ import { apiUrl, request } from "./client.js";
 /** @typedef {SharedEntry & { name: string, owner: string, ownerName: string, group?: string, hidden?: boolean }} ReceivedShare */
 /** @typedef {SharedEntry & Recipient & { creator: string, state: string, userName: string | null, no_trash?: boolean }} GivenShare */
 
+/** @typedef {{ bucket: string, owner: string, ownerName: string, access: "read" | "write", group?: string }} ReceivedGrant */
+
 /**
+ * Lists the shares that the user received, and their grants, each of which opens a whole bucket.
  * @param {AbortSignal} [signal]
- * @returns {Promise<ReceivedShare[]>}
+ * @returns {Promise<{ shares: ReceivedShare[], grants: ReceivedGrant[] }>}
  */
-export async function listReceived(signal) {
-  /** @type {{ shared: ReceivedShare[] } & DisplayNames} */
+export async function listSharesAndGrants(signal) {
+  /** @type {{ shared: ReceivedShare[], buckets?: ReceivedGrant[] } & DisplayNames} */
   const list = await request("GET", apiUrl(["shared"]), { signal });
-  return list.shared.map((share) => ({ ...share, ownerName: personName(share.owner, list) }));
+  /** @type {<T extends { owner: string }>(item: T) => T} */
+  const named = (item) => ({ ...item, ownerName: personName(item.owner, list) });
+  return { shares: list.shared.map(named), grants: list.buckets?.map(named) ?? [] };
+}
+
+/** @param {AbortSignal} [signal] */
+export async function listReceived(signal) {
+  return (await listSharesAndGrants(signal)).shares;
 }
 
 /**
@@ -73,7 +83,7 @@ export function revokeAccess(id) {
 /**
  * @param {string} prefix
  * @param {AbortSignal} [signal]
- * @returns {Promise<{ users: string[], groups: string[] } & DisplayNames>}
+ * @returns {Promise<{ users: string[], groups: string[], more?: boolean } & DisplayNames>}
  */
 export function suggestPeople(prefix, signal) {
   return request("GET", apiUrl(["people"], { prefix }), { signal });

@@ -1,6 +1,7 @@
 // The places that hold a user's files: their home, other buckets, and shares that they received.
 // A path within a share is shown from the share down, because the folders above it are private.
 
+import { firstPageShown } from "../lib/startup.js";
 import { redraw } from "../lib/view.js";
 import { getBucket, listBuckets } from "./objects.js";
 import { listReceived } from "./people.js";
@@ -13,14 +14,18 @@ import { currentSession, sessionEvents } from "./session.js";
  * @type {ReceivedShare[]}
  */
 let confiningShares = [];
+/** @type {ReceivedShare[]} */
+let receivedShares = [];
 let sessionLifetime = new AbortController();
 
 sessionEvents.addEventListener("change", () => {
   sessionLifetime.abort();
   sessionLifetime = new AbortController();
   confiningShares = [];
+  receivedShares = [];
   // A page that depends on the shares loads them again, and reports a failure.
-  if (currentSession()) loadShares(sessionLifetime.signal).then(redraw, () => {});
+  const { signal } = sessionLifetime;
+  if (currentSession()) firstPageShown.then(() => loadShares(signal)).then(redraw, () => {});
 });
 
 /** Returns the name of the user's home bucket, or "" if they have none. */
@@ -48,6 +53,7 @@ export async function loadShares(signal) {
     if (!next) break;
     after = next;
   }
+  receivedShares = shares;
   confiningShares = shares
     .filter(({ bucket }) => unlisted.has(bucket))
     .sort((a, b) => a.key.length - b.key.length);
@@ -74,16 +80,36 @@ export function shareAt(bucket, path) {
 }
 
 /**
+ * Returns a bucket's settings, and loads the shares that `placeAt` needs for it.
+ * @param {string} bucket
+ * @param {AbortSignal} signal
+ */
+export async function loadBucket(bucket, signal) {
+  const settings = await getBucket(bucket, signal);
+  if (settings.access !== "manage") await loadShares(signal);
+  return settings;
+}
+
+/**
  * Returns a bucket's settings, with the access that the user has at one path.
  * @param {string} bucket
  * @param {string} path
  * @param {AbortSignal} signal
- * @returns {Promise<Bucket>}
  */
 export async function openPlace(bucket, path, signal) {
-  const settings = await getBucket(bucket, signal);
+  return placeAt(await loadBucket(bucket, signal), path);
+}
+
+/**
+ * Like `openPlace`, for a bucket from `loadBucket`.
+ * @param {Bucket} settings
+ * @param {string} path
+ * @returns {Bucket}
+ */
+export function placeAt(settings, path) {
   if (settings.access === "manage") return settings;
-  const shares = (await loadShares(signal)).filter((share) => covers(share, bucket, path));
+  const bucket = settings.name;
+  const shares = receivedShares.filter((share) => covers(share, bucket, path));
   const confining = shareAt(bucket, path);
   if (!confining && settings.access === "write") return settings;
   const writable = shares.find(({ access }) => access === "write");
@@ -126,13 +152,4 @@ export function relativePath(bucket, path) {
 export function displayPath(bucket, path) {
   const [root] = foldersTo(bucket, path);
   return (root ? `${root.label}/` : "") + relativePath(bucket, path);
-}
-
-/**
- * Whether the user reaches a path only through a share, and so may not share it further.
- * @param {string} bucket
- * @param {string} path
- */
-export function isReceived(bucket, path) {
-  return shareAt(bucket, path) !== undefined;
 }

@@ -22,6 +22,9 @@ let session;
 let expired = false;
 
 apiEvents.addEventListener("unauthorized", expire);
+// A change is also refused if the session is revoked while the change is on its way. The caller
+// reports the refusal, so a failure of this check needs no message of its own.
+apiEvents.addEventListener("denied", () => session && checkSession().catch(() => {}));
 
 export function currentSession() {
   return session;

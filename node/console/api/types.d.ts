@@ -286,6 +286,7 @@ export interface Indexing {
 
 export interface TextStatus {
   state: "off" | "pending" | "indexed" | "skipped";
+  reason?: string;
   message?: string;
   truncated: boolean;
 }
@@ -417,6 +418,7 @@ export interface ClusterOptions {
   url: string | null;
   degraded_writes: boolean;
   wait_for_zones: boolean;
+  list_people?: boolean;
   audience: Audience;
 }
 

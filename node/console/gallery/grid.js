@@ -17,10 +17,12 @@ export function isPlainClick({ altKey, ctrlKey, metaKey, shiftKey, defaultPreven
  * A link to the file's page. It shows the file's name until a thumbnail has loaded.
  * @param {import("./types.js").Slide} slide
  * @param {() => unknown} open Replaces the navigation after a plain click.
+ * @param {{ checkbox: unknown, onClick: (event: MouseEvent) => void }} [selecting] Its handler runs first.
  */
-export function photoTile({ name, href, thumbnails, video }, open) {
+export function photoTile({ name, href, thumbnails, video }, open, selecting) {
   /** @param {MouseEvent} event */
   function onClick(event) {
+    selecting?.onClick(event);
     if (!isPlainClick(event)) return;
     event.preventDefault();
     open();
@@ -30,5 +32,6 @@ export function photoTile({ name, href, thumbnails, video }, open) {
     <a class=${video ? "playable" : ""} href=${href} aria-label=${label} @click=${onClick}>
       ${icon(video ? "video" : "image")}<small>${label}</small>${lazyImage(thumbnails)}
     </a>
+    ${selecting?.checkbox}
   </li>`;
 }

@@ -24,7 +24,8 @@ export interface Slide extends MediaSources {
   /** The address of the file's own page. */
   href: string;
   download: () => unknown;
-  share?: () => unknown;
+  /** Further controls. They call `replace` after a rename, and without a slide once the file is gone. */
+  controls?: (replace: (slide?: Slide) => void) => unknown;
 }
 
 export type Direction = -1 | 1;

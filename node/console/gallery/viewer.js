@@ -54,6 +54,11 @@ class Viewer {
   #isClosing = false;
   #wantsDetails = false;
   #prefetched = new Image();
+  /**
+   * The slides that were renamed or removed since the viewer opened, by index.
+   * @type {Map<number, Slide | undefined>}
+   */
+  #replaced = new Map();
 
   /** @param {SlideCursor} cursor */
   constructor(cursor) {
@@ -109,18 +114,48 @@ class Viewer {
   }
 
   /** @param {Direction} direction */
+  async #neighbour(direction) {
+    let next = await this.#cursor.step(direction);
+    while (next && this.#replaced.has(next.index)) {
+      const slide = this.#replaced.get(next.index);
+      if (slide) return { ...next, slide };
+      next = await next.step(direction);
+    }
+    return next;
+  }
+
+  /**
+   * Shows a renamed file, or steps away from a removed one.
+   * @param {Slide} [slide]
+   */
+  #replace = async (slide) => {
+    const removed = this.#cursor;
+    this.#replaced.set(removed.index, slide);
+    if (slide) this.#show({ ...removed, slide });
+    if (this.#cursor === removed) await this.#step(1);
+    if (this.#cursor === removed) await this.#step(-1);
+    if (this.#cursor === removed) this.#close();
+    this.#redrawKeepingFocus();
+  };
+
+  /** @param {SlideCursor} cursor */
+  #show(cursor) {
+    this.#stopLoading();
+    this.#cursor = cursor;
+    this.#failures = 0;
+    this.#isLoaded = false;
+  }
+
+  /** @param {Direction} direction */
   #step = async (direction) => {
     if (this.#isStepping) return;
     this.#isStepping = true;
     this.#stepError = "";
     try {
-      const next = await this.#cursor.step(direction);
+      const next = await this.#neighbour(direction);
       if (next) {
-        this.#stopLoading();
-        this.#cursor = next;
+        this.#show(next);
         this.#direction = direction;
-        this.#failures = 0;
-        this.#isLoaded = false;
       }
     } catch (error) {
       this.#stepError = `Cannot load more photos: ${errorText(error)}`;
@@ -141,7 +176,7 @@ class Viewer {
     this.#isLoaded = true;
     redraw();
     // A failure is reported if the user takes that step.
-    const next = await this.#cursor.step(this.#direction).catch(() => undefined);
+    const next = await this.#neighbour(this.#direction).catch(() => undefined);
     const url = next?.slide.images[0];
     if (url && !this.#isClosing) this.#prefetched.src = url;
   };
@@ -193,7 +228,10 @@ class Viewer {
   }
 
   #view() {
-    const { slide, index, total } = this.#cursor;
+    const { slide } = this.#cursor;
+    const removed = [...this.#replaced].flatMap(([index, slide]) => (slide ? [] : [index]));
+    const index = this.#cursor.index - removed.filter((at) => at < this.#cursor.index).length;
+    const total = this.#cursor.total - removed.length;
     const position = total > 1 ? `${number(index + 1)} of ${number(total)}` : "";
     const showDetails = () => {
       this.#wantsDetails = true;
@@ -205,9 +243,8 @@ class Viewer {
           <h2><bdi>${visible(slide.name)}</bdi></h2>
           <small>${slide.date}</small>
         </div>
-        ${slide.share && control("share", "Share", slide.share)}
         ${control("download", "Download", slide.download)}
-        ${control("info", "Details", showDetails)}
+        ${control("info", "Details", showDetails)} ${slide.controls?.(this.#replace)}
       </header>
       ${keyed(slide, html`<div class="stage">${this.#media()}</div>`)}
       ${this.#stepError && html`<div class="notice bad" role="alert">${this.#stepError}</div>`}
@@ -228,7 +265,7 @@ class Viewer {
  * @param {string} label
  * @param {() => unknown} onClick
  */
-function control(name, label, onClick, isDisabled = false) {
+export function control(name, label, onClick, isDisabled = false) {
   return html`<button
     type="button"
     class="quiet"

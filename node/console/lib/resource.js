@@ -1,5 +1,6 @@
 // Data that a page loads, with its loading and error state.
 
+import { addFirstLoad, firstPageShown } from "./startup.js";
 import { redraw } from "./view.js";
 
 /** @template T */
@@ -20,7 +21,8 @@ export class Resource {
   constructor(pageSignal, load) {
     this.#load = load;
     this.#pageSignal = pageSignal;
-    void this.reload();
+    const loaded = this.reload();
+    if (!(this instanceof SecondaryResource)) addFirstLoad(loaded);
   }
 
   /** Keeps the old value until the response arrives. Only the latest request takes effect. */
@@ -47,6 +49,21 @@ export class Resource {
   poll = () => {
     if (!this.loading) void this.reload();
   };
+}
+
+/**
+ * Data that only decorates a page. The first page of a tab loads it after its main content.
+ * @template T
+ * @extends {Resource<T>}
+ */
+export class SecondaryResource extends Resource {
+  /**
+   * @param {AbortSignal} pageSignal
+   * @param {(signal: AbortSignal) => Promise<T>} load
+   */
+  constructor(pageSignal, load) {
+    super(pageSignal, (signal) => firstPageShown.then(() => load(signal)));
+  }
 }
 
 /**

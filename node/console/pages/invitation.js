@@ -7,7 +7,7 @@ import { date, errorText } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
 import { redraw } from "../lib/view.js";
-import { loaded, notice } from "../ui/elements.js";
+import { loaded, logo, notice } from "../ui/elements.js";
 import { submitted } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields } from "../ui/passwords.js";
 
@@ -58,7 +58,7 @@ export function invitationPage(params, signal) {
   return () =>
     html`<main class="sign-in">
       <form class="card stack" @submit=${onSubmit}>
-        <img src="/console/logo.svg" alt="" width="48" height="48" />
+        ${logo(48)}
         ${loaded(invitation, "the invitation", (found) => (found ? fields(found) : invalid()))}
       </form>
     </main>`;

@@ -1,13 +1,13 @@
 // Exchanges a password or a token for a session cookie. The console stores neither.
 
-import { ApiError } from "../api/client.js";
+import { ApiError, SESSION_ENDED } from "../api/client.js";
 import { getOffer, signInWithProvider } from "../api/oidc.js";
 import { hasExpired, signIn } from "../api/session.js";
 import { asSentence, errorText } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
 import { redraw, redrawNow } from "../lib/view.js";
-import { button, notice } from "../ui/elements.js";
+import { button, logo, notice } from "../ui/elements.js";
 import { submitted } from "../ui/forms.js";
 import { passwordField } from "../ui/passwords.js";
 
@@ -18,7 +18,7 @@ export function signInPage(_params, signal) {
   let isRedirecting = false;
   let busy = false;
   let usesToken = false;
-  let failure = hasExpired() ? "Your session has ended. Sign in again to continue." : "";
+  let failure = hasExpired() ? SESSION_ENDED : "";
 
   function switchMethod() {
     usesToken = !usesToken;
@@ -101,7 +101,7 @@ export function signInPage(_params, signal) {
   return () =>
     html`<main class="sign-in">
       <form class="card stack" @submit=${onSubmit}>
-        <img src="/console/logo.svg" alt="" width="48" height="48" />
+        ${logo(48)}
         <h1>Sign in to Shoal</h1>
         ${offer.value?.label ? providerButton(offer.value.label) : nothing}
         ${usesToken ? passwordField("API token", "token") : passwordFields()}

@@ -4,7 +4,7 @@ import { getStatus, missingPeers } from "../api/cluster.js";
 import { currentSession, isAdmin, isTechnical, sessionEvents } from "../api/session.js";
 import { count } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
-import { Resource } from "../lib/resource.js";
+import { SecondaryResource } from "../lib/resource.js";
 import { readStored, store } from "../lib/storage.js";
 import { every, redraw } from "../lib/view.js";
 import { daemonText, iconButton } from "./elements.js";
@@ -20,14 +20,14 @@ import { icon } from "./icons.js";
 const POLL_MS = 15_000;
 const DISMISSED_KEY = "shoal.dismissed-findings";
 
-/** @type {Resource<Warning | undefined> | undefined} */
+/** @type {SecondaryResource<Warning | undefined> | undefined} */
 let latest;
 let polling = new AbortController();
 
 sessionEvents.addEventListener("change", () => {
   polling.abort();
   polling = new AbortController();
-  latest = currentSession() && new Resource(polling.signal, check);
+  latest = currentSession() && new SecondaryResource(polling.signal, check);
   if (!latest) return;
   const { poll } = latest;
   every(POLL_MS, polling.signal, poll);

@@ -6,6 +6,7 @@ import { apiEvents } from "../api/client.js";
 import { sessionEvents } from "../api/session.js";
 import { html, nothing } from "../lib/lit.js";
 import { currentRoute } from "../lib/routes.js";
+import { firstPageShown } from "../lib/startup.js";
 import { every, redraw } from "../lib/view.js";
 import { userText } from "./elements.js";
 import { icon } from "./icons.js";
@@ -27,7 +28,7 @@ export function watchConnection() {
   every(RETRY_INTERVAL_MS, signal, () => isLost && probe());
   every(ADDRESS_REFRESH_MS, signal, () => isLost || refreshAddresses());
   apiEvents.addEventListener("unreachable", probe);
-  sessionEvents.addEventListener("change", refreshAddresses);
+  sessionEvents.addEventListener("change", () => firstPageShown.then(refreshAddresses));
 }
 
 async function probe() {

@@ -44,7 +44,10 @@ export function closeDialogs() {
  * @property {string} title
  * @property {() => unknown} body
  * @property {string} action Label of the submit button.
+ * @property {string} [cancel] Label of the other button.
  * @property {boolean} [danger]
+ * @property {() => boolean} [isLoading] While the body can still grow, the submit button stays hidden,
+ *   so that it does not move under the pointer.
  * @property {(value: (name: string) => string, signal: AbortSignal) => unknown} [submit]
  *   If it throws, the dialog stays open and shows the error. Closing the dialog aborts the signal.
  */
@@ -54,7 +57,15 @@ export function closeDialogs() {
  * @param {FormDialog} options
  * @returns {Promise<boolean>} Whether the action completed. Resolves once nothing is in flight.
  */
-export async function formDialog({ title, body, action, danger, submit }) {
+export async function formDialog({
+  title,
+  body,
+  action,
+  cancel = "Cancel",
+  danger,
+  isLoading,
+  submit,
+}) {
   const closed = new AbortController();
   let pending = Promise.resolve();
   let busy = false;
@@ -90,8 +101,12 @@ export async function formDialog({ title, body, action, danger, submit }) {
     return html`<form class="stack" @submit=${onSubmit}>
       ${body()} ${failure && notice("bad", failure)}
       <footer class="actions">
-        ${button("Cancel", close)}
-        <button class=${danger ? "danger" : "primary"} aria-disabled=${busy}>
+        ${button(cancel, close)}
+        <button
+          ?hidden=${isLoading?.()}
+          class=${danger ? "danger" : "primary"}
+          aria-disabled=${busy}
+        >
           ${busy ? html`<span class="spinner"></span>` : nothing}${action}
         </button>
       </footer>
@@ -146,14 +161,14 @@ export function infoDialog(title, content) {
  * Like `infoDialog`, for content that changes while the dialog is open.
  * @param {string} title
  * @param {() => unknown} view
+ * @param {() => Promise<boolean>} [finish] Runs on Done, and returns whether the dialog may close.
  */
-export function liveDialog(title, view) {
-  return open(
-    title,
-    (close) =>
-      html`<div class="stack">
-        ${view()}
-        <footer class="actions">${button("Done", close, { style: "primary" })}</footer>
-      </div>`,
-  );
+export function liveDialog(title, view, finish) {
+  return open(title, (close) => {
+    const done = async () => (!finish || (await finish())) && close();
+    return html`<div class="stack">
+      ${view()}
+      <footer class="actions">${button("Done", done, { style: "primary" })}</footer>
+    </div>`;
+  });
 }

@@ -5,7 +5,6 @@ import { toastError } from "./toast.js";
 
 /** Common proxies refuse a request line above 8 KiB. */
 const URL_LENGTH_MAX = 6000;
-const FRAME_NAME = "zip-download";
 
 /**
  * @param {string} bucket
@@ -41,12 +40,14 @@ export async function downloadZip(bucket, prefix, names = []) {
  * @param {string[]} names
  */
 function submit(action, names) {
-  if (!document.getElementsByName(FRAME_NAME).length) {
-    const frame = { name: FRAME_NAME, title: "Download", hidden: true };
+  // Photos from two places start two archives at once. In one frame, the second would cancel the first.
+  const target = `zip ${action}`;
+  if (!document.getElementsByName(target).length) {
+    const frame = { name: target, title: "Download", hidden: true };
     document.body.append(Object.assign(document.createElement("iframe"), frame));
   }
   const form = document.createElement("form");
-  Object.assign(form, { method: "post", action, target: FRAME_NAME, hidden: true });
+  Object.assign(form, { method: "post", action, target, hidden: true });
   for (const value of names) {
     const field = { type: "hidden", name: "name", value };
     form.append(Object.assign(document.createElement("input"), field));

@@ -166,6 +166,12 @@ export function emptyState(name, title, hint, action) {
   </div>`;
 }
 
+/** @param {number} size */
+export function logo(size) {
+  const { href } = new URL("../logo.svg", import.meta.url);
+  return html`<img src=${href} alt="" width=${size} height=${size} />`;
+}
+
 export function spinner() {
   return html`<div class="empty" role="status"><span class="spinner"></span>Loading…</div>`;
 }

@@ -141,6 +141,19 @@ export function copyCommand(label, value) {
   );
 }
 
+/**
+ * Like `copyField`, for a message to send to someone.
+ * @param {string} label
+ * @param {string} value
+ */
+export function copyMessage(label, value) {
+  return html`<form class="copy message" @submit=${copy}>
+    <textarea readonly aria-label=${label} rows="12" .value=${value}></textarea>
+    <button>${icon("copy")}Copy message</button>
+    <output></output>
+  </form>`;
+}
+
 /** @param {Event} event */
 function copy(event) {
   event.preventDefault();

@@ -12,6 +12,8 @@ import { icon } from "./icons.js";
  * @property {boolean} [danger]
  */
 
+/** @typedef {{ x: number, y: number }} Point Relative to the top left corner of the opener. */
+
 /** The distance from a menu to its button and to the edges of the window. */
 const GAP_PIXELS = 4;
 
@@ -47,6 +49,21 @@ export function menuButton(label, candidates, style = "quiet") {
   </button>`;
 }
 
+/**
+ * Opens a menu at the pointer, in place of the browser's.
+ * @param {MouseEvent} event
+ * @param {HTMLElement} opener It gets the focus back.
+ * @param {string} label
+ * @param {Action[]} actions
+ */
+export function openMenuAt(event, opener, label, actions) {
+  if (!actions.length) return;
+  event.preventDefault();
+  closeMenus();
+  const { left, top } = opener.getBoundingClientRect();
+  open(opener, visible(label), actions, { x: event.clientX - left, y: event.clientY - top });
+}
+
 export function closeMenus() {
   for (const menu of document.querySelectorAll(".menu:popover-open")) {
     /** @type {HTMLElement} */ (menu).hidePopover();
@@ -54,13 +71,18 @@ export function closeMenus() {
 }
 
 /**
- * @param {HTMLButtonElement} opener
+ * @param {HTMLElement} opener
  * @param {string} label
  * @param {Action[]} actions
+ * @param {Point} [point] Where a right click was.
  */
-function open(opener, label, actions) {
-  const menu = document.body.appendChild(document.createElement("div"));
-  Object.assign(menu, { className: "menu", popover: "auto", role: "menu", ariaLabel: label });
+function open(opener, label, actions, point) {
+  // Everything outside a modal dialog is inert.
+  const parent = opener.closest("dialog") ?? document.body;
+  const menu = parent.appendChild(document.createElement("div"));
+  // Releasing the right button would count as a click outside an automatic popover.
+  const popover = point ? "manual" : "auto";
+  Object.assign(menu, { className: "menu", popover, role: "menu", ariaLabel: label });
   const closed = new AbortController();
   const { signal } = closed;
 
@@ -91,6 +113,8 @@ function open(opener, label, actions) {
   menu.addEventListener("keydown", (event) => {
     // Keys in a menu are not shortcuts of the page.
     event.stopPropagation();
+    // Escape would also close the dialog that holds the menu.
+    if (event.key === "Escape") event.preventDefault();
     if (event.key === "Escape" || event.key === "Tab") close();
     const index = items.findIndex((item) => item === document.activeElement);
     /** @type {Record<string, number>} */
@@ -103,15 +127,23 @@ function open(opener, label, actions) {
   menu.addEventListener("beforetoggle", (event) => {
     if (/** @type {ToggleEvent} */ (event).newState === "open") return;
     closed.abort();
-    opener.ariaExpanded = "false";
-    opener.popoverTargetElement = null;
     setTimeout(() => menu.remove());
   });
 
   menu.showPopover();
-  opener.ariaExpanded = "true";
-  opener.popoverTargetElement = menu;
-  const follow = () => place(menu, opener);
+  if (opener instanceof HTMLButtonElement) {
+    Object.assign(opener, { ariaExpanded: "true", popoverTargetElement: menu });
+    signal.addEventListener("abort", () =>
+      Object.assign(opener, { ariaExpanded: "false", popoverTargetElement: null }),
+    );
+  } else {
+    /** @param {Event} event */
+    const closeIfOutside = (event) => event.composedPath().includes(menu) || closeMenus();
+    document.addEventListener("pointerdown", closeIfOutside, { signal });
+    // Windows sends the event of the menu key to the item that has just got the focus.
+    menu.addEventListener("contextmenu", (event) => event.preventDefault());
+  }
+  const follow = () => place(menu, opener, point);
   follow();
   window.addEventListener("resize", follow, { signal });
   window.addEventListener("scroll", follow, { signal });
@@ -119,14 +151,19 @@ function open(opener, label, actions) {
 }
 
 /**
- * Puts a menu below its button, or above it if there is no room below.
+ * Puts a menu below its button or the pointer, or above it if there is no room below.
  * @param {HTMLElement} menu
  * @param {HTMLElement} opener
+ * @param {Point} [point]
  */
-function place(menu, opener) {
-  const { top, right, bottom } = opener.getBoundingClientRect();
+function place(menu, opener, point) {
+  const box = opener.getBoundingClientRect();
+  const { top, right, bottom } = point
+    ? new DOMRect(box.left + point.x, box.top + point.y, menu.offsetWidth, 0)
+    : box;
+  const x = Math.min(right, document.documentElement.clientWidth - GAP_PIXELS) - menu.offsetWidth;
   const fitsBelow = bottom + menu.offsetHeight + 2 * GAP_PIXELS <= window.innerHeight;
   const y = fitsBelow ? bottom + GAP_PIXELS : top - GAP_PIXELS - menu.offsetHeight;
   menu.style.top = `${Math.max(GAP_PIXELS, y)}px`;
-  menu.style.left = `${Math.max(GAP_PIXELS, right - menu.offsetWidth)}px`;
+  menu.style.left = `${Math.max(GAP_PIXELS, x)}px`;
 }

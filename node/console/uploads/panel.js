@@ -5,7 +5,7 @@ import { relativePath } from "../api/places.js";
 import { bytes, count, date, number, visible } from "../lib/format.js";
 import { html, nothing, repeat } from "../lib/lit.js";
 import { modeOf } from "../lib/modes.js";
-import { redraw } from "../lib/view.js";
+import { debounce, redraw } from "../lib/view.js";
 import { button, iconButton, notice, success, userText } from "../ui/elements.js";
 import { icon } from "../ui/icons.js";
 import {
@@ -16,6 +16,7 @@ import {
   replace,
   retry,
   unfinishedUploads,
+  uploadEvents,
   uploads,
   uploadsIn,
 } from "./queue.js";
@@ -23,12 +24,20 @@ import {
 /** @import { Upload, UploadState } from "./queue.js" */
 
 const ROWS_MAX = 50;
+/** How long the panel stays once nothing in it needs attention. */
+const SHOWN_MS = 5000;
 /** @type {UploadState[]} */
 const ROW_ORDER = ["conflict", "failed", "sending", "queued", "cancelled", "skipped", "done"];
 
 const phone = matchMedia("(width < 760px)");
 /** @type {boolean | undefined} */
 let collapsedByUser;
+
+const closeSoon = debounce(SHOWN_MS, new AbortController().signal, () => {
+  const settled = uploadsIn("done", "skipped").filter(({ hasSingleCopy }) => !hasSingleCopy);
+  if (settled.length === uploads.length) clearUploads();
+});
+uploadEvents.addEventListener("idle", closeSoon);
 
 /** On a phone the list would cover the folder, so it opens only for files that need attention. */
 function isCollapsed() {
@@ -66,7 +75,12 @@ export function uploadPanel() {
  * @param {(upload: Upload) => void} action
  */
 function control(label, targets, action) {
-  return button(label, () => targets.forEach(action), { style: "small" });
+  function run() {
+    targets.forEach(action);
+    // Skipping the last conflict sends nothing, so no `idle` follows.
+    closeSoon();
+  }
+  return button(label, run, { style: "small" });
 }
 
 /**

@@ -1,7 +1,6 @@
 // Where uploads come from: the file picker, and files or folders dropped on the window.
 
 import { count, errorText } from "../lib/format.js";
-import { redraw } from "../lib/view.js";
 import { toastError } from "../ui/toast.js";
 
 /** @typedef {(path: string, file: File) => void} OnFile */
@@ -26,7 +25,7 @@ export function pick(kind, onFile) {
 }
 
 /** @param {DragEvent} event */
-function draggedFiles({ dataTransfer }) {
+export function draggedFiles({ dataTransfer }) {
   return dataTransfer?.types.includes("Files") ? dataTransfer : undefined;
 }
 
@@ -41,39 +40,10 @@ export function refuseStrayDrops() {
 }
 
 /**
- * Accepts drops until the signal aborts.
- * @param {AbortSignal} signal
- * @param {() => boolean} isEnabled
- * @param {OnFile} onFile
- * @returns {() => boolean} Whether files are being dragged over the window.
- */
-export function acceptDrops(signal, isEnabled, onFile) {
-  // Entering a child element fires before leaving its parent.
-  let depth = 0;
-  /** @param {DragEvent} event */
-  function onDrag(event) {
-    const files = draggedFiles(event);
-    if (!files || !isEnabled()) return;
-    event.preventDefault();
-    if (event.type === "dragenter") depth += 1;
-    if (event.type === "dragleave") depth = Math.max(0, depth - 1);
-    if (event.type === "drop") {
-      depth = 0;
-      void readDrop(files, onFile);
-    }
-    redraw();
-  }
-  for (const type of /** @type {const} */ (["dragenter", "dragover", "dragleave", "drop"])) {
-    document.addEventListener(type, onDrag, { signal });
-  }
-  return () => depth > 0;
-}
-
-/**
  * @param {DataTransfer} transfer
  * @param {OnFile} onFile
  */
-async function readDrop(transfer, onFile) {
+export async function readDrop(transfer, onFile) {
   /** @type {string[]} */
   const skipped = [];
 

@@ -121,14 +121,38 @@ export class Console {
     return this.choose("Upload files", { name, mimeType, buffer: Buffer.from(content) });
   }
 
-  /** Drops files or folders from disk, as a file manager does. */
-  async drop(...files) {
-    await expect(this.button("Upload files")).toBeVisible();
+  /** Drops files or folders from disk into the open folder, as a file manager does. */
+  drop(...files) {
+    return this.dropOn(this.button("Upload files"), files);
+  }
+
+  async dropOn(target, files, whileHovering) {
+    await expect(target).toBeVisible();
+    const box = await target.boundingBox();
+    const point = { x: box.x + box.width / 2, y: box.y + box.height / 2 };
     const session = await this.page.context().newCDPSession(this.page);
     const data = { items: [], files, dragOperationsMask: 1 };
-    for (const type of ["dragEnter", "dragOver", "drop"]) {
-      await session.send("Input.dispatchDragEvent", { type, x: 700, y: 300, data });
-    }
+    const send = (type) => session.send("Input.dispatchDragEvent", { type, ...point, data });
+    await send("dragEnter");
+    await send("dragOver");
+    await whileHovering?.();
+    await send("drop");
+  }
+
+  /** Closes the panel of finished uploads, unless it has closed by itself. */
+  async closeUploads() {
+    await expect(async () => {
+      await this.button("Close uploads").evaluateAll(([button]) => button?.click());
+      await expect(this.uploads).toBeHidden({ timeout: 200 });
+    }).toPass();
+  }
+
+  /** Creates a bucket on the Buckets page, and opens it. */
+  async createBucket(name) {
+    await this.goTo("Buckets");
+    await this.click("New bucket");
+    await this.complete("Create", { Name: name });
+    await this.page.evaluate((name) => (location.hash = `#/folder?bucket=${name}`), name);
   }
 
   /** Holds back matching uploads. Returns a function that lets them through. */

@@ -52,9 +52,21 @@ async function serveFromDisk(context, cluster) {
   if (!process.env.CONSOLE_FROM_DISK) return;
   // Any port matches, because a test may add peers.
   await context.route(`${cluster.url.replace(/\d+$/, "*")}/console/**`, (route, request) => {
-    const path = new URL(request.url()).pathname.replace("/console", "");
+    const path = new URL(request.url()).pathname.replace(/^\/console(\/[\da-f]{16})?/, "");
     return route.fulfill({ path: join(SOURCE_DIR, path) });
   });
+}
+
+/** Returns a fixture for a browser with its own cookies. */
+function otherBrowser(options) {
+  return async ({ cluster, browser, expectedErrors }, use) => {
+    const context = await browser.newContext(options);
+    const errors = collectErrors(context, expectedErrors);
+    await serveFromDisk(context, cluster);
+    await use(new Console(await context.newPage(), cluster));
+    await context.close();
+    expect(errors).toEqual([]);
+  };
 }
 
 export const test = base.extend({
@@ -74,14 +86,8 @@ export const test = base.extend({
   },
 
   /** A second browser, which shares no cookies with the first. */
-  async visitor({ cluster, browser, expectedErrors }, use) {
-    const context = await browser.newContext();
-    const errors = collectErrors(context, expectedErrors);
-    await serveFromDisk(context, cluster);
-    await use(new Console(await context.newPage(), cluster));
-    await context.close();
-    expect(errors).toEqual([]);
-  },
+  visitor: otherBrowser({}),
+  phone: otherBrowser({ viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true }),
 });
 
 /** Returns a `test` whose every case gets a new cluster that it may damage. */

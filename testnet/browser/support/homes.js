@@ -32,7 +32,7 @@ await runSteps({
     await ui.link("Files").click();
     await ui.choose("Upload folder", directory);
     await expect(ui.uploads).toContainText(/\b([\d,]+) of \1 files? uploaded/, TRANSFER);
-    await ui.click("Close uploads");
+    await ui.closeUploads();
     await friends.publish(ui, name);
     await ui.link(name).click();
     return friends.openFolder(ui);

@@ -51,6 +51,19 @@ class Cluster {
     return this.send("PUT", `objects/${bucket}/${encodeURIComponent(key)}?${query}`, body, type);
   }
 
+  /** Stores the same content under many keys, faster than uploading each. */
+  async putCopies(bucket, [key, ...others], body) {
+    await this.put(bucket, key, body);
+    const copy = { op: "copy", from: { bucket, key } };
+    const queue = others.values();
+    const work = async () => {
+      for (const other of queue) {
+        await this.api("POST", `objects/${bucket}/${encodeURIComponent(other)}`, copy);
+      }
+    };
+    await Promise.all(Array.from({ length: 32 }, work));
+  }
+
   read(bucket, key) {
     return this.send("GET", `objects/${bucket}/${encodeURIComponent(key)}`);
   }

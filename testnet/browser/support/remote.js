@@ -27,9 +27,7 @@ await runSteps({
   acceptInvitation: (link, password) => acceptInvitation(owner, link, password),
 
   async createBucket(name) {
-    await owner.link("Other folders").click();
-    await owner.click("New bucket");
-    await owner.submit("Create", { Name: name });
+    await owner.createBucket(name);
     await expect(owner.button("Upload files")).toBeVisible();
     return owner.page.url();
   },
@@ -37,7 +35,7 @@ await runSteps({
   async upload(name, text) {
     await owner.upload(name, text);
     await expect(owner.uploads).toContainText(/1 of 1 files? uploaded/);
-    await owner.click("Close uploads");
+    await owner.closeUploads();
   },
 
   async share(name) {

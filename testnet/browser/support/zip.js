@@ -1,4 +1,4 @@
-// Reads ZIP archives.
+// Reads and writes ZIP archives.
 
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -8,6 +8,24 @@ const UNZIP = `
 import hashlib, io, json, sys, zipfile
 archive = zipfile.ZipFile(io.BytesIO(sys.stdin.buffer.read()))
 print(json.dumps({name: hashlib.sha256(archive.read(name)).hexdigest() for name in archive.namelist()}))`;
+
+const ZIP = `
+import io, json, sys, zipfile
+output = io.BytesIO()
+with zipfile.ZipFile(output, "w", zipfile.ZIP_DEFLATED) as archive:
+    for name, text in json.load(sys.stdin.buffer).items():
+        archive.writestr(name, text)
+sys.stdout.buffer.write(output.getvalue())`;
+
+/** Returns a Word document with one paragraph, which is given as XML text. */
+export function wordDocument(text) {
+  const files = {
+    "[Content_Types].xml": "<Types/>",
+    "word/document.xml": `<w:document xmlns:w="http://schemas.openxmlformats.org/wordprocessingml/2006/main">
+      <w:body><w:p><w:r><w:t>${text}</w:t></w:r></w:p></w:body></w:document>`,
+  };
+  return execFileSync("python3", ["-c", ZIP], { input: JSON.stringify(files) });
+}
 
 /**
  * Checks an archive's files with an independent implementation, which also verifies the checksums.

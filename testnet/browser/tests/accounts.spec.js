@@ -1,6 +1,7 @@
 // Invitations, passwords, sessions and groups.
 
 import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
+import { createInvitation } from "../support/invitations.js";
 
 const PASSWORD = "correct horse";
 
@@ -24,8 +25,16 @@ test("an invited user chooses a password, and the link works once", async ({
   await cluster.api("POST", "users", { name: "ingrid", restricted: true });
   await ui.signIn("users");
   await ui.click("Invite", ui.row("ingrid"));
-  await ui.submit("Create link");
-  const link = await page.getByLabel("Invitation link").inputValue();
+  const { message, link } = await createInvitation(ui);
+  expect(message.split("\n")).toEqual([
+    "You are invited to Shoal. Your user name is ingrid.",
+    "",
+    "Open this link and choose your password:",
+    link,
+    expect.stringMatching(/^The link works once, until .*\d{4}.*\. Keep it private\.$/),
+  ]);
+  await ui.click("Copy message");
+  await expect(ui.dialog).toContainText("Copied");
   await expect(ui.dialog.getByRole("alert")).toContainText("works only on this computer");
   await ui.inspect("invitation-link");
   await ui.complete("Done");
@@ -98,6 +107,36 @@ test("a user changes their password and revokes sessions", async ({
   await expect(ui.button("Sign in")).toBeVisible();
 });
 
+test("a revocation signs the user out in plain words", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  expectedErrors.push(/status of 40[13]/);
+  await createUser(cluster, "jorun");
+  const revoke = () => cluster.api("DELETE", "sessions?user=jorun");
+  // The peer answers 403 instead of 401 if it learns of the revocation while it handles a change.
+  for (const status of [401, 403]) {
+    await ui.open("tokens");
+    await enterPassword(ui, "jorun", PASSWORD);
+    await ui.click("New token");
+    await page.route(
+      (url) => url.pathname === "/api/v1/tokens",
+      async (route) => {
+        await revoke();
+        await (status === 401 ? route.continue() : route.fulfill({ status, json: {} }));
+      },
+      { times: 1 },
+    );
+    await ui.submit("Create", { Label: "late" });
+    await expect(page.getByRole("main").getByRole("alert")).toHaveText(
+      "Your session has ended. Sign in again to continue.",
+    );
+    await expect(page.locator("body")).not.toContainText(/revoked|Bearer/);
+  }
+});
+
 test("one grant serves a group", async ({ ui, page, cluster }) => {
   await createUser(cluster, "karin");
   await cluster.put("recipes", "bread.txt", "flour");
@@ -124,6 +163,14 @@ test("one grant serves a group", async ({ ui, page, cluster }) => {
   await enterPassword(ui, "karin", PASSWORD);
   await expect(ui.link("bread.txt")).toBeVisible();
   await expect(page.getByText("Read-only")).toBeVisible();
+  await ui.link("Shared").click();
+  await expect(ui.row("recipes")).toContainText(
+    /Whole bucket, by a grant to the group household.*admin.*Can view/s,
+  );
+  await expect(ui.row("recipes").getByRole("button")).toHaveCount(0);
+  await ui.inspect("shared-grant");
+  await ui.link("recipes").click();
+  await expect(ui.link("bread.txt")).toBeVisible();
   await ui.link("Settings").click();
   await expect(ui.tool("Account")).toBeVisible();
   await expect(ui.tool("Groups")).toBeHidden();

@@ -1,6 +1,7 @@
 // The cluster's URL in links, and the other addresses that a disconnected console offers.
 
 import { expect, test } from "../support/fixtures.js";
+import { createInvitation } from "../support/invitations.js";
 
 const CLUSTER_URL = "https://home.local:4780";
 
@@ -68,10 +69,18 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   await expect(page.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
   await ui.goTo("Account");
   await ui.click("Invite");
-  await ui.submit("Create link");
-  await expect(ui.dialog.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
-  await expect(ui.dialog.getByLabel("Fingerprint")).toHaveValue(endpoints.ca_fingerprint);
-  expect(await page.getByLabel("Invitation link").inputValue()).toContain(`${CLUSTER_URL}/#/`);
+  const { message, link } = await createInvitation(ui);
+  expect(link).toContain(`${CLUSTER_URL}/#/invitation?secret=`);
+  expect(message.split("\n").slice(2, -1)).toEqual([
+    "First, open this page on your device and install the certificate:",
+    "http://home.local:4780/trust",
+    "Check that the certificate has this SHA-256 fingerprint:",
+    endpoints.ca_fingerprint,
+    "",
+    "Then open this link and choose your password:",
+    link,
+  ]);
+  await ui.inspect("invitation-with-trust");
   await ui.complete("Done");
   await ui.click("Revoke invitation");
   await ui.complete("Revoke");

@@ -29,7 +29,9 @@ test("the session is hidden from scripts and needs the CSRF header", async ({
 test("an administrator manages users, tokens and buckets", async ({ ui, page, cluster }) => {
   await ui.signIn("users");
   await ui.click("New user");
-  await ui.complete("Create", { Name: "builder" });
+  await ui.submit("Create", { Name: "builder" });
+  await ui.complete("Not now");
+  await expect(ui.row("builder")).not.toContainText("Invited");
   await ui.act("New token", "builder");
   await ui.submit("Create", { Label: "pipeline" });
   const headers = {
@@ -42,8 +44,14 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   expect(await whoami()).toMatchObject({ name: "builder", role: "user" });
 
   await ui.goTo("Buckets");
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route("**/api/v1/cluster/settings", (route) => released.then(() => route.continue()));
   await ui.click("New bucket");
-  // This text moves the button when it arrives.
+  // The text about the trash would move the button when it arrives.
+  await expect(ui.dialog).toContainText("tolerate the loss");
+  await expect(ui.button("Create")).toBeHidden();
+  release();
   await expect(ui.dialog).toContainText("Deleted files are kept");
   await ui.complete("Create", { Name: "artifacts" });
   await ui.click("Edit artifacts");

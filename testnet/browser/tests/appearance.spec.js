@@ -51,7 +51,7 @@ test("pages are accessible and fit the screen", async ({ ui, page, cluster, expe
   await ui.upload("notes.txt", "new");
   await inspect("folder", "would be overwritten");
   await ui.click("Skip all");
-  await ui.click("Close uploads");
+  await ui.closeUploads();
   await ui.open("object", { bucket, key: "harbour.svg" });
   await inspect("object", "Versions");
   await ui.open("search", { q: "harbor" });

@@ -15,9 +15,8 @@ threePeers(
     }
     const [victim] = await cluster.followers();
 
-    await ui.signIn("places");
-    await ui.click("New bucket");
-    await ui.complete("Create", { Name: "survey" });
+    await ui.signIn();
+    await ui.createBucket("survey");
     // Holding one file back guarantees that the peer dies before the upload ends.
     const release = await ui.holdUploads(/late\.bin$/);
     await ui.drop(await writeTree(info.outputPath("trip"), files));
@@ -52,7 +51,7 @@ threePeers(
     await expect(ui.health).toContainText("Degraded");
     await ui.click("Show details");
 
-    expectedErrors.push(/status of 50[34].*(locks|invites|indexing)/);
+    expectedErrors.push(/status of 50[34].*(locks|invites|indexing|shared)/);
     await cluster.kill(victim === "a1" ? "a2" : "a1");
     await expect(ui.health).toContainText("no quorum");
     // A poll can reach the peer after the session has ended.

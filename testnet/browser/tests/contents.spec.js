@@ -8,9 +8,8 @@ test("a new bucket's PDF is found by its text and opens at the page @pdf", async
   await page.setContent(`<p>Cover</p><p style="break-before: page">Contents</p>
     <p style="break-before: page">Descale the samovar monthly.</p>`);
   const pdf = await page.pdf();
-  await ui.signIn("places");
-  await ui.click("New bucket");
-  await ui.complete("Create", { Name: "appliances" });
+  await ui.signIn();
+  await ui.createBucket("appliances");
   await ui.upload("kitchen.pdf", pdf, "application/pdf");
   await ui.link("kitchen.pdf").click();
   await expect(ui.region("Details")).toContainText("By name and by its text");
@@ -34,7 +33,7 @@ test("a bucket is created without indexing below feature level 4", async ({
   await page.route("**/api/v1/cluster/settings", (route) =>
     route.fulfill({ json: { ...settings, feature_level: 3 } }),
   );
-  await ui.signIn("places");
+  await ui.signIn("buckets");
   await ui.click("New bucket");
   const [request] = await Promise.all([
     page.waitForRequest((request) => request.method() === "PUT"),

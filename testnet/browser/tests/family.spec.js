@@ -1,6 +1,7 @@
 // One user's way from an invitation to a shared album, across three peers.
 
 import { expect, testWithOwnCluster } from "../support/fixtures.js";
+import { inviteNewUser } from "../support/invitations.js";
 import { photo } from "../support/samples.js";
 import { expectArchive } from "../support/zip.js";
 
@@ -27,13 +28,9 @@ test("an invited user uploads, organises, restores and shares photos", async ({
 
   await test.step("invite a user, who sets a password", async () => {
     await ui.through(issuer).signIn("users");
-    await ui.click("New user");
-    await ui.complete("Create", { Name: "maria" });
-    await expect(ui.row("maria")).toContainText("Restricted");
-    await ui.click("Invite", ui.row("maria"));
-    await ui.submit("Create link");
-    const invitation = await page.getByLabel("Invitation link").inputValue();
+    const { link: invitation } = await inviteNewUser(ui, "maria");
     await ui.complete("Done");
+    await expect(ui.row("maria")).toContainText("Restricted");
     await ui.click("Sign out");
     await expect(ui.button("Sign in")).toBeVisible();
 
@@ -53,7 +50,7 @@ test("an invited user uploads, organises, restores and shares photos", async ({
       Object.entries(photos).map(([name, buffer]) => ({ name, buffer, mimeType: "image/jpeg" })),
     );
     await expect(ui.uploads).toContainText("6 of 6 files uploaded");
-    await ui.click("Close uploads");
+    await ui.closeUploads();
     await ui.click("Show as grid");
     await expect(page.locator('.grid img[src*="/thumbnails/"]')).toHaveCount(6);
     await ui.expectAccessible();

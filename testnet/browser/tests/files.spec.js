@@ -15,7 +15,7 @@ test("overwrite, restore, tag, publish, and open the link signed out", async ({
   expect(await cluster.text("drafts", "plan.txt")).toBe("first");
   await ui.click("Replace");
   await expect(ui.uploads).toContainText("1 of 1 file uploaded");
-  await ui.click("Close uploads");
+  await ui.closeUploads();
 
   await ui.link("plan.txt").click();
   await expect(ui.region("Preview")).toContainText("second");
@@ -102,7 +102,7 @@ test("the pages of a folder share one request", async ({ ui, page, cluster }) =>
   await expect(rows).toHaveCount(5);
   await ui.click("Previous");
   await expect(rows).toHaveCount(100);
-  await page.getByLabel("Name starts with").fill("n11");
+  await page.getByLabel("Filter by name").fill("n11");
   await expect(rows).toHaveCount(10);
 });
 
@@ -111,7 +111,7 @@ test("the name filter ignores case and Unicode form", async ({ ui, page, cluster
   for (const key of keys) await cluster.put("spelled", key, "x");
   await ui.signIn("folder", { bucket: "spelled" });
   for (const [name, rows] of Object.entries({ letter: 3, "\u00e9T": 2, "LETTER.D": 1 })) {
-    await page.getByLabel("Name starts with").fill(name);
+    await page.getByLabel("Filter by name").fill(name);
     await expect(page.locator("tbody tr")).toHaveCount(rows);
   }
 });

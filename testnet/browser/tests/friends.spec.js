@@ -102,7 +102,7 @@ testWithHomes(
       await expect(await ui.openMenu("soup.txt")).toHaveText(["Download", "Import"]);
       await page.keyboard.press("Escape");
       await ui.capture("remote-folder");
-      await page.getByLabel("Name starts with").fill("SO");
+      await page.getByLabel("Filter by name").fill("SO");
       await expect(page.getByRole("table").getByRole("link")).toHaveText(["soup.txt"]);
       await ui.link("soup.txt").click();
       await expect(ui.region("Preview")).toContainText("Simmer with lovage");

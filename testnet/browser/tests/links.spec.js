@@ -174,7 +174,8 @@ test("a short and a long selection both download as a ZIP", async ({
   await ui.signIn("folder", { bucket: "bundles", prefix: "all/" });
   const start = (selected) =>
     page.evaluate(async (selected) => {
-      const { downloadZip } = await import("/console/ui/download-zip.js");
+      const main = document.querySelector("script[type=module]").src;
+      const { downloadZip } = await import(new URL("ui/download-zip.js", main).href);
       await downloadZip("bundles", "all/", selected);
     }, selected);
   for (const selected of [names.slice(0, 2), names.slice(1)]) {

@@ -43,11 +43,12 @@ test("a user works in My files without meeting a storage term", async ({
     await expect(ui.link("Family Photos")).toBeVisible();
     await ui.upload("picnic.txt", "first");
     await expect(ui.link("picnic.txt")).toBeVisible();
+    await ui.closeUploads();
     await ui.upload("picnic.txt", "second");
     await check("would be overwritten");
     await ui.click("Replace");
-    await check("2 of 2 files uploaded");
-    await ui.click("Close uploads");
+    await check("1 of 1 file uploaded");
+    await ui.closeUploads();
     await ui.openMenu();
     await check("Download as ZIP");
     await page.keyboard.press("Escape");
@@ -266,4 +267,48 @@ test("Recent and Trash cover every place that a person uses", async ({
   await expect(page.getByRole("alert")).toContainText(/not checked.*notes/s);
   await expect(page.getByRole("main")).not.toContainText("empty");
   await ui.inspect("trash-unchecked");
+});
+
+test("New folder at the top level creates the folder in My files, and says so", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  await cluster.put("office", "rota.txt", "Monday");
+  const buckets = async () => (await cluster.api("GET", "buckets")).buckets.map(({ name }) => name);
+  await ui.signIn();
+  await ui.click("New folder");
+  await expect(ui.button("New bucket")).toBeHidden();
+  await expect(ui.dialog).toContainText(/created in My files.*no longer see your pins/s);
+  await ui.inspect("new-home-folder");
+  await ui.submit("Create", { Name: ".." });
+  await expect(ui.dialog.getByRole("alert")).toContainText("cannot be named");
+  expect(await buckets()).toEqual(["office"]);
+  await ui.complete("Create", { Name: "Family" });
+  await expect(page.getByText("Created Family in My files")).toBeVisible();
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Family");
+
+  await ui.open("places");
+  await ui.click("New folder");
+  await ui.complete("Create", { Name: "Family" });
+  await expect(page.getByText("Family already exists in My files")).toBeVisible();
+
+  await ui.open("folder", { bucket: "office" });
+  await ui.act("Copy", "rota.txt");
+  await ui.pickFolder("All folders", "New folder");
+  await ui.submit("Create", { Name: "Work" });
+  await ui.complete("Copy here");
+  expect(await cluster.keys("home-admin")).toEqual(["Family/", "Work/rota.txt"]);
+  expect(await buckets()).toEqual(["home-admin", "office"]);
+});
+
+test("renaming a folder leaves Recent files as it was", async ({ ui, page, cluster }) => {
+  const ada = await createMember(cluster, "ada");
+  for (const key of ["Taxes/old.txt", "new.txt"]) await ada.put(ada.home, key, key);
+  await ui.signIn("files", {}, ada.token);
+  await ui.act("Rename", "Taxes/");
+  await ui.complete("Rename", { "New name": "Archive" });
+  await expect.poll(() => ada.hitCount("archive old")).toBe(1);
+  await ui.link("Recent").click();
+  await expect(page.locator("tbody tr")).toHaveText([/new\.txt/, /old\.txt\s*My files\/Archive/]);
 });

@@ -12,7 +12,8 @@ test("an administrator sets up a provider, a new user signs in and another links
   provider,
   expectedErrors,
 }) => {
-  expectedErrors.push(/status of 403.*oidc\/finish/, /status of 401.*session/);
+  // Linking replaces the session, possibly while the callback page loads the shares and addresses.
+  expectedErrors.push(/status of 403.*oidc\/finish/, /status of 401.*(session|shared|endpoints)/);
   await cluster.api("PATCH", "cluster/options", { url: cluster.url });
   await cluster.api("POST", "groups", { name: "team" });
   await ui.signIn("single-sign-on");

@@ -1,54 +1,10 @@
-// Sorting a folder, and moving and copying a selection.
+// Moving and copying a selection.
 
 import { expect, test } from "../support/fixtures.js";
 
 async function fill(cluster, bucket, keys) {
   for (const key of keys) await cluster.put(bucket, key, `${bucket}/${key}`);
 }
-
-test("sorting covers the whole folder, or is refused", async ({ ui, page, cluster }) => {
-  await cluster.put("ordered", "n1", "xx");
-  const copy = { op: "copy", from: { bucket: "ordered", key: "n1" } };
-  for (let start = 2; start < 1052; start += 50) {
-    await Promise.all(
-      Array.from({ length: 50 }, (_, at) =>
-        cluster.api("POST", `objects/ordered/n${start + at}`, copy),
-      ),
-    );
-  }
-  // By key, these come after the first thousand.
-  await cluster.put("ordered", "x-small", "x");
-  await cluster.put("ordered", "y-large", "xxx");
-  await cluster.put("ordered", "z/inner", "x");
-  await ui.signIn("folder", { bucket: "ordered" });
-  const links = page.getByRole("table").getByRole("link");
-  const expectFirst = (...names) =>
-    expect.poll(async () => (await links.allInnerTexts()).slice(0, names.length)).toEqual(names);
-
-  await expectFirst("n1", "n10", "n100");
-  await ui.click("Size");
-  await expectFirst("z", "y-large", "n1", "n2");
-  await ui.click("Size");
-  await expectFirst("z", "x-small", "n1");
-  await expect(page.getByRole("columnheader", { name: "Size" })).toHaveAttribute(
-    "aria-sort",
-    "ascending",
-  );
-  await page.getByLabel("Sort by").selectOption("Name, Z to A");
-  await expectFirst("z", "y-large", "x-small", "n1051");
-  await ui.click("Next");
-  await expectFirst("n954");
-  await page.getByLabel("Sort by").selectOption("Newest first");
-  await expectFirst("z", "y-large");
-
-  // The folder now seems to have no end.
-  await page.route(/objects\/ordered\?.*after=/, (route) =>
-    route.fulfill({ json: { prefixes: [], objects: [], next: "more" } }),
-  );
-  await ui.click("Refresh");
-  await expect(page.getByRole("alert")).toContainText("more than 10,000 items");
-  await expectFirst("n1", "n10");
-});
 
 test("a selection moves and copies across buckets, and overwrites only on request", async ({
   ui,

@@ -39,7 +39,7 @@ test("the first sign-in opens My files with a checklist", async ({ ui, page, clu
 
 test("a cluster in use gets a home only on request", async ({ ui, page, cluster }) => {
   async function expectNoHome() {
-    await expect(page.getByText("No buckets")).toBeVisible();
+    await expect(page.getByText("No folders yet")).toBeVisible();
     await expect(ui.region("Finish setting up")).toContainText("Set up alerts");
     expect(await cluster.api("GET", "home")).toMatchObject({ bucket: null });
   }

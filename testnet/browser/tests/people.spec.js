@@ -1,6 +1,7 @@
 // Shares with users and groups: the dialog and the Shared page.
 
 import { expect, test } from "../support/fixtures.js";
+import { createMember } from "../support/members.js";
 import { s3Client } from "../support/s3.js";
 import { createLink, removePerson, revokeLink, shareWith } from "../support/sharing.js";
 
@@ -15,7 +16,6 @@ test("a folder is shared with a user and a group, changed and revoked", async ({
   page,
   visitor,
   cluster,
-  expectedErrors,
 }) => {
   const folder = "<b>Soups & stews";
   await cluster.put("cookbook", `${folder}/leek.txt`, "leek");
@@ -25,7 +25,6 @@ test("a folder is shared with a user and a group, changed and revoked", async ({
   await ui.signIn("folder", { bucket: "cookbook" });
   await ui.act("Share", `${folder}/`);
 
-  expectedErrors.push(/status of 404.*file-grants/);
   await ui.submit("Share", { "Person or group": "nobody-here" });
   await expect(ui.dialog.getByRole("alert")).toContainText("nobody-here");
   await shareWith(page, "noor");
@@ -63,6 +62,76 @@ test("a folder is shared with a user and a group, changed and revoked", async ({
   await expect(page.getByText("No people or groups")).toBeVisible();
   await visitor.page.reload();
   await expect(visitor.page.getByText("Nothing is shared with you")).toBeVisible();
+});
+
+test("Done shares with a full match, and otherwise stays open and says why", async ({
+  ui,
+  cluster,
+}) => {
+  await cluster.put("letters", "Post/a.txt", "a");
+  for (const name of ["benedikt", "Oda", "ODA", "quentin"]) await createUser(cluster, name);
+  await cluster.api("POST", "groups", { name: "penpals" });
+  const given = async () =>
+    (await cluster.api("GET", "file-grants?bucket=letters")).grants
+      .map(({ user, group, access }) => `${user ?? group} ${access}`)
+      .sort();
+  await ui.signIn("folder", { bucket: "letters" });
+  await ui.act("Share", "Post/");
+  for (const [name, reason] of [
+    ["bene", "No person or group is called “bene”"],
+    ["<b>no one", "No person or group is called “<b>no one”"],
+    ["oda", "Several names match “oda”"],
+    ["Admin", "That is your own name"],
+  ]) {
+    await ui.submit("Done", { "Person or group": name });
+    await expect(ui.dialog.getByRole("alert")).toContainText(reason);
+  }
+  await ui.inspect("share-no-match");
+  await ui.complete("Done", { "Person or group": " " });
+  await ui.act("Share", "Post/");
+  await ui.dialog.getByLabel("Person or group").fill("quentin");
+  await ui.page.keyboard.press("Escape");
+  await expect(ui.dialog).toBeHidden();
+  expect(await given()).toEqual([]);
+
+  for (const name of ["Benedikt ", "Oda", "PenPals"]) {
+    await ui.act("Share", "Post/");
+    await ui.complete("Done", { "Person or group": name });
+  }
+  await ui.act("Share", "Post/");
+  await ui.dialog.getByLabel("Person or group").fill("Qu");
+  await ui.click("quentin", ui.dialog);
+  await ui.dialog.getByLabel("Access", { exact: true }).selectOption("write");
+  await ui.click("Share", ui.dialog);
+  await ui.complete("Done");
+  expect(await given()).toEqual(["Oda read", "benedikt read", "penpals read", "quentin write"]);
+  expect((await cluster.api("GET", "grants?bucket=letters")).grants).toEqual([]);
+});
+
+test("a setting decides whether users can pick each other", async ({ ui, visitor, cluster }) => {
+  const sharer = await createMember(cluster, "aase");
+  await createUser(cluster, "aapo");
+  await sharer.put(sharer.home, "list.txt", "milk");
+  async function toggle(state) {
+    await ui.click("Edit", ui.region("Settings"));
+    await ui.dialog.getByLabel("List people when sharing").setChecked(state === "On");
+    await ui.inspect("cluster-settings");
+    await ui.complete("Save");
+    await expect(ui.region("Settings")).toContainText(new RegExp(`when sharing\\s*${state}`));
+  }
+  await ui.signIn("cluster", { details: true });
+  await visitor.signIn("files", {}, sharer.token);
+
+  await toggle("Off");
+  await visitor.act("Share", "list.txt");
+  await expect(visitor.dialog).toContainText("type their full user name");
+  await visitor.complete("Done");
+
+  await toggle("On");
+  await visitor.act("Share", "list.txt");
+  await visitor.click("aapo", visitor.dialog);
+  await visitor.complete("Done");
+  expect((await sharer.api("GET", "file-grants")).grants).toMatchObject([{ user: "aapo" }]);
 });
 
 test("sharing for editing warns if the bucket has no trash", async ({ ui, page, cluster }) => {

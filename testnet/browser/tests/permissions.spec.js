@@ -10,7 +10,8 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await cluster.put("contracts", "a.txt", "a");
   await ui.signIn("users");
   await ui.click("New user");
-  await ui.complete("Create", { Name: "contractor" });
+  await ui.submit("Create", { Name: "contractor" });
+  await ui.complete("Not now");
   const row = ui.row("contractor");
   await expect(row).toContainText("Restricted");
   await ui.act("Unrestrict", "contractor");

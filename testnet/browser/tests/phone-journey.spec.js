@@ -94,7 +94,7 @@ test("an invited user shares photos with a person and by link", async ({
     );
     await expect(ui.uploads).toContainText("3 of 3 files uploaded");
     await expectUsable(ui);
-    await ui.click("Close uploads");
+    await ui.closeUploads();
   });
 
   await test.step("see the files by date", async () => {

@@ -106,7 +106,7 @@ for (const scheme of ["https", "http"]) {
       await ui.click("Keep all");
       await expect(ui.uploads).toContainText("2 of 2 files uploaded");
       await expect(ui.uploads).toContainText(`${present} already here`);
-      await ui.click("Close uploads");
+      await ui.closeUploads();
     }
     expect(await cluster.keys(bucket)).toEqual(["image (2).raw", "image.raw"]);
     expect(original.buffer.equals(await cluster.read(bucket, "image.raw"))).toBe(true);

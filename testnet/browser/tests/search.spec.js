@@ -57,7 +57,7 @@ test("any text finds word forms, then partial matches", async ({ ui, page, clust
   await utimes(file, 1e9, 1e9);
   await ui.choose("Upload files", file);
   await expect.poll(() => ida.hitCount("flint")).toBe(2);
-  await ui.click("Close uploads");
+  await ui.closeUploads();
 
   await ui.open("search", { q: "Flint & Daughters: invoices" });
   const hits = ui.region("Results").getByRole("listitem");

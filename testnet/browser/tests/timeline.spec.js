@@ -19,6 +19,9 @@ async function mockLibrary(page, counts) {
       contentType: "image/jpeg",
     }),
   );
+  await page.route("**/api/v1/buckets/library", (route) =>
+    route.fulfill({ json: { name: "library", access: "manage" } }),
+  );
   await page.route("**/api/v1/photos/months", (route) => {
     const months = Object.entries(library.counts).map(([month, count]) => ({ month, count }));
     return route.fulfill({ json: { months, pending: library.pending } });
@@ -80,6 +83,11 @@ test("a timeline of 50,000 photos loads only what is near the screen", async ({ 
   await page.goBack();
   await expect(ui.link("2018-02_2480.jpg")).toBeFocused();
   await expectOnScreen("2018-02_2480.jpg");
+
+  await page.keyboard.press("Control+a");
+  await expect(page.getByRole("group", { name: "Selection" })).toContainText(
+    /10,000 selected\s*Not all/,
+  );
 });
 
 test("the timeline recovers from errors and follows changes", async ({

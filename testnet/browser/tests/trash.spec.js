@@ -24,7 +24,7 @@ test("a new bucket keeps deleted files for 30 days, and the owner can change tha
   ui,
   cluster,
 }) => {
-  await ui.signIn("places");
+  await ui.signIn("buckets");
   await ui.click("New bucket");
   await expect(ui.dialog).toContainText(/kept for 30 days.*every unrestricted user can\s+read/s);
   await ui.complete("Create", { Name: "trash-period" });

@@ -364,7 +364,7 @@ def check_forwarding(site: Site, proxy: str, bucket: str) -> None:
 
 def check_console(site: Site, proxy: str, bucket: str) -> None:
     console = partial(fetch, host="shoal.example.net", source=OTHER)
-    assert b"/console/main.js" in console(proxy).body
+    assert b"/main.js" in console(proxy).body
     headers = {"X-Shoal-CSRF": "1", "Content-Type": "application/json"}
     reply = console(f"{proxy}/api/v1/session", "POST", json.dumps({"token": site.token}).encode(), headers)
     assert "; Secure" in reply.headers["Set-Cookie"]

@@ -1,26 +1,13 @@
 //! The console's files. The browser tests check that this list matches `node/console`.
 
-use protocol_base::{Cid, Codec};
-
 /// A file embedded in the binary.
 pub(super) struct Asset {
     /// Relative to `node/console`.
-    path: &'static str,
+    pub(super) path: &'static str,
     pub(super) bytes: &'static [u8],
 }
 
 impl Asset {
-    pub(super) fn url(&self) -> String {
-        match self.path {
-            "index.html" => "/".to_owned(),
-            path => format!("/console/{path}"),
-        }
-    }
-
-    pub(super) fn etag(&self) -> String {
-        format!("\"{}\"", Cid::of(Codec::Raw, self.bytes))
-    }
-
     pub(super) fn content_type(&self) -> &'static str {
         match self.path.rsplit('.').next() {
             Some("html") => "text/html; charset=utf-8",
@@ -71,6 +58,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "icons/512.png",
     "index.html",
     "lib/command.js",
+    "lib/encodings.js",
     "lib/format.js",
     "lib/listeners.js",
     "lib/lit.js",
@@ -78,6 +66,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "lib/plain-errors.js",
     "lib/resource.js",
     "lib/routes.js",
+    "lib/startup.js",
     "lib/storage.js",
     "lib/theme.js",
     "lib/type-names.js",
@@ -122,8 +111,10 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/files/buckets.js",
     "pages/files/checklist.js",
     "pages/files/dialogs.js",
+    "pages/files/dragging.js",
     "pages/files/entries.js",
     "pages/files/folder.js",
+    "pages/files/list.js",
     "pages/files/listing.js",
     "pages/files/live.js",
     "pages/files/location.js",
@@ -131,11 +122,11 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/files/new-home.js",
     "pages/files/picker.js",
     "pages/files/pins.js",
+    "pages/files/position.js",
     "pages/files/preferences.js",
     "pages/files/recent.js",
     "pages/files/selection.js",
     "pages/files/share-marks.js",
-    "pages/files/spellings.js",
     "pages/files/start.js",
     "pages/files/thumbnail.js",
     "pages/files/transfer.js",
@@ -151,11 +142,13 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/object/searchable.js",
     "pages/object/sharing.js",
     "pages/object/tags.js",
+    "pages/object/text-preview.js",
     "pages/object/versions.js",
     "pages/oidc/account.js",
     "pages/oidc/callback.js",
     "pages/oidc/settings.js",
     "pages/photos/layout.js",
+    "pages/photos/list.js",
     "pages/photos/page.js",
     "pages/photos/timeline.js",
     "pages/remote/dialogs.js",
@@ -198,6 +191,7 @@ pub(super) static ASSETS: &[Asset] = embed![
     "pages/trash/progress.js",
     "pages/trash/rewind.js",
     "pages/trash/rows.js",
+    "recover.js",
     "shell.js",
     "styles/accounts.css",
     "styles/base.css",

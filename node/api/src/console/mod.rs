@@ -1,23 +1,32 @@
 //! Serves the web console from files embedded in the binary.
 //!
 //! The files hold no cluster data, so they need neither a token nor quorum. The console's source is
-//! in `node/console` and is served as written, with no build step.
+//! in `node/console` and has no build step.
+//!
+//! The page at `/` loads its files from `/console/BUILD/`, where `BUILD` is a hash of all files.
+//! Browsers keep those without asking again, and a peer serves only its own build, so a page never
+//! mixes the modules of two versions. Other pages use `/console/FILE`, which browsers revalidate.
 
 mod assets;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::io::Write;
+use std::sync::{LazyLock, OnceLock};
 
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use protocol_api::Problem;
-use protocol_base::{Fault, Kind};
+use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::s3::ReadVerdict;
+use sha2::{Digest, Sha256};
 
 use crate::common::conditions;
+use crate::common::headers::{insert, list};
 use assets::{ASSETS, Asset};
 
 /// Allows no inline code and no other origin. Trusted Types leave lit-html's static templates as the
@@ -27,21 +36,62 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
     trusted-types lit-html; manifest-src 'self'";
 
-/// Assets and their entity tags, by URL path.
-type Files = BTreeMap<String, (&'static Asset, String)>;
+const PAGE: &str = "index.html";
+const REVALIDATE: &str = "no-cache";
+const IMMUTABLE: &str = "public, max-age=31536000, immutable";
+
+/// The hash that names this build of the console.
+static BUILD: LazyLock<String> = LazyLock::new(|| {
+    let mut hash = Sha256::new();
+    for asset in ASSETS {
+        hash.update(format!("{} {}\n", asset.path, asset.bytes.len()));
+        hash.update(asset.bytes);
+    }
+    hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+});
+
+/// The files, by their path in `node/console`.
+static FILES: LazyLock<BTreeMap<&str, File>> =
+    LazyLock::new(|| ASSETS.iter().map(|asset| (asset.path, File::of(asset))).collect());
+
+/// An asset in the form in which it is served.
+struct File {
+    content_type: &'static str,
+    bytes: Cow<'static, [u8]>,
+    cid: Cid,
+    gzip: OnceLock<Option<Vec<u8>>>,
+}
+
+impl File {
+    fn of(asset: &Asset) -> Self {
+        let bytes = if asset.path == PAGE {
+            Cow::Owned(String::from_utf8_lossy(asset.bytes).replace("{build}", &BUILD).into_bytes())
+        } else {
+            Cow::Borrowed(asset.bytes)
+        };
+        let cid = Cid::of(Codec::Raw, &bytes);
+        Self { content_type: asset.content_type(), bytes, cid, gzip: OnceLock::new() }
+    }
+
+    /// Compresses the file on first use. Returns `None` if that does not make it smaller.
+    fn gzip(&self) -> Option<&[u8]> {
+        let compress = || {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            encoder.write_all(&self.bytes).ok()?;
+            encoder.finish().ok().filter(|gzip| gzip.len() < self.bytes.len())
+        };
+        self.gzip.get_or_init(compress).as_deref()
+    }
+}
 
 /// Returns the routes of the page at `/` and its assets under `/console/`.
 pub(crate) fn router<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    let files: Files = ASSETS.iter().map(|asset| (asset.url(), (asset, asset.etag()))).collect();
-    Router::new()
-        .route("/", get(serve))
-        .route("/console/{*path}", get(serve))
-        .with_state(Arc::new(files))
+    Router::new().route("/", get(serve)).route("/console/{*path}", get(serve))
 }
 
-async fn serve(State(files): State<Arc<Files>>, uri: Uri, request: HeaderMap) -> Response {
-    if let Some((asset, etag)) = files.get(uri.path()) {
-        return respond(asset, etag, &request);
+async fn serve(uri: Uri, request: HeaderMap) -> Response {
+    if let Some((file, cache_control)) = find(uri.path()) {
+        return respond(file, cache_control, &request);
     }
     let detail = format!("the console has no file {:.200}; reload the page", uri.path());
     let problem = Json(Problem::from(&Fault::new(Kind::NotFound, detail)));
@@ -49,18 +99,47 @@ async fn serve(State(files): State<Arc<Files>>, uri: Uri, request: HeaderMap) ->
     (StatusCode::NOT_FOUND, content_type, problem).into_response()
 }
 
-fn respond(asset: &Asset, etag: &str, request: &HeaderMap) -> Response {
+/// Returns the file at a URL path, and its `Cache-Control`.
+fn find(url_path: &str) -> Option<(&'static File, &'static str)> {
+    let Some(path) = url_path.trim_start_matches('/').strip_prefix("console/") else {
+        return Some((FILES.get(PAGE)?, REVALIDATE));
+    };
+    let (path, cache_control) = match path.split_once('/') {
+        Some((build, path)) if build == *BUILD => (path, IMMUTABLE),
+        _ => (path, REVALIDATE),
+    };
+    Some((FILES.get(path).filter(|_| path != PAGE)?, cache_control))
+}
+
+fn accepts_gzip(request: &HeaderMap) -> bool {
+    list(request, "accept-encoding").any(|item| {
+        let (coding, weight) = item.split_once(';').unwrap_or((item, ""));
+        let is_refused =
+            weight.split_once('=').is_some_and(|(_, q)| q.trim().parse::<f32>() == Ok(0.0));
+        coding.trim().eq_ignore_ascii_case("gzip") && !is_refused
+    })
+}
+
+fn respond(file: &'static File, cache_control: &str, request: &HeaderMap) -> Response {
+    let gzip = if accepts_gzip(request) { file.gzip() } else { None };
+    let etag = format!("\"{}{}\"", file.cid, if gzip.is_some() { ".gz" } else { "" });
     let headers = [
-        (header::ETAG, etag),
-        // Revalidate on every load, so that an upgrade never mixes old and new modules.
-        (header::CACHE_CONTROL, "no-cache"),
+        (header::ETAG, etag.as_str()),
+        (header::CACHE_CONTROL, cache_control),
+        (header::VARY, "Accept-Encoding"),
         (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "same-origin"),
     ];
-    match conditions::evaluate_etag(request, etag) {
+    match conditions::evaluate_etag(request, &etag) {
         ReadVerdict::Proceed => {
-            (headers, [(header::CONTENT_TYPE, asset.content_type())], asset.bytes).into_response()
+            let content_type = [(header::CONTENT_TYPE, file.content_type)];
+            let body: &'static [u8] = gzip.unwrap_or(&file.bytes);
+            let mut response = (headers, content_type, body).into_response();
+            if gzip.is_some() {
+                insert(&mut response, header::CONTENT_ENCODING, "gzip");
+            }
+            response
         }
         ReadVerdict::NotModified => (StatusCode::NOT_MODIFIED, headers).into_response(),
         ReadVerdict::Failed => StatusCode::PRECONDITION_FAILED.into_response(),

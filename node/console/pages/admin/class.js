@@ -30,14 +30,17 @@ function optionLabel({ class: name, overhead, peers_tolerated }) {
   return `${classLabel(name)} (${figures})`;
 }
 
+export function loadClasses() {
+  return new Resource(new AbortController().signal, listClasses);
+}
+
 /**
  * Returns the view of a form field named `class`, which describes the selected class.
  * @param {Bucket} [bucket] Absent for a new bucket.
  * @returns {() => unknown}
  */
-export function classField(bucket) {
+export function classField(bucket, previews = loadClasses()) {
   const current = bucket?.class ?? REPLICATED;
-  const previews = new Resource(new AbortController().signal, listClasses);
   let selected = current;
   const onChange = withInput(({ value }) => (selected = value));
 

@@ -27,7 +27,7 @@ const ROLES = {
 /** @type {import("../../lib/routes.js").Page} */
 export function usersPage(_params, signal) {
   const pages = new PagedResource(signal, listUsers);
-  const create = button("New user", () => newUserDialog().then(pages.reload), {
+  const create = button("New user", () => newUserDialog(pages.reload), {
     icon: "plus",
     style: "primary",
   });
@@ -131,19 +131,24 @@ function restrictDialog(name, restricted) {
   });
 }
 
-function newUserDialog() {
-  return formDialog({
+/** @param {() => unknown} reload */
+async function newUserDialog(reload) {
+  let name = "";
+  const isCreated = await formDialog({
     title: "New user",
     action: "Create",
     body: () => [
       field("Name", "name", { hint: "Up to 64 letters, digits, dots, underscores and hyphens." }),
       select("Role", "role", Object.entries(ROLES)),
     ],
-    submit: (value) =>
-      createUser({
-        name: value("name").trim(),
-        admin: value("role") === "admin",
-        restricted: value("role") === "restricted",
-      }),
+    submit(value) {
+      name = value("name").trim();
+      const role = value("role");
+      return createUser({ name, admin: role === "admin", restricted: role === "restricted" });
+    },
   });
+  reload();
+  if (!isCreated) return;
+  await inviteDialog(name, "Not now");
+  reload();
 }

@@ -1,4 +1,4 @@
-// The controls for the cluster's URL, and for the copies that an upload waits for.
+// The controls for the cluster's URL, the copies that an upload waits for, and the list of people.
 
 import { refreshAddresses } from "../../api/addresses.js";
 import { setOptions } from "../../api/cluster.js";
@@ -32,16 +32,23 @@ export function optionsDialog(current) {
       html`<small>${TRADE_OFF}</small>`,
       checkbox("Wait for a slow site", "zones", current.wait_for_zones),
       html`<small>Otherwise uploads are faster, but can be at one site only for a while.</small>`,
+      checkbox("List people when sharing", "people", Boolean(current.list_people)),
+      html`<small>
+        Users can pick anyone whom an administrator added. Otherwise they must know a person's user
+        name, unless they already share something or a group.
+      </small>`,
     ],
     async submit(value) {
       const url = value("url").trim();
       const degraded_writes = Boolean(value("degraded"));
       const wait_for_zones = Boolean(value("zones"));
+      const list_people = Boolean(value("people"));
       // Unchanged fields are left out, so that another administrator's change stays.
       await setOptions({
         ...(url !== (current.url ?? "") && { url }),
         ...(degraded_writes !== current.degraded_writes && { degraded_writes }),
         ...(wait_for_zones !== current.wait_for_zones && { wait_for_zones }),
+        ...(list_people !== Boolean(current.list_people) && { list_people }),
       });
       await refreshAddresses();
     },

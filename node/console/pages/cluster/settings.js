@@ -45,6 +45,7 @@ function details(settings, { value: options }) {
       "Cluster URL": userText(options.url ?? "Not set"),
       "Degraded writes": options.degraded_writes ? "On" : "Off",
       "Wait for a slow site": options.wait_for_zones ? "On" : "Off",
+      "List people when sharing": options.list_people ? "On" : "Off",
     }),
     Replicas: replicas,
     "Grace period": duration(grace_ms),

@@ -1,114 +1,209 @@
-// What can be done with one entry or several, and the bar that offers it for a selection.
+// The actions on files and folders. Menus, the selection's bar, keys and the viewer all use this table.
 
-import { isDownloadable, objectUrl } from "../../api/objects.js";
+import { findObject, isDownloadable, objectUrl } from "../../api/objects.js";
+import { relativePath } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
-import { number } from "../../lib/format.js";
-import { html, nothing } from "../../lib/lit.js";
+import { currentRoute } from "../../lib/routes.js";
 import { downloadZip } from "../../ui/download-zip.js";
 import { download } from "../../ui/download.js";
-import { button, iconButton } from "../../ui/elements.js";
+import { toastError } from "../../ui/toast.js";
 import { importDialog } from "../remote/import.js";
 import { shareDialog } from "../shared/dialog.js";
 import { deleteDialog, renameDialog } from "./dialogs.js";
-import { nameOf, parentOf, pathOf } from "./listing.js";
+import { parentOf, pathOf } from "./listing.js";
 import { renameFolderDialog, transferDialog } from "./transfer.js";
 
-/** @import { Bucket } from "../../api/types.js" */
-/** @import { Entry } from "./listing.js" */
+/** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
+/** @import { Action } from "../../ui/menu.js" */
+/** @import { ItemList } from "./list.js" */
+/** @import { Entry, Item } from "./listing.js" */
 
-/** @param {Entry} entry */
-function canDownload(entry) {
-  return "key" in entry ? isDownloadable(entry) : !entry.origin;
+/**
+ * Items in one bucket or share. `place` is undefined in another cluster, and while it loads.
+ * @typedef {{ items: Item[], first: Item, place: Bucket | undefined }} Group
+ */
+
+/**
+ * @typedef {object} ItemAction
+ * @property {string} label
+ * @property {Action["icon"]} icon
+ * @property {boolean} [danger]
+ * @property {boolean} [isForOne] Whether it needs exactly one item.
+ * @property {(group: Group) => boolean} applies
+ * @property {(group: Group) => unknown} [run] For an action that leaves the list as it is.
+ * @property {(entries: Entry[], place: Bucket, onRenamed: (name: ObjectName) => void) => Promise<boolean>} [change]
+ *   For the others. Resolves with whether it completed.
+ * @property {boolean} [removes] Whether the items then no longer have their paths.
+ */
+
+const LOOKUP_CONCURRENCY = 4;
+
+/** @type {ItemAction[]} */
+const ACTIONS = [
+  {
+    label: "Download",
+    icon: "download",
+    applies: ({ items, first }) => items.length > 1 || canDownload(first),
+    run: ({ items }) => downloadEntries(items),
+  },
+  {
+    label: "Import",
+    icon: "copy",
+    isForOne: true,
+    applies: ({ first }) => Boolean(first.origin) && "key" in first,
+    run: ({ first }) => importDialog(/** @type {StoredObject} */ (first)),
+  },
+  {
+    label: "Share",
+    icon: "share",
+    isForOne: true,
+    applies: ({ first, place }) => place !== undefined && !place.share && canDownload(first),
+    run: ({ first }) => shareDialog(first.bucket, pathOf(first)),
+  },
+  {
+    label: "Copy",
+    icon: "copy",
+    applies: ({ place }) => place !== undefined,
+    change: (entries, place) => transferDialog("Copy", entries, place),
+  },
+  {
+    label: "Move",
+    icon: "move",
+    removes: true,
+    applies: canOrganise,
+    change: (entries, place) => transferDialog("Move", entries, place),
+  },
+  {
+    label: "Rename",
+    icon: "edit",
+    isForOne: true,
+    applies: canOrganise,
+    async change([entry], place, onRenamed) {
+      if (!entry) return false;
+      return "key" in entry
+        ? renameDialog(entry, place, onRenamed)
+        : renameFolderDialog(entry, place);
+    },
+  },
+  {
+    label: "Delete",
+    icon: "trash",
+    danger: true,
+    removes: true,
+    applies: canOrganise,
+    change: deleteDialog,
+  },
+];
+
+/** @param {Item} item */
+function canDownload(item) {
+  return "key" in item ? isDownloadable(item) : !item.origin;
+}
+
+/** @param {Group} group */
+function canOrganise({ place }) {
+  return place !== undefined && canWrite(place) && place.share?.kind !== "file";
 }
 
 /**
- * Saves one file as it is, and anything else as a ZIP archive.
- * @param {Entry[]} entries They are in one folder.
+ * Saves one file as it is, and anything else as a ZIP archive of the folder that holds it all.
+ * @param {Item[]} items They are in one bucket.
  */
-export function downloadEntries(entries) {
-  const [first] = entries;
+export function downloadEntries(items) {
+  const [first] = items;
   if (!first) return;
-  if (entries.length > 1) void downloadZip(first.bucket, parentOf(first), entries.map(nameOf));
-  else if ("key" in first) download(first.key, (download) => objectUrl(first, { download }));
+  if (items.length > 1) {
+    let key = parentOf(first);
+    for (const item of items) {
+      while (!parentOf(item).startsWith(key)) key = parentOf({ bucket: "", key: key.slice(0, -1) });
+    }
+    const names = items.map((item) => pathOf(item).slice(key.length));
+    void downloadZip(first.bucket, key, names);
+  } else if ("key" in first) download(first.key, (download) => objectUrl(first, { download }));
   else void downloadZip(first.bucket, first.prefix);
 }
 
-/** @param {Entry} entry */
-export function shareEntry(entry) {
-  return shareDialog(entry.bucket, pathOf(entry));
+/**
+ * @param {Item[]} items
+ * @param {ItemList} list
+ */
+function groupByPlace(items, list) {
+  /** @type {Map<string, Group>} */
+  const groups = new Map();
+  for (const item of items) {
+    const place = list.placeOf(item);
+    const id = `${item.bucket}/${place?.share?.key ?? ""}`;
+    const group = groups.get(id) ?? { items: [], first: item, place };
+    group.items.push(item);
+    groups.set(id, group);
+  }
+  return [...groups.values()];
 }
 
 /**
- * @param {Entry} entry
- * @param {Bucket} bucket
+ * Photos come from the index, without the version that a change requires.
+ * @param {Item} item
+ * @returns {Promise<Entry>}
  */
-function renameEntry(entry, bucket) {
-  return "key" in entry ? renameDialog(entry, bucket, () => {}) : renameFolderDialog(entry, bucket);
+async function entryOf(item) {
+  if (!("key" in item) || "version" in item) return /** @type {Entry} */ (item);
+  const object = await findObject(item);
+  if (object?.cid === item.cid) return object;
+  const path = relativePath(item.bucket, item.key);
+  throw new Error(`${path} has changed since it was listed. Select the files again.`);
+}
+
+/** @param {Item[]} items */
+async function entriesOf(items) {
+  const entries = [];
+  for (let start = 0; start < items.length; start += LOOKUP_CONCURRENCY) {
+    const some = items.slice(start, start + LOOKUP_CONCURRENCY);
+    entries.push(...(await Promise.all(some.map(entryOf))));
+  }
+  return entries;
 }
 
 /**
- * The menu of one entry.
- * @param {Entry} entry
- * @param {Bucket | undefined} bucket Undefined in another cluster's folder.
- * @param {() => unknown} reload
- * @returns {(import("../../ui/menu.js").Action | false)[]}
+ * Returns the actions that apply to all of the items. Items in several places get a dialog for each.
+ * @param {Item[]} items
+ * @param {ItemList} list
+ * @param {(renamed?: ObjectName) => void} [onGone] Called once the items have left their paths.
+ * @returns {Action[]}
  */
-export function entryActions(entry, bucket, reload) {
-  const isReadable = canDownload(entry);
-  /** @type {import("../../ui/menu.js").Action} */
-  const save = { label: "Download", icon: "download", run: () => downloadEntries([entry]) };
-  if (!bucket) {
-    return [
-      isReadable && save,
-      "key" in entry && { label: "Import", icon: "copy", run: () => importDialog(entry) },
-    ];
+export function actionsOn(items, list, onGone = () => {}) {
+  const groups = groupByPlace(items, list);
+
+  /** @param {ItemAction} action */
+  async function perform({ label, run, change, removes }) {
+    if (!change) return groups.forEach((group) => run?.(group));
+    const { name } = currentRoute();
+    try {
+      for (const { items, place } of groups) {
+        const entries = await entriesOf(items);
+        const hasLeft = currentRoute().name !== name;
+        if (!place || hasLeft || !(await change(entries, place, onGone))) break;
+        deselect(items, list);
+        if (removes) onGone();
+      }
+    } catch (error) {
+      toastError(`Cannot ${label.toLowerCase()}`, error);
+    }
+    list.reload();
   }
-  const isWritable = canWrite(bucket);
-  /** @param {"Copy" | "Move"} operation */
-  const transfer = (operation) => () => transferDialog(operation, [entry], bucket).then(reload);
-  const rename = () => renameEntry(entry, bucket).then(reload);
-  const remove = () => deleteDialog([entry], bucket).then(reload);
-  return [
-    isReadable && save,
-    isReadable && !bucket.share && { label: "Share", icon: "share", run: () => shareEntry(entry) },
-    { label: "Copy", icon: "copy", run: transfer("Copy") },
-    isWritable && { label: "Move", icon: "move", run: transfer("Move") },
-    isWritable && { label: "Rename", icon: "edit", run: rename },
-    isWritable && { label: "Delete", icon: "trash", danger: true, run: remove },
-  ];
+
+  return ACTIONS.filter(
+    ({ isForOne, applies }) =>
+      (isForOne ? items.length === 1 : items.length > 0) && groups.every(applies),
+  ).map((action) => ({ ...action, run: () => perform(action) }));
 }
 
 /**
- * @param {Entry[]} selected At least one.
- * @param {{ bucket: Bucket, all: Entry[], selection: import("./selection.js").Selection,
- *   finish: (completed: boolean) => unknown }} folder
+ * @param {Item[]} items
+ * @param {ItemList} list
  */
-export function selectionBar(selected, { bucket, all, selection, finish }) {
-  const only = selected.length === 1 ? selected[0] : undefined;
-  const summary = `${number(selected.length)} selected`;
-  /** @type {(label: string, icon: import("../../ui/icons.js").IconName, run: () => unknown) => unknown} */
-  const action = (label, icon, run) => button(label, run, { icon, name: `${label} ${summary}` });
-
-  const buttons = [];
-  if (!only || canDownload(only)) {
-    buttons.push(action("Download", "download", () => downloadEntries(selected)));
-    if (only && !bucket.share) buttons.push(action("Share", "share", () => shareEntry(only)));
-  }
-  buttons.push(action("Copy", "copy", () => transferDialog("Copy", selected, bucket).then(finish)));
-  if (canWrite(bucket)) {
-    buttons.push(
-      action("Move", "move", () => transferDialog("Move", selected, bucket).then(finish)),
-    );
-    if (only) buttons.push(action("Rename", "edit", () => renameEntry(only, bucket).then(finish)));
-    buttons.push(action("Delete", "trash", () => deleteDialog(selected, bucket).then(finish)));
-  }
-  const selectAll = () => selection.set(all, true);
-  return html`<div class="toolbar selection" role="group" aria-label="Selection">
-    <div class="summary">
-      ${iconButton("close", "Clear selection", () => selection.clear())}
-      <strong aria-live="polite">${summary}</strong>
-      ${selected.length < all.length ? button(`Select all ${number(all.length)}`, selectAll, { style: "small" }) : nothing}
-    </div>
-    <div class="actions">${buttons}</div>
-  </div>`;
+function deselect(items, { selection }) {
+  if (!selection.size) return;
+  selection.set(items, false);
+  // The button that had the focus disappears with the selection.
+  if (!selection.size) document.querySelector("main")?.focus({ preventScroll: true });
 }

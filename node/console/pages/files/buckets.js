@@ -3,7 +3,7 @@
 import { getSettings } from "../../api/cluster.js";
 import { createBucket, listBuckets } from "../../api/objects.js";
 import { homeBucket, placeName } from "../../api/places.js";
-import { canWrite, isAdmin, isTechnical } from "../../api/session.js";
+import { canWrite, isAdmin } from "../../api/session.js";
 import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
@@ -15,10 +15,10 @@ import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements
 import { field } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
-import { classField } from "../admin/class.js";
+import { classField, loadClasses } from "../admin/class.js";
 import { bucketBadges } from "./badges.js";
 import { checklist } from "./checklist.js";
-import { newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
+import { newFolderButton, newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
 
 /** From this feature level, a bucket can have its own trash period. */
 const TRASH_LEVEL = 3;
@@ -35,22 +35,22 @@ export function filesPage(_params, signal) {
     return page;
   });
   const setup = isAdmin() && !homeBucket() ? checklist(signal) : undefined;
-  const create = newBucketButton((name) => location.assign(folderLink(name)));
+  const create = newFolderButton();
   const header = () =>
     homeBucket()
       ? pageHeader(
           "All folders",
           "Your own files, and the other folders that you can open.",
-          isTechnical() ? create : nothing,
+          create,
         )
-      : pageHeader("Files", "Choose a bucket to browse or upload files.", [
+      : pageHeader("Files", "Choose a folder to browse or upload files.", [
           button("Recent", () => location.assign("#/recent")),
           button("Set up My files", newHomeDialog),
           create,
         ]);
   return () => html`
     ${header()} ${setup?.()}
-    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
+    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noFolders()}</div>`))}
     ${pager(pages)}
   `;
 }
@@ -60,7 +60,7 @@ function tile(bucket) {
   // A user whom a policy confines to a folder is told that the bucket is empty.
   const mayBeHidden = bucket.access !== "manage" && !bucket.objects;
   return html`<a class="card bucket" href=${folderLink(bucket.name)}>
-    ${icon(homeBucket() ? "folder" : "bucket")}
+    ${icon("folder")}
     <div class="grow">
       <strong>${placeName(bucket.name)}</strong>
       ${mayBeHidden ? nothing : html`<small>${count(bucket.objects, "file")} · ${bytes(bucket.bytes)}</small>`}
@@ -72,11 +72,15 @@ function tile(bucket) {
   </a>`;
 }
 
+export function noFolders() {
+  return emptyState("folder", "No folders yet", "To store files, choose New folder under Files.");
+}
+
 export function noBuckets() {
   return emptyState(
     "bucket",
     "No buckets",
-    `Files are stored in buckets. Create one${isAdmin() ? "" : ", or ask a bucket's owner for access"}.`,
+    `Applications store their files in buckets. Create one${isAdmin() ? "" : ", or ask a bucket's owner for access"}.`,
   );
 }
 
@@ -101,11 +105,13 @@ function newBucketTerms({ feature_level, grace_ms }) {
 /** @param {(name: string) => void} onCreated */
 export function newBucketButton(onCreated) {
   function open() {
-    const storageClass = classField();
+    const classes = loadClasses();
+    const storageClass = classField(undefined, classes);
     const settings = new Resource(new AbortController().signal, getSettings);
     return formDialog({
       title: "New bucket",
       action: "Create",
+      isLoading: () => settings.loading || classes.loading,
       body: () => [
         field("Name", "name", { hint: "3 to 63 lower-case letters, digits, dots and hyphens." }),
         storageClass(),

@@ -6,7 +6,7 @@ import { getStatus } from "../../api/cluster.js";
 import { currentSession } from "../../api/session.js";
 import { visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { Resource } from "../../lib/resource.js";
+import { SecondaryResource } from "../../lib/resource.js";
 import { readStored, store } from "../../lib/storage.js";
 import { redraw } from "../../lib/view.js";
 import { badge, card, iconButton, loaded } from "../../ui/elements.js";
@@ -68,7 +68,7 @@ function stepView({ label, route, isDone, reason }) {
 /** @param {AbortSignal} signal */
 export function checklist(signal) {
   const key = `shoal-checklist-hidden-${currentSession()?.cluster.id}`;
-  let steps = readStored(key) ? undefined : new Resource(signal, loadSteps);
+  let steps = readStored(key) ? undefined : new SecondaryResource(signal, loadSteps);
   function hide() {
     store(key, "true");
     steps = undefined;

@@ -8,10 +8,11 @@ import {
   fileDate,
   findObject,
   getBucket,
+  listObjects,
   moveObject,
 } from "../../api/objects.js";
-import { relativePath } from "../../api/places.js";
-import { bytes, count, date, number } from "../../lib/format.js";
+import { displayPath, relativePath } from "../../api/places.js";
+import { baseName, bytes, count, date, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
 import { Resource } from "../../lib/resource.js";
@@ -57,14 +58,28 @@ export function folderNameDialog({ bucket, prefix }, hint, use) {
 }
 
 /**
+ * Creates a folder unless it exists, says where it is, and opens it.
+ * @param {string} bucket
+ * @param {string} key
+ * @param {AbortSignal} signal
+ */
+export async function openNewFolder(bucket, key, signal) {
+  const { objects } = await listObjects(bucket, { prefix: key, limit: 1 }, signal);
+  if (objects[0]?.key !== key) await createFolder({ bucket, key });
+  const parent = displayPath(bucket, parentOf({ bucket, key: key.slice(0, -1) })).slice(0, -1);
+  const name = baseName(key);
+  toast(objects.length ? `${name} already exists in ${parent}` : `Created ${name} in ${parent}`);
+  location.assign(folderLink(bucket, key));
+}
+
+/**
  * @param {string} bucket
  * @param {string} prefix
  */
 export function newFolderDialog(bucket, prefix) {
-  return folderNameDialog({ bucket, prefix }, undefined, async (key, signal) => {
-    if (!(await findObject({ bucket, key }, signal))) await createFolder({ bucket, key });
-    location.assign(folderLink(bucket, key));
-  });
+  return folderNameDialog({ bucket, prefix }, undefined, (key, signal) =>
+    openNewFolder(bucket, key, signal),
+  );
 }
 
 /**

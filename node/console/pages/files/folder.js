@@ -3,13 +3,13 @@
 import { getQuota } from "../../api/access.js";
 import { PAGE_ROWS } from "../../api/client.js";
 import { folderEvents, listBuckets } from "../../api/objects.js";
-import { displayPath, foldersTo, homeBucket, openPlace } from "../../api/places.js";
+import { foldersTo, homeBucket, openPlace } from "../../api/places.js";
 import { canWrite, currentSession, isAdmin, isTechnical } from "../../api/session.js";
-import { number } from "../../lib/format.js";
+import { count, number } from "../../lib/format.js";
 import { html, live, nothing } from "../../lib/lit.js";
-import { PagedResource, Resource } from "../../lib/resource.js";
-import { bucketLink, saveQuery } from "../../lib/routes.js";
-import { debounce, every, withInput } from "../../lib/view.js";
+import { PagedResource, SecondaryResource } from "../../lib/resource.js";
+import { bucketLink, pathLink, saveQuery, withQuery } from "../../lib/routes.js";
+import { debounce, every, redraw, withInput } from "../../lib/view.js";
 import { downloadZip } from "../../ui/download-zip.js";
 import {
   badge,
@@ -24,24 +24,27 @@ import {
 import { menuButton } from "../../ui/menu.js";
 import { pager } from "../../ui/table.js";
 import { enqueue, uploadEvents } from "../../uploads/queue.js";
-import { acceptDrops, pick } from "../../uploads/sources.js";
+import { pick } from "../../uploads/sources.js";
 import { emptyRemoteFolder, remoteHeader } from "../remote/folder.js";
 import { STATUS_POLL_MS, followsAt } from "../remote/follows.js";
 import { shareDialog } from "../shared/dialog.js";
 import { folderHistoryActions } from "../trash/links.js";
-import { selectionBar } from "./actions.js";
 import { bucketBadges, folderBadge, ruleBadges } from "./badges.js";
 import { checklist } from "./checklist.js";
-import { deleteDialog, newFolderDialog } from "./dialogs.js";
+import { newFolderDialog } from "./dialogs.js";
+import { acceptDrops } from "./dragging.js";
 import { entryGrid, entryTable } from "./entries.js";
-import { SORTED_ENTRIES_MAX, listFolder } from "./listing.js";
+import { listenToList, selectionBar } from "./list.js";
+import { ENTRIES_MAX, arrange, listFolder } from "./listing.js";
 import { currentCursor, followFolder } from "./live.js";
 import { breadcrumbs } from "./location.js";
+import { keepPosition } from "./position.js";
 import { ORDERS, prefer, preferences } from "./preferences.js";
-import { Selection, onFolderKey } from "./selection.js";
+import { Selection } from "./selection.js";
 import { shareMarks } from "./share-marks.js";
 import { spaceUsed } from "./usage.js";
 
+/** @import { FolderListing } from "./listing.js" */
 /** @import { Order } from "./preferences.js" */
 
 const DROP_HINT = html`<small class="drop-hint">Drop files or folders here to upload them.</small>`;
@@ -58,46 +61,86 @@ export function folderPage(params, signal) {
   const isTopOfHome = !origin && bucket === homeBucket() && !prefix;
   const places =
     isTopOfHome && !isAdmin()
-      ? new Resource(signal, (signal) => listBuckets(undefined, signal))
+      ? new SecondaryResource(signal, (signal) => listBuckets(undefined, signal))
       : undefined;
   const setup = isTopOfHome && isAdmin() ? checklist(signal) : undefined;
   const marks = origin ? undefined : shareMarks(bucket, signal);
   const quota = isTopOfHome
-    ? new Resource(signal, () => getQuota(currentSession()?.user.name ?? ""))
+    ? new SecondaryResource(signal, () => getQuota(currentSession()?.user.name ?? ""))
     : undefined;
   const showsOwnerFilter = !origin && (isTechnical() || filters.owner !== "");
 
+  const position = keepPosition(pathLink(path, origin), signal);
+
   /**
-   * One listing serves several pages. A cursor is `OFFSET/AFTER`: a page within a listing.
-   * @type {{ cursor: string, after: string, listing: import("./listing.js").FolderListing } | undefined}
+   * One listing serves every page, order and filter. A cursor is `OFFSET/AFTER`: a page within the
+   * listing that starts after a key.
+   * @type {{ view: string, source: string, listing: FolderListing } | undefined}
    */
   let shown;
+  /** Whether the user chose to select all while the folder was still loading. */
+  let wantsAll = false;
   let following = new AbortController();
   signal.addEventListener("abort", () => following.abort());
+
+  /** @type {PagedResource<ReturnType<typeof pageOf>>} */
   const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
-    const offset = parseInt(cursor, 10);
     const after = cursor.slice(cursor.indexOf("/") + 1);
-    const query = { origin, bucket, prefix, name: filters.name, owner: filters.owner.trim() };
-    // The same cursor again is a reload.
-    const reusable = shown?.after === after && shown.cursor !== cursor ? shown.listing : undefined;
+    const query = { origin, bucket, prefix, owner: filters.owner.trim() };
+    const source = JSON.stringify([query.owner, after]);
+    const view = JSON.stringify([cursor, preferences.order, filters.name]);
+    // The same view again is a reload.
+    const reusable = shown?.source === source && shown.view !== view ? shown.listing : undefined;
     if (shown && !reusable) {
       void marks?.reload();
       void quota?.reload();
     }
     const feedCursor = reusable || origin ? "" : await currentCursor(query, signal);
+    const place = origin ? undefined : openPlace(bucket, prefix, signal);
+    /** @param {FolderListing} start */
+    async function showStart(start) {
+      // A failure is reported below.
+      const settings = await place?.catch(() => undefined);
+      if (shown || signal.aborted || position.isPending() || filters.name || cursor !== "0/") {
+        return;
+      }
+      pages.value = { ...pageOf(start, cursor, filters.name, settings), isStart: true, next: null };
+      redraw();
+    }
     const [listing, settings] = await Promise.all([
-      reusable ?? listFolder(query, after, signal),
-      origin ? undefined : openPlace(bucket, prefix, signal),
+      reusable ?? listFolder(query, after, signal, showStart),
+      place,
     ]);
     signal.throwIfAborted();
-    shown = { cursor, after, listing };
+    shown = { view, source, listing };
     if (!reusable) follow(listing, feedCursor);
-    selection.keepOnly(listing.entries);
-    const end = offset + PAGE_ROWS;
-    const next =
-      end < listing.entries.length ? `${end}/${after}` : listing.next && `0/${listing.next}`;
-    return { listing, entries: listing.entries.slice(offset, end), next, settings };
+    const page = pageOf(listing, cursor, filters.name, settings);
+    selection.keepOnly(page.all);
+    if (wantsAll) selection.set(page.all, true);
+    wantsAll = false;
+    requestAnimationFrame(position.restore);
+    return page;
   });
+
+  /** @type {import("./list.js").ItemList} */
+  const list = {
+    selection,
+    isSelectable: !origin,
+    shown: () => pages.value?.entries ?? [],
+    extent() {
+      const page = pages.value;
+      if (!page || page.isStart) return undefined;
+      return { size: page.all.length, isWhole: page.listing.isWhole };
+    },
+    selectAll() {
+      if (list.extent()) selection.set(pages.value?.all ?? [], true);
+      else wantsAll = true;
+    },
+    toggle: (item, isRange) => selection.toggle(item, isRange ? pages.value?.all : []),
+    placeOf: () => pages.value?.settings,
+    reload: pages.reload,
+  };
+  listenToList(list, signal);
   reloadDuringUploads(pages, signal);
   folderEvents.addEventListener("change", pages.reload, { signal });
   // A catalog has no change feed, and a new friend's may still be arriving.
@@ -107,7 +150,7 @@ export function folderPage(params, signal) {
   });
 
   /**
-   * @param {import("./listing.js").FolderListing} listing
+   * @param {FolderListing} listing
    * @param {string} feedCursor
    * @returns {void}
    */
@@ -121,22 +164,17 @@ export function folderPage(params, signal) {
   const upload = (path, file) =>
     pages.value?.settings && enqueue(pages.value.settings, prefix + path, file);
   const canUpload = () => pages.value?.settings !== undefined && canWrite(pages.value.settings);
-  const isDragging = acceptDrops(signal, canUpload, upload);
-
-  function restart() {
-    shown = undefined;
-    void pages.first();
-  }
+  const dropHint = acceptDrops(list, prefix, () => pages.value?.settings, signal);
 
   /** @param {Order} order */
   function sortBy(order) {
     prefer({ order });
-    restart();
+    void pages.first();
   }
 
   const applyFilters = debounce(200, signal, () => {
     saveQuery({ origin, bucket, prefix, ...filters });
-    restart();
+    void pages.first();
   });
 
   /**
@@ -200,6 +238,7 @@ export function folderPage(params, signal) {
     const settings = pages.value?.settings;
     return html`<div class="tags">
       ${isTopOfHome ? homeLinks() : settings || isTechnical() ? breadcrumbs(bucket, prefix, filters.owner) : nothing}
+      ${pages.value ? html`<span class="count">${countText(pages.value)}</span>` : nothing}
       ${settings?.share ? badge(userText(`From ${settings.share.ownerName}`), "info") : nothing}
       ${settings && [bucketBadges(settings), folderBadge(settings, prefix), ruleBadges(settings), canUpload() ? nothing : badge("Read-only")]}
       ${settings && marks?.ofOpenFolder(prefix)}
@@ -216,7 +255,7 @@ export function folderPage(params, signal) {
         html`<option value=${value} .selected=${live(value === order)}>${label}</option>`,
     );
     return html`<div class="toolbar">
-      ${filter("name", "Name starts with")} ${showsOwnerFilter ? filter("owner", "Owner") : nothing}
+      ${filter("name", "Filter by name")} ${showsOwnerFilter ? filter("owner", "Owner") : nothing}
       <div class="actions">
         <select aria-label="Sort by" @change=${onSort}>
           ${options}
@@ -228,57 +267,15 @@ export function folderPage(params, signal) {
     </div>`;
   }
 
-  /** @param {boolean} completed */
-  function finish(completed) {
-    if (completed) {
-      selection.clear();
-      // The button that had the focus disappears with the selection.
-      document.querySelector("main")?.focus({ preventScroll: true });
-    }
-    return pages.reload();
-  }
-
-  function bars() {
-    const { listing, settings } = pages.value ?? {};
-    const all = listing?.entries ?? [];
-    const selected = selection.among(all);
-    return html`<div class="bars">
-      ${toolbar()}
-      ${settings && selected.length ? selectionBar(selected, { bucket: settings, all, selection, finish }) : nothing}
-    </div>`;
-  }
-
-  /** @param {KeyboardEvent} event */
-  function onKey(event) {
-    if (!pages.value) return;
-    const { listing, entries, settings } = pages.value;
-    async function remove() {
-      const selected = selection.among(listing.entries);
-      if (selected.length && settings && canWrite(settings)) {
-        await finish(await deleteDialog(selected, settings));
-      }
-    }
-    onFolderKey(event, { selection, shown: entries, all: listing.entries, remove });
-  }
-
   /** @param {NonNullable<typeof pages.value>} page */
-  function content({ listing, entries, settings }) {
-    if (!entries.length) return empty();
-    const order = listing.isWhole ? preferences.order : "name";
-    const refusal = `A folder with more than ${number(SORTED_ENTRIES_MAX)} items is always listed by name. To sort part of it, filter it first.`;
-    const folder = {
-      bucket: settings,
-      all: listing.entries,
-      selection,
-      reload: pages.reload,
-      marks: marks?.ofEntry,
-    };
-    return [
-      order === preferences.order || pages.loading ? nothing : notice("info", refusal),
-      preferences.layout === "grid"
-        ? entryGrid(entries, folder)
-        : entryTable(entries, { ...folder, order, sortBy }),
-    ];
+  function content({ listing, all, entries, settings, isStart }) {
+    const folder = { bucket: settings, all, list, marks: marks?.ofEntry };
+    function rows() {
+      if (!entries.length) return empty();
+      if (preferences.layout === "grid") return entryGrid(entries, folder);
+      return entryTable(entries, { ...folder, order: preferences.order, sortBy });
+    }
+    return [listing.isWhole || isStart ? nothing : partNotice(listing), rows()];
   }
 
   function empty() {
@@ -286,7 +283,8 @@ export function folderPage(params, signal) {
       return emptyState(
         "search",
         "No matching files",
-        `A name must start with the text${filters.owner ? ", and the owner must match exactly" : ""}.`,
+        `A name in this folder must contain the text${filters.owner ? ", and the owner must match exactly" : ""}.`,
+        html`<a href=${withQuery("#/search", { q: filters.name })}>Search all folders</a>`,
       );
     }
     const catalog = pages.value?.listing.catalog;
@@ -310,12 +308,48 @@ export function folderPage(params, signal) {
 
   return () => html`
     ${header()} ${setup?.()} ${follows.view()}
-    <div class="card files folder" @keydown=${onKey}>
-      ${bars()} ${loaded(pages, "this folder", content)} ${pager(pages)}
+    <div class="card files folder">
+      <div class="bars">${toolbar()} ${selectionBar(list)}</div>
+      ${loaded(pages, "this folder", content)} ${pager(pages)}
     </div>
-    ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing}
-    ${isDragging() ? html`<div class="drop-target">${emptyState("upload", "Drop to upload", userText(displayPath(bucket, prefix)))}</div>` : nothing}
+    ${canUpload() && pages.value?.entries.length ? DROP_HINT : nothing} ${dropHint()}
   `;
+}
+
+/**
+ * `all` has the entries that pass the filter, and `entries` those of this page. `isStart` is set
+ * while the rest of the folder is loading.
+ * @param {FolderListing} listing
+ * @param {string} cursor
+ * @param {string} filter
+ * @param {import("../../api/types.js").Bucket | undefined} settings
+ */
+function pageOf(listing, cursor, filter, settings) {
+  const all = arrange(listing, filter).entries;
+  const end = parseInt(cursor, 10) + PAGE_ROWS;
+  const after = cursor.slice(cursor.indexOf("/") + 1);
+  const next = end < all.length ? `${end}/${after}` : listing.next && `0/${listing.next}`;
+  const entries = all.slice(end - PAGE_ROWS, end);
+  return { listing, all, entries, next, settings, isStart: false };
+}
+
+/** @param {ReturnType<typeof pageOf>} page */
+function countText({ listing, all, isStart }) {
+  if (isStart) return "Counting…";
+  if (!listing.isWhole) return `More than ${count(ENTRIES_MAX, "item")}`;
+  const total = count(listing.entries.length, "item");
+  return all.length < listing.entries.length ? `${number(all.length)} of ${total}` : total;
+}
+
+/** @param {FolderListing} listing */
+function partNotice({ entries, next }) {
+  return notice(
+    "info",
+    html`This folder has more than ${count(ENTRIES_MAX, "item")}. Selecting all, sorting and
+      filtering cover only ${number(entries.length)} of them.
+      ${next ? "More follow after the last page." : ""} To find any file, use
+      <a href="#/search">Search</a>.`,
+  );
 }
 
 /**

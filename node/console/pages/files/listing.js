@@ -1,11 +1,10 @@
-// Loads and sorts the entries of a folder. A peer lists only by key, so sorting needs all of them.
+// Loads, sorts and filters the entries of a folder. A peer lists only by key, so that needs all of them.
 
 import { LISTING_ROWS_MAX, fileDate, isFolderMarker, listObjects } from "../../api/objects.js";
 import { openPlace } from "../../api/places.js";
 import { sessionEvents } from "../../api/session.js";
 import { folderLink, objectLink, pathLink } from "../../lib/routes.js";
 import { preferences } from "./preferences.js";
-import { compareKeys, storedSpellings } from "./spellings.js";
 
 /** @import { ObjectName, RemoteCatalog, StoredObject } from "../../api/types.js" */
 /** @import { Order } from "./preferences.js" */
@@ -16,37 +15,41 @@ import { compareKeys, storedSpellings } from "./spellings.js";
  * @typedef {{ origin?: string, bucket: string, prefix: string, owner: string }} Folder
  */
 /** @typedef {Folder | StoredObject} Entry */
-/** @typedef {Folder & { name: string }} FolderQuery `name` is the start of the names to list. */
+/** @typedef {ObjectName & import("../../gallery/types.js").MediaFile & { cid: string | null }} ListedFile */
+/** @typedef {Folder | ListedFile} Item An entry of a folder, or a photo of the timeline. */
 
 /**
  * @typedef {object} FolderListing
- * @property {FolderQuery} query
+ * @property {Folder} query
  * @property {Entry[]} entries
- * @property {boolean} isWhole If not, the folder is too large to sort, and this is a part of it.
+ * @property {boolean} isWhole If not, this is one part of a folder that is too large or still loading.
  * @property {string | null} next Where the following part starts.
  * @property {RemoteCatalog} [catalog]
  */
 
-export const SORTED_ENTRIES_MAX = 10 * LISTING_ROWS_MAX;
+/** The most entries that are sorted, filtered or selected together. A ZIP request has the same limit. */
+export const ENTRIES_MAX = 10_000;
+/** The folder's own marker takes a row, and so may take another request. */
+const REQUESTS_MAX = ENTRIES_MAX / LISTING_ROWS_MAX + 1;
 
 /** Compares as people do: without regard to case, and with 2 before 10. */
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;
 
 /**
- * The listing that was loaded last. A file's page steps through it.
+ * The listing that was shown last. A file's page steps through it.
  * @type {FolderListing | undefined}
  */
 let recent;
 sessionEvents.addEventListener("change", () => (recent = undefined));
 
-/** @param {Entry} entry */
+/** @param {Item} entry */
 export function pathOf(entry) {
   return "key" in entry ? entry.key : entry.prefix;
 }
 
 /**
  * An entry's link, which also identifies it.
- * @param {Entry} entry
+ * @param {Item} entry
  */
 export function entryLink(entry) {
   if ("key" in entry) return objectLink(entry);
@@ -57,7 +60,7 @@ export function entryLink(entry) {
 
 /**
  * The prefix of the folder that holds an entry.
- * @param {Entry | ObjectName} entry
+ * @param {Item | ObjectName} entry
  */
 export function parentOf(entry) {
   const path = "key" in entry ? entry.key : entry.prefix.slice(0, -1);
@@ -66,7 +69,7 @@ export function parentOf(entry) {
 
 /**
  * An entry's name within its folder. A folder's name ends with a slash.
- * @param {Entry} entry
+ * @param {Item} entry
  */
 export function nameOf(entry) {
   return pathOf(entry).slice(parentOf(entry).length);
@@ -94,63 +97,52 @@ function sorted(entries, order) {
   return rows.map(({ entry }) => entry);
 }
 
-/**
- * @param {FolderQuery} query
- * @param {string} after
- * @param {AbortSignal} signal
- * @returns {Promise<FolderListing>}
- */
-async function listPart(query, after, signal) {
-  const { origin, bucket, owner } = query;
-  let catalog;
-  /** @type {Entry[]} */
-  const entries = [];
-  for (const prefix of await storedSpellings(query, signal)) {
-    const start = after.startsWith(prefix) ? after : "";
-    if (!start && compareKeys(prefix, after) < 0) continue;
-    const page = await listObjects(
-      bucket,
-      {
-        origin,
-        prefix,
-        delimiter: "/",
-        owner,
-        after: start,
-        limit: LISTING_ROWS_MAX,
-        metadata: true,
-      },
-      signal,
-    );
-    const { prefixes, objects, next } = page;
-    catalog = page.catalog;
-    entries.push(...prefixes.map((prefix) => ({ origin, bucket, prefix, owner })));
-    entries.push(...objects.filter((object) => !isFolderMarker(object)));
-    if (next) return { query, entries, isWhole: false, next, catalog };
-  }
-  return { query, entries, isWhole: false, next: null, catalog };
+/** @param {string} text */
+function folded(text) {
+  return text.normalize("NFC").toLowerCase();
 }
 
 /**
- * Returns a whole folder in the preferred order or, if it is too large, the part after `after`.
- * @param {FolderQuery} query
+ * Returns the entries whose names have every word of `filter`, in the preferred order.
+ * @param {FolderListing} listing
+ * @param {string} filter
+ */
+export function arrange(listing, filter = "") {
+  const words = folded(filter).split(/\s+/).filter(Boolean);
+  const matching = listing.entries.filter((entry) =>
+    words.every((word) => folded(nameOf(entry)).includes(word)),
+  );
+  recent = { ...listing, entries: sorted(matching, preferences.order) };
+  return recent;
+}
+
+/**
+ * Returns the entries of a folder after the key `after`, up to `ENTRIES_MAX`.
+ * @param {Folder} query
  * @param {string} after
  * @param {AbortSignal} signal
+ * @param {(start: FolderListing) => void} [onStart] Gets the first entries, if more are to come.
+ * @returns {Promise<FolderListing>}
  */
-export async function listFolder(query, after, signal) {
-  const { order } = preferences;
-  const first = await listPart(query, after, signal);
-  // The order of keys is close enough to that of names, so large folders open with one request.
-  const partsMax = after || order === "name" ? 1 : SORTED_ENTRIES_MAX / LISTING_ROWS_MAX;
-  let { entries, next } = first;
-  for (let parts = 1; next && parts < partsMax; parts += 1) {
-    const part = await listPart(query, next, signal);
-    entries = entries.concat(part.entries);
-    next = part.next;
+export async function listFolder(query, after, signal, onStart) {
+  const { origin, bucket, prefix, owner } = query;
+  /** @type {FolderListing} */
+  let listing = { query, entries: [], isWhole: false, next: after };
+  for (let requests = 0; requests < REQUESTS_MAX; requests += 1) {
+    const limit = Math.min(LISTING_ROWS_MAX, ENTRIES_MAX - listing.entries.length);
+    if (listing.next === null || !limit) break;
+    const range = { origin, prefix, delimiter: "/", owner, after: listing.next, limit };
+    const request = listObjects(bucket, { ...range, metadata: true }, signal);
+    if (requests === 1) onStart?.(listing);
+    const { prefixes, objects, next, catalog } = await request;
+    const entries = listing.entries.concat(
+      prefixes.map((prefix) => ({ origin, bucket, prefix, owner })),
+      objects.filter((object) => !isFolderMarker(object)),
+    );
+    listing = { query, entries, isWhole: !after && !next, next: next ?? null, catalog };
   }
   signal.throwIfAborted();
-  recent =
-    after || next ? first : { ...first, entries: sorted(entries, order), isWhole: true, next };
-  return recent;
+  return listing;
 }
 
 /**
@@ -179,18 +171,18 @@ export function recentListingOf(name) {
  * @param {AbortSignal} signal
  */
 export async function listAround(name, signal) {
-  const query = { bucket: name.bucket, prefix: parentOf(name), name: "", owner: "" };
+  const query = { bucket: name.bucket, prefix: parentOf(name), owner: "" };
   const known = recentListingOf(name);
   if (!known && (await openPlace(name.bucket, name.key, signal)).share?.kind === "file") {
     // The recipient of a single file may not list its folder.
     return { query, entries: [], isWhole: true, next: null };
   }
-  const listing = known ?? (await listFolder(query, "", signal));
+  const listing = known ?? arrange(await listFolder(query, "", signal));
   if (listing.isWhole) return listing;
-  if (!contains(listing, name)) return listFolder(query, name.key, signal);
+  if (!contains(listing, name)) return arrange(await listFolder(query, name.key, signal));
   const last = listing.entries.at(-1);
   if (!listing.next || !last || pathOf(last) !== name.key) return listing;
-  const following = await listPart(listing.query, listing.next, signal);
+  const following = arrange(await listFolder(listing.query, listing.next, signal));
   const entries = [...listing.entries.slice(-LISTING_ROWS_MAX), ...following.entries];
   recent = { ...following, entries };
   return recent;

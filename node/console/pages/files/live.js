@@ -3,7 +3,7 @@
 import { ApiError, PAGE_ROWS, apiUrl, isTransient, request } from "../../api/client.js";
 import { pathOf } from "./listing.js";
 
-/** @import { FolderListing, FolderQuery } from "./listing.js" */
+/** @import { Folder, FolderListing } from "./listing.js" */
 /** @typedef {{ key: string, object: object | null }} Change */
 /** @typedef {{ changes: Change[], cursor: string, more: boolean }} ChangeList */
 
@@ -14,7 +14,7 @@ const PAUSE_MS = 1000;
 const RETRY_MS = 5000;
 
 /**
- * @param {FolderQuery} query
+ * @param {Folder} query
  * @param {import("../../lib/routes.js").Query} parameters
  * @param {AbortSignal} signal
  * @returns {Promise<ChangeList>}
@@ -27,7 +27,7 @@ function getChanges({ bucket, prefix }, parameters, signal) {
 /**
  * Returns the cursor for a listing that starts afterwards, or "" if the folder cannot be followed.
  * A policy can let a user browse a folder without letting them list everything below it.
- * @param {FolderQuery} query
+ * @param {Folder} query
  * @param {AbortSignal} signal
  */
 export async function currentCursor(query, signal) {
@@ -68,7 +68,7 @@ function isAffected({ query, entries }, changes) {
 
 /**
  * All tabs share six connections to the peer, so only the one with the focus keeps a request open.
- * @param {FolderQuery} query
+ * @param {Folder} query
  * @param {string} cursor
  * @param {AbortSignal} signal
  * @returns {Promise<ChangeList>}

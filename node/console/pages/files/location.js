@@ -4,6 +4,7 @@ import { foldersTo, homeBucket, shareAt } from "../../api/places.js";
 import { html, nothing } from "../../lib/lit.js";
 import { folderLink } from "../../lib/routes.js";
 import { userText } from "../../ui/elements.js";
+import { returnOnClick } from "./position.js";
 
 /**
  * Links to each folder in a key or prefix, starting at the home, the share or the list of buckets.
@@ -11,10 +12,14 @@ import { userText } from "../../ui/elements.js";
  * @param {string} path
  */
 export function breadcrumbs(bucket, path, owner = "") {
-  const folders = foldersTo(bucket, path).map(
-    ({ prefix, label }) =>
-      html`<li><a href=${folderLink(bucket, prefix, owner)}>${userText(label)}</a></li>`,
-  );
+  const folders = foldersTo(bucket, path).map(({ prefix, label }) => {
+    const link = folderLink(bucket, prefix, owner);
+    /** @param {MouseEvent} event */
+    const onClick = (event) => returnOnClick(event, link);
+    return html`<li>
+      <a href=${link} data-prefix=${prefix} @click=${onClick}>${userText(label)}</a>
+    </li>`;
+  });
   const list = shareAt(bucket, path)
     ? html`<li><a href="#/shared">Shared with me</a></li>`
     : html`<li><a href="#/places">All folders</a></li>`;

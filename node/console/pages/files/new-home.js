@@ -1,11 +1,16 @@
-// Creates a missing home. A home changes what other users see, so that needs a confirmation unless
-// the cluster is unused.
+// Creates a missing home, and folders in the home. A home changes what other users see, so creating
+// one needs a confirmation unless the cluster is unused.
 
 import { listAudit, listUsers } from "../../api/access.js";
+import { NameCheck, checkPath } from "../../api/names.js";
+import { homeBucket } from "../../api/places.js";
 import { createHome, isAdmin } from "../../api/session.js";
-import { html } from "../../lib/lit.js";
+import { html, nothing } from "../../lib/lit.js";
 import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
+import { button } from "../../ui/elements.js";
+import { field } from "../../ui/forms.js";
+import { asPrefix, openNewFolder } from "./dialogs.js";
 
 export const HOME_EFFECT = html`<p>
   Once you have My files, unrestricted users no longer see your pins, or the details of failed
@@ -25,6 +30,34 @@ export async function openHomeIfClusterIsNew(signal) {
   if (home && !signal.aborted) location.replace(folderLink(home));
 }
 
+async function requireHome() {
+  const home = homeBucket() || (await createHome());
+  if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
+  return home;
+}
+
+/**
+ * Asks for a name where no folder is open. The new folder then belongs in the user's home.
+ * @param {(bucket: string, prefix: string, signal: AbortSignal) => unknown} use
+ */
+export function newHomeFolderDialog(use = openNewFolder) {
+  const hint = "The folder is created in My files. It is private until you share it.";
+  const effect = homeBucket() ? nothing : HOME_EFFECT;
+  return formDialog({
+    title: "New folder",
+    action: "Create",
+    body: () => [field("Name", "name", { hint }), effect],
+    async submit(value, signal) {
+      const prefix = asPrefix(value("name"));
+      // A refused name must not leave a new home behind.
+      checkPath(`${prefix}file`);
+      const home = await requireHome();
+      await new NameCheck().folder(home, prefix, signal);
+      await use(home, prefix, signal);
+    },
+  });
+}
+
 export function newHomeDialog() {
   return formDialog({
     title: "Set up My files",
@@ -36,9 +69,11 @@ export function newHomeDialog() {
         </p>
         ${HOME_EFFECT}`,
     async submit() {
-      const home = await createHome();
-      if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
-      location.assign(folderLink(home));
+      location.assign(folderLink(await requireHome()));
     },
   });
+}
+
+export function newFolderButton() {
+  return button("New folder", newHomeFolderDialog, { icon: "folderPlus", style: "primary" });
 }

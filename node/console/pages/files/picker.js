@@ -9,6 +9,7 @@ import { button, loaded, notice, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { folderNameDialog } from "./dialogs.js";
 import { compareNames } from "./listing.js";
+import { newHomeFolderDialog } from "./new-home.js";
 
 /** @typedef {{ bucket: string, prefix: string }} Place Without a bucket, the list of buckets and shares. */
 /** @typedef {{ places: Place[], hasMore: boolean, settings?: import("../../api/types.js").Bucket }} Contents */
@@ -81,10 +82,12 @@ export function folderPicker(start, isExcluded, signal, isConfined) {
   }
 
   async function addFolder() {
-    const { bucket } = current;
-    let prefix = "";
+    let place = current;
     const hint = "It is created when files arrive in it.";
-    if (await folderNameDialog(current, hint, (path) => (prefix = path))) open({ bucket, prefix });
+    const isNamed = await (place.bucket
+      ? folderNameDialog(place, hint, (prefix) => (place = { ...place, prefix }))
+      : newHomeFolderDialog((bucket, prefix) => (place = { bucket, prefix })));
+    if (isNamed) open(place);
   }
 
   function path() {
@@ -137,7 +140,7 @@ export function folderPicker(start, isExcluded, signal, isConfined) {
           <ol class="breadcrumbs grow">
             ${path()}
           </ol>
-          ${current.bucket ? button("New folder", addFolder, { style: "small" }) : nothing}
+          ${button("New folder", addFolder, { style: "small" })}
         </header>
         <div class="places">${loaded(contents, "the folders", list)}</div>
       </div>

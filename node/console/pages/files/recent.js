@@ -11,6 +11,7 @@ import { table } from "../../ui/table.js";
 import { incompleteNotice } from "../search/catalogs.js";
 import { searchElsewhere } from "../search/scope.js";
 import { parentOf } from "./listing.js";
+import { newFolderButton } from "./new-home.js";
 import { thumbnail } from "./thumbnail.js";
 
 /** @import { Hit, SearchResults } from "../../api/types.js" */
@@ -23,7 +24,7 @@ export function recentPage(_params, signal) {
     return results;
   });
   return () => html`
-    ${pageHeader("Recent files", html`<a href="#/files">All files</a>`)}
+    ${pageHeader("Recent files", html`<a href="#/files">All files</a>`, newFolderButton())}
     <div class="card files folder">
       ${isMissingIndex(recent.error) ? searchElsewhere() : loaded(recent, "recent files", content)}
     </div>

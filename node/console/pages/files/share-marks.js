@@ -4,7 +4,7 @@ import { listGiven } from "../../api/people.js";
 import { foldersTo } from "../../api/places.js";
 import { listAllShares } from "../../api/shares.js";
 import { nothing } from "../../lib/lit.js";
-import { Resource } from "../../lib/resource.js";
+import { SecondaryResource } from "../../lib/resource.js";
 import { badge } from "../../ui/elements.js";
 
 /**
@@ -12,7 +12,7 @@ import { badge } from "../../ui/elements.js";
  * @param {AbortSignal} signal
  */
 export function shareMarks(bucket, signal) {
-  const marks = new Resource(signal, async (signal) => {
+  const marks = new SecondaryResource(signal, async (signal) => {
     const [people, links] = await Promise.all([
       listGiven({ bucket }, signal),
       listAllShares({ bucket }, signal),

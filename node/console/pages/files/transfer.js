@@ -58,17 +58,25 @@ async function freePath(bucket, path, reserved, signal) {
 }
 
 /**
- * Names the copies of entries that stay in their own folder.
+ * Returns the new path of each entry, except those that a move finds in place. A name gets a number
+ * if another of the entries has it, as two photos can, or if a copy stays in its own folder.
+ * @param {Operation} operation
  * @param {Entry[]} entries
+ * @param {{ bucket: string, prefix: string }} destination
  * @param {AbortSignal} signal
  */
-async function duplicatePaths(entries, signal) {
+async function newPaths(operation, entries, { bucket, prefix }, signal) {
+  /** @param {Entry} entry */
+  const isInPlace = (entry) => entry.bucket === bucket && parentOf(entry) === prefix;
+  const reserved = new Set(entries.map((entry) => prefix + nameOf(entry)));
+  const used = new Set(entries.filter(isInPlace).map(pathOf));
   /** @type {Map<Entry, string>} */
   const paths = new Map();
-  /** @type {Set<string>} */
-  const reserved = new Set();
   for (const entry of entries) {
-    paths.set(entry, await freePath(entry.bucket, pathOf(entry), reserved, signal));
+    if (operation === "Move" && isInPlace(entry)) continue;
+    const path = prefix + nameOf(entry);
+    paths.set(entry, used.has(path) ? await freePath(bucket, path, reserved, signal) : path);
+    used.add(path);
   }
   return paths;
 }
@@ -87,6 +95,7 @@ async function plan(batch, bucket, paths, signal) {
   const sources = new Set(items.map(({ object }) => `${object.bucket}/${object.key}`));
   for (const item of items) {
     const { entry, object } = item;
+    if (!paths.has(entry)) continue;
     const key = paths.get(entry) + object.key.slice(pathOf(entry).length);
     const isInside = !("key" in entry) && entry.bucket === bucket && key.startsWith(entry.prefix);
     if (isInside || sources.has(`${bucket}/${key}`)) {
@@ -214,17 +223,19 @@ async function moveShares(bucket, paths, signal) {
 
 /**
  * @param {Operation} operation
- * @param {Entry[]} entries They are in one folder.
+ * @param {Entry[]} entries They are in one bucket or share.
  * @param {Bucket} source
+ * @param {string} [droppedOn] A folder of `source`. The transfer then starts at once, unless the
+ *   dialog has a warning about public access.
  */
-export function transferDialog(operation, entries, source) {
+export function transferDialog(operation, entries, source, droppedOn) {
   const parent = entries[0] ? parentOf(entries[0]) : "";
   const batch = new Batch(operation === "Move" ? "Moved" : "Copied", entries);
   const folders = new Set(entries.flatMap((entry) => ("key" in entry ? [] : [entry.prefix])));
   const closed = new AbortController();
   const picker = folderPicker(
     canWrite(source) && source.share?.kind !== "file"
-      ? { bucket: source.name, prefix: parent }
+      ? { bucket: source.name, prefix: droppedOn ?? parent }
       : { bucket: homeBucket(), prefix: "" },
     ({ bucket, prefix }) => bucket === source.name && folders.has(prefix),
     closed.signal,
@@ -233,9 +244,9 @@ export function transferDialog(operation, entries, source) {
   );
   /**
    * Kept, so that a second attempt continues in the same folders.
-   * @type {Map<Entry, string> | undefined}
+   * @type {{ destination: string, paths: Map<Entry, string> } | undefined}
    */
-  let duplicates;
+  let attempt;
   const hasLinks = entries.some(
     (entry) => isPublishedAt(source, pathOf(entry)) || ("key" in entry && entry.public),
   );
@@ -260,23 +271,31 @@ export function transferDialog(operation, entries, source) {
     async submit(_value, signal) {
       const { bucket, prefix } = picker.place();
       if (!bucket) throw new Error("Open a folder first.");
-      const isSameFolder = bucket === source.name && prefix === parent;
-      if (isSameFolder && operation === "Move") {
-        throw new Error("The selection is already in this folder. Choose another.");
+      const destination = `${bucket}/${prefix}`;
+      if (attempt?.destination !== destination) {
+        attempt = {
+          destination,
+          paths: await newPaths(operation, entries, { bucket, prefix }, signal),
+        };
       }
-      if (isSameFolder) duplicates ??= await duplicatePaths(entries, signal);
-      const paths =
-        (isSameFolder && duplicates) ||
-        new Map(entries.map((entry) => [entry, prefix + nameOf(entry)]));
+      const { paths } = attempt;
+      if (!paths.size) throw new Error("The selection is already in this folder. Choose another.");
       const steps = await plan(batch, bucket, paths, signal);
       await resolveConflicts(batch, bucket, steps, signal);
-      if (operation === "Move") await vacateFolders(entries, source, signal, `${bucket}/${prefix}`);
+      if (operation === "Move") await vacateFolders(entries, source, signal, destination);
+      for (const item of await batch.remaining(signal)) {
+        if (!paths.has(item.entry)) batch.skip(item);
+      }
       await perform(operation, batch, bucket, steps, signal);
       if (operation === "Move") await moveShares(bucket, paths, signal);
     },
   };
   const dialog =
     operation === "Move" ? dialogWithHistoryNote(source, options) : formDialog(options);
+  const isPublic = source.public_access || isPublishedAt(source, droppedOn ?? "");
+  if (droppedOn !== undefined && !isPublic && !hasLinks) {
+    [...document.forms].at(-1)?.requestSubmit();
+  }
   return dialog.finally(() => closed.abort());
 }
 

@@ -1,15 +1,21 @@
 // Presents stored files to the photo grid and the viewer.
 
 import { apiUrl, isAddressable } from "../../api/client.js";
-import { fileDate, isDownloadable, objectUrl } from "../../api/objects.js";
+import { fileDate, findObject, isDownloadable, objectUrl } from "../../api/objects.js";
 import { isPlainClick } from "../../gallery/grid.js";
-import { listCursor, openViewer } from "../../gallery/viewer.js";
+import { control, listCursor, openViewer } from "../../gallery/viewer.js";
 import { baseName, date } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
 import { objectLink } from "../../lib/routes.js";
 import { download } from "../../ui/download.js";
+import { menuButton } from "../../ui/menu.js";
+import { toastError, toastView } from "../../ui/toast.js";
+import { actionsOn } from "./actions.js";
+import { itemCheckbox } from "./list.js";
 import { IMAGE_BYTES_MAX, mediaSources, previewType } from "./media.js";
 
 /** @import { MediaFile, MediaSources, Slide } from "../../gallery/types.js" */
+/** @import { ItemList } from "./list.js" */
 /** @import { Entry } from "./listing.js" */
 /** @typedef {MediaFile & { origin?: string, bucket: string, cid: string | null, version?: string }} StoredMedia */
 
@@ -41,13 +47,33 @@ export function sourcesOf(file) {
 
 /**
  * @param {StoredMedia} file
- * @param {Pick<Slide, "date" | "share">} details
+ * @param {string} date
+ * @param {ItemList} list
  * @returns {Slide}
  */
-export function slideOf(file, details) {
+export function slideOf(file, date, list) {
+  /** @type {NonNullable<Slide["controls"]>} */
+  function controls(replace) {
+    /** @param {import("../../api/types.js").ObjectName} [renamed] */
+    async function onGone(renamed) {
+      try {
+        const object = renamed && (await findObject(renamed));
+        replace(object && slideOf({ ...file, ...object }, date, list));
+      } catch (error) {
+        toastError("Cannot show the renamed file", error);
+      }
+    }
+    const actions = actionsOn([file], list, onGone);
+    const share = actions.find(({ label }) => label === "Share");
+    // The page's own toast, with its Undo button, is behind the viewer.
+    return html`${itemCheckbox(file, list)}
+    ${share ? control(share.icon, share.label, share.run) : nothing}
+    ${menuButton("More actions", actions)} ${toastView()}`;
+  }
   return {
     ...sourcesOf(file),
-    ...details,
+    date,
+    controls,
     name: baseName(file.key),
     href: objectLink(file),
     download: () => download(file.key, (download) => objectUrl(file, { download })),
@@ -59,15 +85,13 @@ export function slideOf(file, details) {
  * @param {MouseEvent} event
  * @param {Entry} entry
  * @param {Entry[]} entries The folder's entries, in display order.
- * @param {{ share?: (entry: Entry) => unknown }} actions
+ * @param {ItemList} list
  */
-export function viewOnClick(event, entry, entries, { share } = {}) {
+export function viewOnClick(event, entry, entries, list) {
   if (!isPlainClick(event) || !("key" in entry)) return;
   const files = entries.filter((other) => "key" in other).filter(isViewable);
   const index = files.findIndex(({ key }) => key === entry.key);
-  const cursor = listCursor(files, index, (file) =>
-    slideOf(file, { date: date(fileDate(file)), share: share && (() => share(file)) }),
-  );
+  const cursor = listCursor(files, index, (file) => slideOf(file, date(fileDate(file)), list));
   if (cursor) event.preventDefault();
   openViewer(cursor);
 }

@@ -1,18 +1,14 @@
 // File previews. HTML is shown as source and SVG as an image, so neither can run scripts.
 
-import { send } from "../../api/client.js";
 import { objectUrl, thumbnailUrl } from "../../api/objects.js";
 import { bytes } from "../../lib/format.js";
-import { html, keyed, nothing } from "../../lib/lit.js";
-import { Resource } from "../../lib/resource.js";
+import { html, keyed } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
-import { emptyState, loaded } from "../../ui/elements.js";
 import { IMAGE_BYTES_MAX, isShownReduced, previewType } from "../files/media.js";
+import { documentPreview, textPreview, unavailable } from "./text-preview.js";
 
 /** @import { StoredObject } from "../../api/types.js" */
 /** @import { View } from "../../lib/view.js" */
-
-const TEXT_BYTES_MAX = 128 * 1024;
 
 /**
  * Returns the address of a photo's reduced copy, if it is previewed by one.
@@ -36,11 +32,6 @@ export function createPreview(signal, page) {
     }
     return keyed(shown, html`<div class="preview">${shown.view()}</div>`);
   };
-}
-
-/** @param {string} reason */
-function unavailable(reason) {
-  return emptyState("file", "No preview", reason);
 }
 
 /**
@@ -70,7 +61,7 @@ function previewOf(object, page, signal) {
   if (kind === "image" || kind === "audio" || kind === "video") return mediaPreview(kind, url);
   if (type !== "application/pdf") return textPreview(url, object, signal);
   if (!navigator.pdfViewerEnabled) {
-    return () => unavailable("This browser has no PDF viewer. Download the file to read it.");
+    return documentPreview(object, "This browser has no PDF viewer.", signal);
   }
   const start = Number.isSafeInteger(page) && page > 0 ? `page=${page}&` : "";
   return () => html`<iframe title="PDF preview" src="${url}#${start}navpanes=0"></iframe>`;
@@ -116,29 +107,4 @@ function mediaPreview(kind, url) {
     failed
       ? unavailable(`The browser could not load this ${kind}. Download it instead.`)
       : elements[kind];
-}
-
-/**
- * Source code and logs often have no text media type, so the content decides.
- * @param {string} url
- * @param {StoredObject} object
- * @param {AbortSignal} pageSignal
- */
-function textPreview(url, { size, origin }, pageSignal) {
-  const truncated = size > TEXT_BYTES_MAX;
-  const start = new Resource(pageSignal, async (signal) => {
-    const response = await send("GET", url, {
-      headers: { Range: `bytes=0-${TEXT_BYTES_MAX - 1}` },
-      isRemote: Boolean(origin),
-      signal,
-    });
-    // Streaming mode drops a character that the range cuts in half.
-    return new TextDecoder().decode(await response.arrayBuffer(), { stream: truncated });
-  });
-  return () =>
-    loaded(start, "the preview", (text) => {
-      if (text.includes("\0")) return unavailable("This is a binary file. Download it to open it.");
-      return html`<pre tabindex="0">${text}</pre>
-        ${truncated ? html`<small class="padded">Showing the first ${bytes(TEXT_BYTES_MAX)} of ${bytes(size)}.</small>` : nothing}`;
-    });
 }

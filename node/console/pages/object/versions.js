@@ -30,14 +30,14 @@ export function versionTable(versions, current, bucket, { writable, reload }) {
     const { key, version } = object;
     const remove = bucket.share
       ? nothing
-      : iconButton("trash", `Delete version ${version}`, () =>
+      : iconButton("trash", `Delete version from ${date(object.modified)}`, () =>
           deleteVersionDialog(object).then(reload),
         );
     // Only a native bucket removes its delete markers by itself.
     if (object.deleted) return writable && bucket.versioning !== "native" ? remove : nothing;
     const save = object.customer_key
       ? nothing
-      : iconButton("download", `Download version ${version}`, () =>
+      : iconButton("download", `Download version from ${date(object.modified)}`, () =>
           download(key, (download) => objectUrl(object, { download, version })),
         );
     if (!writable || object.current) return save;
@@ -59,15 +59,14 @@ export function versionTable(versions, current, bucket, { writable, reload }) {
     },
     ...(versions.some(({ retention }) => retention) ? [RETENTION] : []),
     { title: "Owner", cell: (object) => object.owner },
-    { title: "Written", cell: (object) => date(object.modified) },
     { title: "Actions", kind: "controls", cell: controls },
   ]);
 }
 
 /** @param {StoredObject} object */
 function label(object) {
-  return html`<div class="tags">
-    ${object.version} ${object.current ? badge("Current", "good") : nothing}
+  return html`<div class="tags" title="Version ID ${object.version}">
+    ${date(object.modified)} ${object.current ? badge("Current", "good") : nothing}
     ${object.deleted ? badge("Delete marker") : nothing} ${objectBadges(object)}
   </div>`;
 }
@@ -80,7 +79,7 @@ function label(object) {
 function restoreDialog(old, current, bucket) {
   const becomesPrivate = !current?.public_bucket && (current?.public || current?.public_read);
   return formDialog({
-    title: `Restore version ${old.version}`,
+    title: "Restore this version",
     action: "Restore",
     body: () =>
       html`<p>
@@ -95,7 +94,7 @@ function restoreDialog(old, current, bucket) {
 /** @param {StoredObject} object */
 function deleteVersionDialog(object) {
   return formDialog({
-    title: `Delete version ${object.version}`,
+    title: "Delete this version",
     action: "Delete",
     danger: true,
     body: () =>

@@ -5,7 +5,7 @@ import { currentSession } from "../../api/session.js";
 import { asSentence, errorText } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { redraw } from "../../lib/view.js";
-import { notice, waiting } from "../../ui/elements.js";
+import { logo, notice, waiting } from "../../ui/elements.js";
 
 /** @type {URLSearchParams | undefined} */
 let providerResponse;
@@ -74,9 +74,6 @@ export function callbackPage(params) {
 
   return () =>
     html`<main class="sign-in">
-      <div class="card stack oidc-callback">
-        <img src="/console/logo.svg" alt="" width="48" height="48" />
-        ${failure ? failed() : pending()}
-      </div>
+      <div class="card stack oidc-callback">${logo(48)} ${failure ? failed() : pending()}</div>
     </main>`;
 }

@@ -1,7 +1,7 @@
 // Photos and videos by the date taken. Only the rows near the screen are listed and rendered.
 
+import { folderEvents } from "../../api/objects.js";
 import { PHOTO_ROWS_MAX, listMonths } from "../../api/photos.js";
-import { isReceived } from "../../api/places.js";
 import { photoTile } from "../../gallery/grid.js";
 import { isViewerOpen, openViewer } from "../../gallery/viewer.js";
 import { count, errorText, number } from "../../lib/format.js";
@@ -11,9 +11,10 @@ import { currentRoute, saveQuery } from "../../lib/routes.js";
 import { debounce, every, redrawNow, withInput } from "../../lib/view.js";
 import { button, emptyState, loaded, notice } from "../../ui/elements.js";
 import { uploadEvents } from "../../uploads/queue.js";
+import { itemCheckbox, listenToList, selectOnClick, selectionBar } from "../files/list.js";
 import { slideOf } from "../files/viewer.js";
-import { shareDialog } from "../shared/dialog.js";
 import { HEADING_PIXELS, TimelineLayout } from "./layout.js";
+import { photoList } from "./list.js";
 import { Month, neighbourOf, totalCount, trimCache } from "./timeline.js";
 
 /** @import { Photo } from "../../api/photos.js" */
@@ -25,11 +26,13 @@ const OVERSCAN_PIXELS = 400;
 /** Dragging the scroll bar passes many months, whose listings must not queue up. */
 const CONCURRENT_LISTINGS_MAX = 3;
 const REFRESH_INTERVAL_MS = 2000;
-/** The peer lists a file shortly after its upload, so the page keeps refreshing for this long. */
+/** The peer lists a file shortly after a change, so the page keeps refreshing for this long. */
 const INDEXING_DELAY_MS = 10_000;
 
 let refreshUntil = 0;
-uploadEvents.addEventListener("stored", () => (refreshUntil = Date.now() + INDEXING_DELAY_MS));
+const expectChanges = () => (refreshUntil = Date.now() + INDEXING_DELAY_MS);
+uploadEvents.addEventListener("stored", expectChanges);
+folderEvents.addEventListener("change", expectChanges);
 
 // A date taken has no zone. Parsing and formatting it as UTC leaves it unchanged.
 const monthFormat = new Intl.DateTimeFormat(undefined, {
@@ -44,21 +47,9 @@ const takenFormat = new Intl.DateTimeFormat(undefined, {
   timeZone: "UTC",
 });
 
-/** @type {WeakMap<Photo, Slide>} */
-const slides = new WeakMap();
-
 /** @param {Month} month */
 function monthLabel({ name }) {
   return monthFormat.format(Date.parse(name));
-}
-
-/** @param {Photo} photo */
-function photoSlide(photo) {
-  const slide =
-    slides.get(photo) ??
-    slideOf(photo, { date: takenFormat.format(Date.parse(`${photo.taken}Z`)) });
-  slides.set(photo, slide);
-  return slide;
 }
 
 /**
@@ -67,6 +58,14 @@ function photoSlide(photo) {
  */
 function anchorOf(name, index = 0) {
   return index > 0 ? { name, index, offset: 0 } : { name, index: 0, offset: -HEADING_PIXELS };
+}
+
+/**
+ * @param {number} start
+ * @param {number} end
+ */
+function indexesOf(start, end) {
+  return Array.from({ length: end - start }, (_, offset) => start + offset);
 }
 
 /** Returns the timeline's width, and the height within it at which the sticky header ends. */
@@ -91,6 +90,32 @@ export function photosPage(params, signal) {
    */
   let anchor;
   let isStale = false;
+  /** @type {WeakMap<Photo, Slide>} */
+  const slides = new WeakMap();
+
+  const { list, ...places } = photoList(
+    {
+      months: () => months,
+      shown: () =>
+        shown.flatMap(({ month, start, end }) =>
+          indexesOf(start, end).flatMap((index) => month.at(index) ?? []),
+        ),
+      reload() {
+        expectChanges();
+        isStale = true;
+      },
+    },
+    signal,
+  );
+  listenToList(list, signal);
+
+  /** @param {Photo} photo */
+  function photoSlide(photo) {
+    const slide =
+      slides.get(photo) ?? slideOf(photo, takenFormat.format(Date.parse(`${photo.taken}Z`)), list);
+    slides.set(photo, slide);
+    return slide;
+  }
 
   const summary = new Resource(signal, async (signal) => {
     const found = await listMonths(signal);
@@ -133,6 +158,7 @@ export function photosPage(params, signal) {
         .catch((error) => (month.error = error))
         .then(() => arrange());
     }
+    places.prepare();
     if (!isViewerOpen()) {
       trimCache(
         months,
@@ -158,10 +184,8 @@ export function photosPage(params, signal) {
     const { month, index } = position;
     const photo = month.at(index);
     if (!photo) return undefined;
-    const { bucket, key } = photo;
-    const share = isReceived(bucket, key) ? undefined : () => shareDialog(bucket, key);
     return {
-      slide: { ...photoSlide(photo), share },
+      slide: photoSlide(photo),
       index: totalCount(sequence.slice(0, sequence.indexOf(month))) + index,
       total: totalCount(sequence),
       async step(direction) {
@@ -220,14 +244,16 @@ export function photosPage(params, signal) {
     function tile(index) {
       const photo = month.at(index);
       if (!photo) return html`<li></li>`;
-      return photoTile(photoSlide(photo), () => openViewer(cursorAt(months, { month, index })));
+      return photoTile(photoSlide(photo), () => openViewer(cursorAt(months, { month, index })), {
+        checkbox: itemCheckbox(photo, list),
+        onClick: (event) => selectOnClick(event, photo, list),
+      });
     }
-    const indexes = Array.from({ length: end - start }, (_, offset) => start + offset);
     const style = `--columns: ${layout.columns}; margin-top: ${layout.rowOffset(start)}px`;
     return html`<section aria-label=${monthLabel(month)} .style=${`top: ${top}px`}>
       <h2>${monthLabel(month)}</h2>
       <ul class="photo-grid" .style=${style}>
-        ${repeat(indexes, (index) => index, tile)}
+        ${repeat(indexesOf(start, end), (index) => index, tile)}
       </ul>
     </section>`;
   }
@@ -252,12 +278,17 @@ export function photosPage(params, signal) {
         );
       return html`<div class="card">${loaded(summary, "your photos", empty)}</div>`;
     }
-    const error = summary.error ?? shown.find(({ month }) => month.error)?.month.error;
+    const error =
+      summary.error ?? shown.find(({ month }) => month.error)?.month.error ?? places.error();
     if (!error) return nothing;
+    function retry() {
+      places.retry();
+      return summary.reload();
+    }
     return notice(
       "bad",
       html`<p>Cannot load your photos: ${errorText(error)}</p>
-        <div class="actions">${button("Try again", summary.reload)}</div>`,
+        <div class="actions">${button("Try again", retry)}</div>`,
     );
   }
 
@@ -272,7 +303,7 @@ export function photosPage(params, signal) {
       <header>
         <h1>Photos</h1>
         <span class="muted grow">${description()}</span>
-        ${monthPicker()}
+        ${monthPicker()} ${selectionBar(list)}
       </header>
       <div class="timeline" .style=${`height: ${height()}px`}>
         ${repeat(shown, ({ month }) => month.name, section)}

@@ -110,6 +110,23 @@ export function trimCache(months, shown) {
 }
 
 /**
+ * Lists the photos of some months, up to a limit.
+ * @param {Month[]} months
+ * @param {number} limit
+ * @param {AbortSignal} signal
+ */
+export async function firstPhotos(months, limit, signal) {
+  /** @type {Photo[]} */
+  const photos = [];
+  for (const month of months) {
+    const wanted = limit - photos.length;
+    while (month.lacks(wanted)) await month.loadPage(wanted, signal);
+    photos.push(...month.photos.slice(0, wanted));
+  }
+  return photos;
+}
+
+/**
  * Lists the photo before or after a position, and returns where it is.
  * @param {Month[]} months
  * @param {TimelinePosition} position

@@ -5,7 +5,7 @@ import { displayPath } from "../../api/places.js";
 import { currentSession } from "../../api/session.js";
 import { baseName, bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
-import { Resource } from "../../lib/resource.js";
+import { SecondaryResource } from "../../lib/resource.js";
 import { pathLink, splitPath } from "../../lib/routes.js";
 import { every } from "../../lib/view.js";
 import { publishedLabel } from "../../ui/audience.js";
@@ -93,7 +93,7 @@ export function followsAt(origin, path, signal) {
     origin
       ? isOwn(follow) && follow.cluster_id === origin && path.startsWith(follow.from)
       : path.startsWith(follow.to);
-  const follows = new Resource(signal, async (signal) =>
+  const follows = new SecondaryResource(signal, async (signal) =>
     (await listFollows(signal)).follows.filter(covers),
   );
   const exists = () => Boolean(follows.value?.length);

@@ -44,8 +44,11 @@ export function givenLink({ bucket, key }) {
   return withQuery("#/shared", { by: "me", bucket, key });
 }
 
-/** @param {string} current The label of the open tab. */
-export function sharedHeader(current) {
+/**
+ * @param {string} current The label of the open tab.
+ * @param {unknown} [actions]
+ */
+export function sharedHeader(current, actions) {
   const tabs = {
     "Shared with me": "#/shared",
     "Shared by me": givenLink({}),
@@ -55,7 +58,7 @@ export function sharedHeader(current) {
     ([label, href]) =>
       html`<a href=${href} aria-current=${label === current ? "page" : nothing}>${label}</a>`,
   );
-  return html`${pageHeader("Shared", "")}
+  return html`${pageHeader("Shared", "", actions)}
     <nav class="share-tabs" aria-label="Shares">${links}</nav>`;
 }
 

@@ -1,7 +1,7 @@
 // What others have shared with the user, and what the user has shared with people and by link.
 // Administrators see all links. With a bucket in the address, its owner sees other users' shares too.
 
-import { listGiven, listReceived, revokeAccess, setHidden } from "../../api/people.js";
+import { listGiven, listSharesAndGrants, revokeAccess, setHidden } from "../../api/people.js";
 import { displayPath } from "../../api/places.js";
 import { currentSession } from "../../api/session.js";
 import { listShares } from "../../api/shares.js";
@@ -16,13 +16,14 @@ import { button, card, emptyState, iconButton, loaded, userText } from "../../ui
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { toastError } from "../../ui/toast.js";
+import { newFolderButton } from "../files/new-home.js";
 import { givenLink, isFolder, sharedHeader, stateBadge, targetName } from "./common.js";
 import { shareDialog } from "./dialog.js";
 import { revokeDialog, showLink } from "./links.js";
 import { ACCESS_LABELS, recipientName } from "./people.js";
 import { listPublished, unpublishDialog } from "./publish.js";
 
-/** @import { GivenShare, ReceivedShare } from "../../api/people.js" */
+/** @import { GivenShare, ReceivedGrant, ReceivedShare } from "../../api/people.js" */
 /** @import { Share } from "../../api/shares.js" */
 /** @import { Column } from "../../ui/table.js" */
 /** @import { ShareTarget } from "./common.js" */
@@ -32,12 +33,15 @@ export function sharedPage(params, signal) {
   const isByMe = params.get("by") === "me" || currentRoute().name === "links";
   const filter = { bucket: params.get("bucket") ?? "", key: params.get("key") ?? "" };
   const content = isByMe ? givenView(filter, signal) : receivedView(signal);
-  return () => [sharedHeader(isByMe ? "Shared by me" : "Shared with me"), content()];
+  return () => [
+    sharedHeader(isByMe ? "Shared by me" : "Shared with me", newFolderButton()),
+    content(),
+  ];
 }
 
 /** @param {AbortSignal} signal */
 function receivedView(signal) {
-  const shares = new Resource(signal, listReceived);
+  const shares = new Resource(signal, listSharesAndGrants);
   let showsHidden = false;
 
   function toggleHidden() {
@@ -67,44 +71,55 @@ function receivedView(signal) {
       submit: () => revokeAccess(id),
     }).then(shares.reload);
 
-  /** @type {Column<ReceivedShare>[]} */
+  /** @type {Column<ReceivedShare | ReceivedGrant>[]} */
   const columns = [
     {
       title: "Name",
       kind: "name",
-      cell: (share) =>
-        entry(share, share.name, share.hidden ? "Hidden from Photos and Search" : ""),
+      cell: (row) =>
+        "id" in row
+          ? entry(row, row.name, row.hidden ? "Hidden from Photos and Search" : "")
+          : entry({ bucket: row.bucket, key: "" }, row.bucket, grantNote(row)),
     },
     { title: "From", cell: ({ ownerName }) => userText(ownerName) },
     { title: "Access", cell: ({ access }) => ACCESS_LABELS[access] },
     {
       title: "Actions",
       kind: "controls",
-      cell: (share) => [
-        hideButton(share),
-        share.group ? nothing : iconButton("close", `Leave ${share.name}`, () => leave(share)),
-      ],
+      cell: (row) =>
+        "id" in row
+          ? [
+              hideButton(row),
+              row.group ? nothing : iconButton("close", `Leave ${row.name}`, () => leave(row)),
+            ]
+          : nothing,
     },
   ];
 
-  /** @param {ReceivedShare[]} rows */
+  /** @param {(ReceivedShare | ReceivedGrant)[]} rows */
   const content = (rows) =>
     rows.length
-      ? table(rows, ({ id }) => id, columns)
+      ? table(rows, (row) => ("id" in row ? row.id : `${row.bucket}/`), columns)
       : emptyState(
           "group",
           "Nothing is shared with you",
           "Files and folders that others share with you appear here.",
         );
-  /** @param {ReceivedShare[]} all */
-  function list(all) {
-    const shown = all.filter(({ hidden }) => !hidden);
+  /** @param {{ shares: ReceivedShare[], grants: ReceivedGrant[] }} received */
+  function list({ shares, grants }) {
+    const all = [...shares, ...grants];
+    const shown = [...shares.filter(({ hidden }) => !hidden), ...grants];
     if (shown.length === all.length) return content(all);
     const label = `${showsHidden ? "Omit" : "Show"} ${count(all.length - shown.length, "hidden share")}`;
     return html`${showsHidden || shown.length ? content(showsHidden ? all : shown) : nothing}
       <div class="padded">${button(label, toggleHidden, { style: "small" })}</div>`;
   }
   return () => html`<div class="card">${loaded(shares, "shared files", list)}</div>`;
+}
+
+/** @param {ReceivedGrant} grant */
+function grantNote({ group }) {
+  return `Whole bucket, by a grant${group ? ` to the group ${group}` : ""}`;
 }
 
 /**

@@ -1,12 +1,12 @@
 // The section of the share dialog for users and groups.
 
 import { giveAccess, listGiven, revokeAccess, suggestPeople } from "../../api/people.js";
+import { currentSession } from "../../api/session.js";
 import { personName } from "../../lib/format.js";
 import { html, live, nothing, repeat } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
-import { debounce, withInput } from "../../lib/view.js";
+import { debounce, redraw, withInput } from "../../lib/view.js";
 import { iconButton, loaded, userText } from "../../ui/elements.js";
-import { submitted } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { ChangeQueue, givenLink, stateBadge, targetName } from "./common.js";
 
@@ -24,17 +24,37 @@ export function recipientName({ userName, group }) {
 }
 
 /**
- * A bare name means a group only if no user has it.
+ * An exact name wins, and a user wins over a group of the same name. Another letter case matches if
+ * it is unique. A display name never matches, because anyone can choose any.
  * @param {string} text
- * @returns {Promise<Recipient>}
+ * @returns {Promise<Recipient | undefined>} Undefined if the peer suggests no such name.
  */
 async function findRecipient(text) {
   const name = text.replace(GROUP_SUFFIX, "").replace(/^@/, "");
-  if (name === text) {
-    const { users, groups } = await suggestPeople(name);
-    if (users.includes(name) || !groups.includes(name)) return { user: name, group: null };
+  const { users, groups } = await suggestPeople(name);
+  const known = [
+    ...(name === text ? users : []).map((user) => ({ user, group: null })),
+    ...groups.map((group) => ({ user: null, group })),
+  ];
+  const alike = known.filter((it) => (it.user ?? it.group).toLowerCase() === name.toLowerCase());
+  const exact = alike.find((it) => (it.user ?? it.group) === name);
+  if (exact || alike.length < 2) return exact ?? alike[0];
+  throw new Error(`Several names match “${text}”. Choose one from the list.`);
+}
+
+/**
+ * @param {import("./common.js").ShareTarget} target
+ * @param {string} text
+ * @param {string} access
+ */
+async function shareWith(target, text, access) {
+  const recipient = await findRecipient(text);
+  if (!recipient) {
+    const isOwn = text.toLowerCase() === currentSession()?.user.name.toLowerCase();
+    const reason = isOwn ? "That is your own name" : `No person or group is called “${text}”`;
+    throw new Error(`${reason}. Choose from the list, type a full user name, or clear the field.`);
   }
-  return { user: null, group: name };
+  await giveAccess({ ...target, ...recipient, access });
 }
 
 /**
@@ -43,32 +63,77 @@ async function findRecipient(text) {
  */
 export function peopleSection(target, signal) {
   let typed = "";
+  let access = "read";
   const shares = new Resource(signal, async (signal) =>
     target.key ? listGiven(target, signal) : [],
   );
-  // If the suggestions fail to load, the user can still type a name.
   const suggestions = new Resource(signal, async (signal) => {
-    const found = await suggestPeople(typed.trim().split(" ")[0] ?? "", signal);
+    const found = await suggestPeople(typed.trim().replace(/^@/, "").split(" ")[0] ?? "", signal);
     const names = [...found.users, ...found.groups.map((group) => group + GROUP_SUFFIX)];
-    return names.map((name) => ({ name, label: personName(name, found) }));
+    const choices = names.map((name) => ({ name, label: personName(name, found) }));
+    return { choices, more: found.more };
   });
   const suggest = debounce(SUGGESTION_DELAY_MS, signal, suggestions.reload);
   const changes = new ChangeQueue(shares.reload);
 
   const onInput = withInput(({ value }) => {
     typed = value;
+    changes.failure = "";
     suggest();
   });
 
-  /** @param {Event} event */
-  function add(event) {
-    const access = submitted(event)("access");
-    const text = typed;
+  function add() {
+    const [text, level] = [typed, access];
     changes.add(async () => {
-      await giveAccess({ ...target, ...(await findRecipient(text.trim())), access });
+      await shareWith(target, text.trim(), level);
       if (typed === text) typed = "";
       suggest();
     });
+  }
+
+  /** @param {Event} event */
+  function onSubmit(event) {
+    event.preventDefault();
+    if (typed.trim()) add();
+  }
+
+  /** Shares with the name in the field, if there is one. Returns whether the dialog may close. */
+  async function finish() {
+    // The user may have pressed Share just before.
+    if (typed.trim()) await changes.settled;
+    if (!typed.trim()) return true;
+    add();
+    await changes.settled;
+    if (!changes.failure) return true;
+    // On a phone, the reason may be out of sight.
+    document.querySelector("dialog[open] .share-add")?.scrollIntoView({ block: "center" });
+    return false;
+  }
+
+  /** @param {{ name: string, label: string }} choice */
+  function choiceButton({ name, label }) {
+    function choose() {
+      typed = name;
+      changes.failure = "";
+      redraw();
+    }
+    return html`<button type="button" aria-pressed=${typed === name} @click=${choose}>
+      ${icon(name.endsWith(GROUP_SUFFIX) ? "group" : "user")}${userText(label)}
+    </button>`;
+  }
+
+  function choiceList() {
+    const { value, error } = suggestions;
+    if (error) return html`<small>Cannot load the list. Type a full user name.</small>`;
+    if (!value) return nothing;
+    const given = shares.value?.filter(({ key }) => key === target.key) ?? [];
+    const names = new Set(given.map(({ user, group }) => user ?? group + GROUP_SUFFIX));
+    const choices = value.choices.filter(({ name }) => !names.has(name));
+    if (!choices.length) return html`<small>To add someone, type their full user name.</small>`;
+    return [
+      choices.map(choiceButton),
+      value.more ? html`<small>Type to find more.</small>` : nothing,
+    ];
   }
 
   /** @param {GivenShare} share */
@@ -115,11 +180,10 @@ export function peopleSection(target, signal) {
       : html`<p class="muted">People you add find it under Shared.</p>`;
 
   const form = () =>
-    html`<form class="share-add" @submit=${add}>
+    html`<form class="share-add" @submit=${onSubmit}>
       <input
         aria-label="Person or group"
         placeholder="Person or group"
-        list="share-suggestions"
         required
         autocomplete="off"
         autocapitalize="off"
@@ -127,10 +191,8 @@ export function peopleSection(target, signal) {
         .value=${live(typed)}
         @input=${onInput}
       />
-      <datalist id="share-suggestions">
-        ${suggestions.value?.map(({ name, label }) => html`<option value=${name} label=${label}></option>`)}
-      </datalist>
-      <select name="access" aria-label="Access">
+      <div class="share-choices" role="group" aria-label="Suggestions">${choiceList()}</div>
+      <select aria-label="Access" @change=${withInput(({ value }) => (access = value))}>
         <option value="read">${ACCESS_LABELS.read}</option>
         <option value="write">${ACCESS_LABELS.write}</option>
       </select>
@@ -149,5 +211,5 @@ export function peopleSection(target, signal) {
             </p>`
       }
     </section>`;
-  return { view, changes };
+  return { view, changes, finish };
 }

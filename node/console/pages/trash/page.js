@@ -19,7 +19,7 @@ import {
 } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { pager } from "../../ui/table.js";
-import { noBuckets } from "../files/buckets.js";
+import { noFolders } from "../files/buckets.js";
 import { GROUPED_FILES_MAX, listDeletions } from "./deletions.js";
 import { purgeDialog, restoreFolderDialog } from "./dialogs.js";
 import { rewindButton, trashLink } from "./links.js";
@@ -56,7 +56,7 @@ export function trashListPage(_params, signal) {
     </a>`;
   return () => html`
     ${pageHeader("Trash", "Choose a folder to see its deleted files.")}
-    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noBuckets()}</div>`))}
+    ${loaded(pages, "the folders", ({ buckets }) => (buckets.length ? html`<div class="tiles">${buckets.map(tile)}</div>` : html`<div class="card">${noFolders()}</div>`))}
     ${pager(pages)}
   `;
 }

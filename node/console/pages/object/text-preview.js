@@ -1,0 +1,158 @@
+// Previews of plain text in any encoding, and of documents through the text that search has indexed.
+
+import { send } from "../../api/client.js";
+import { getIndexedText } from "../../api/contents.js";
+import { ENCODINGS, decode, evidentEncoding, likelyEncoding } from "../../lib/encodings.js";
+import { bytes, visible } from "../../lib/format.js";
+import { html, nothing } from "../../lib/lit.js";
+import { Resource } from "../../lib/resource.js";
+import { every, withInput } from "../../lib/view.js";
+import { emptyState, loaded, waiting } from "../../ui/elements.js";
+import { BACKLOG_POLL_MS } from "../search/backlog.js";
+
+/** @import { StoredObject } from "../../api/types.js" */
+/** @import { Head } from "../../lib/encodings.js" */
+/** @import { View } from "../../lib/view.js" */
+
+/** The bytes of a text file that are shown, and the characters of a document. */
+const TEXT_MAX = 128 * 1024;
+/** Documents that are stored as text, but are hard to read as such. */
+const ENCODED_DOCUMENT = /\.(eml|fod[pst]|rtf)$/i;
+const DOCUMENT = /\.(doc[mx]?|epub|msg|od[pst]|pptx?|xls[mx]?)$/i;
+
+/** @param {string} reason */
+export function unavailable(reason) {
+  return emptyState("file", "No preview", reason);
+}
+
+/**
+ * Source code and logs often have no text media type, so the content decides.
+ * @param {string} url
+ * @param {StoredObject} object
+ * @param {AbortSignal} pageSignal
+ * @returns {View}
+ */
+export function textPreview(url, object, pageSignal) {
+  const preview = new Resource(pageSignal, async (signal) => {
+    const response = await send("GET", url, {
+      headers: { Range: `bytes=0-${TEXT_MAX - 1}` },
+      isRemote: Boolean(object.origin),
+      signal,
+    });
+    const bytes = new Uint8Array(await response.arrayBuffer());
+    return viewOf({ bytes, isCut: object.size > TEXT_MAX }, object, pageSignal);
+  });
+  return () => loaded(preview, "the preview", (view) => view());
+}
+
+/**
+ * @param {Head} head
+ * @param {StoredObject} object
+ * @param {AbortSignal} signal
+ * @returns {View}
+ */
+function viewOf(head, object, signal) {
+  const encoding = evidentEncoding(head);
+  if (!encoding && !head.bytes.includes(0)) return legacyPreview(head, object, signal);
+  const text = encoding && decode(head, encoding);
+  if (text === undefined || text.includes("\0")) {
+    const reason = DOCUMENT.test(object.key)
+      ? "Documents have a preview only in folders where search looks inside them."
+      : "This is a binary file.";
+    return documentPreview(object, reason, signal);
+  }
+  if (!ENCODED_DOCUMENT.test(object.key)) return () => plainText(text, object);
+  const indexed = indexedText(object, signal);
+  return () =>
+    loaded(indexed, "the preview", (found) =>
+      found.text ? documentText(found.text, found.truncated) : plainText(text, object),
+    );
+}
+
+/**
+ * @param {string} text
+ * @param {StoredObject} object
+ */
+function plainText(text, { size }) {
+  return html`<pre tabindex="0">${text}</pre>
+    ${size > TEXT_MAX ? html`<small class="padded">Showing the first ${bytes(TEXT_MAX)} of ${bytes(size)}.</small>` : nothing}`;
+}
+
+/**
+ * Shows text that is not Unicode. Its encoding is a guess, so the user can change it.
+ * @param {Head} head
+ * @param {StoredObject} object
+ * @param {AbortSignal} signal
+ */
+function legacyPreview(head, object, signal) {
+  const indexed = indexedText(object, signal);
+  let chosen = "";
+  let guessed = "";
+  const choose = withInput(({ value }) => (chosen = value));
+  return () => {
+    const known = indexed.value?.text?.slice(0, TEXT_MAX);
+    if (known) guessed ||= likelyEncoding(head, known);
+    const current = chosen || guessed || likelyEncoding(head, "");
+    const options = ENCODINGS.map(
+      ([encoding, label]) =>
+        html`<option value=${encoding} .selected=${encoding === current}>
+          ${label} (${encoding})
+        </option>`,
+    );
+    return html`${plainText(decode(head, current), object)}
+      <label class="padded encoding">
+        <small>Encoding</small>
+        <select @change=${choose}>
+          ${options}
+        </select>
+      </label>`;
+  };
+}
+
+/**
+ * @param {StoredObject} object
+ * @param {string} reason Why there is no preview if search does not read this file.
+ * @param {AbortSignal} signal
+ * @returns {View}
+ */
+export function documentPreview(object, reason, signal) {
+  const indexed = indexedText(object, signal);
+  return () =>
+    loaded(indexed, "the preview", ({ state, text, truncated, message, reason: skipped }) => {
+      if (text !== undefined) return documentText(text, truncated);
+      if (state === "pending") {
+        return html`<div class="empty">${waiting("Reading the file…")}</div>`;
+      }
+      const isExplained = message && (skipped !== "unsupported" || DOCUMENT.test(object.key));
+      const cause = isExplained ? `No text was found, because ${visible(message)}.` : reason;
+      return unavailable(`${cause} Download it to open it.`);
+    });
+}
+
+/**
+ * @param {string} text
+ * @param {boolean} isTruncated
+ */
+function documentText(text, isTruncated) {
+  const part = isTruncated || text.length > TEXT_MAX ? "the start of the text" : "the text";
+  // A form feed ends each page of a PDF.
+  const shown = text.slice(0, TEXT_MAX).replaceAll("\f", "\n");
+  return html`<pre class="document" tabindex="0">${shown}</pre>
+    <small class="padded">Showing only ${part}. Download the file for its layout.</small>`;
+}
+
+/**
+ * Loads a file's indexed text, and follows its status until the file has been read.
+ * @param {StoredObject} object
+ * @param {AbortSignal} signal
+ */
+function indexedText(object, signal) {
+  /** @type {Resource<Awaited<ReturnType<typeof getIndexedText>>>} */
+  const indexed = new Resource(signal, async (signal) =>
+    object.origin ? { state: "off", truncated: false } : getIndexedText(object, signal),
+  );
+  every(BACKLOG_POLL_MS, signal, () => {
+    if (indexed.value?.state === "pending" && !indexed.error) indexed.poll();
+  });
+  return indexed;
+}
