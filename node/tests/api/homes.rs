@@ -80,7 +80,7 @@ async fn each_remedy_for_a_bucket_that_only_looks_like_a_home_works() {
         let found = status["findings"].as_array().unwrap().iter().find(|it| it["check"] == "homes");
         found.map(|it| it["remedy"].as_str().unwrap().to_owned())
     };
-    for (user, command, status) in [("ann", 1, 404), ("cy", 3, 200)] {
+    for (user, command, status) in [("cy", 1, 200), ("ann", 3, 404)] {
         let read = format!("GET objects/home-{user}/a");
         daemon.put(&format!("home-{user}/a"), "a").await;
         let named = daemon.restricted(user).await;
@@ -89,6 +89,10 @@ async fn each_remedy_for_a_bucket_that_only_looks_like_a_home_works() {
         shoal(&daemon, text.split('`').nth(command).unwrap().trim_start_matches("shoal "), 0).await;
         bob.request(&read).expect(404).await;
         named.request(&read).expect(status).await;
+        if status == 404 {
+            assert_eq!(remedy().await, Some(text), "the bucket still has the wrong owner");
+            continue;
+        }
         eventually("its end", async || remedy().await.is_none().then_some(())).await;
     }
 }

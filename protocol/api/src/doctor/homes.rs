@@ -10,16 +10,17 @@ const REPORTED_MAX: usize = 10;
 pub(super) fn check(check: &mut Check, _: &Status, facts: &Facts) {
     for (bucket, user) in check.read(&facts.false_homes).into_iter().flatten().take(REPORTED_MAX) {
         let (name, owner) = (&bucket.name, &bucket.owner);
-        let mut message = format!(
-            "bucket {name} looks like the home of {user}, but every unrestricted user can read it"
-        );
-        let mut remedy = format!("Run `shoal bucket set {name} --private`.");
-        if owner != user {
-            message.push_str(&format!(", and it belongs to {owner}"));
-            remedy.push_str(&format!(
-                " If its files are meant for {user}, run `shoal bucket set {name} --private --owner={user}` instead."
-            ));
-        }
+        let hide = format!("shoal bucket set {name} --private");
+        let (problem, remedy) = if owner == user {
+            ("every unrestricted user can read it".to_owned(), format!("Run `{hide}`."))
+        } else {
+            let remedy = format!(
+                "If its files are meant for {user}, run `{hide} --owner={user}`. Otherwise run \
+                 `{hide}`, and ask {owner} to move them and to remove the bucket."
+            );
+            (format!("it belongs to {owner}, who can read what is put there"), remedy)
+        };
+        let message = format!("bucket {name} looks like the home of {user}, but {problem}");
         check.report(Warning, message, &remedy).about(name.as_str());
     }
 }

@@ -65,14 +65,16 @@ pub(super) fn claimants(
     Ok(found)
 }
 
-/// Returns the buckets that are named like a user's home but are not private, each with that user.
-/// Of several users who share a name, the bucket's owner is preferred. Cost: two reads per user.
+/// Returns the buckets that are named like a user's home, each with that user, unless they are private
+/// and named after their owner. Of several users who share a name, the bucket's owner is preferred.
+/// Cost: two reads per user.
 pub fn lookalikes(source: &dyn Source) -> Result<Vec<(Bucket, UserName)>, SourceError> {
     let mut found = BTreeMap::new();
     for user in query::user_names(source)? {
         if let Ok(name) = BucketName::try_from(preferred_name(user.as_str()))
-            && !is_private(source, &name)?
             && let Some(bucket) = query::bucket(source, &name)?
+            && !(preferred_name(bucket.owner.as_str()) == name.as_str()
+                && is_private(source, &name)?)
             && (bucket.owner == user || !found.contains_key(&name))
         {
             found.insert(name, (bucket, user));
