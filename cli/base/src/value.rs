@@ -104,8 +104,13 @@ pub fn identifier(text: &str) -> Result<String, String> {
 
 /// Reads a number of bytes: `1000000`, `500GB` or `2TiB`.
 pub fn bytes(text: &str) -> Result<u64, String> {
-    byte_count::parse(text)
+    size(text)
         .ok_or_else(|| "expected a number of bytes, such as 1000000, 500GB or 2TiB".to_owned())
+}
+
+/// A unit of one letter is binary, as in `du` and `df`.
+fn size(text: &str) -> Option<u64> {
+    byte_count::parse(text).or_else(|| byte_count::parse(&format!("{text}iB")))
 }
 
 /// A quota. `None` is unlimited.
@@ -114,7 +119,7 @@ pub struct Limit(pub Option<u64>);
 
 /// Reads a number of bytes, or `none`.
 pub fn byte_limit(text: &str) -> Result<Limit, String> {
-    limit(text, byte_count::parse(text), "a number of bytes, such as 50GB")
+    limit(text, size(text), "a number of bytes, such as 50GB")
 }
 
 /// Reads a count, or `none`.
@@ -150,6 +155,12 @@ mod tests {
     use protocol_base::{Cid, Codec};
 
     use super::{Match, Range, Tag, bytes, duration};
+
+    #[test]
+    fn a_unit_of_one_letter_is_binary() {
+        assert_eq!(bytes("50G"), Ok(50 << 30));
+        assert!(bytes("50i").is_err() && bytes("G").is_err());
+    }
 
     #[test]
     fn parses_http_style_ranges() {

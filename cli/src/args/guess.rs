@@ -21,6 +21,7 @@ const COMMANDS: &[(&str, &[&str], &str)] = &[
     ("shoal", &["history"], "versions"),
     ("shoal", &["undelete"], "restore"),
     ("shoal", &["token", "tokens"], "key"),
+    ("shoal", &["invite"], "user add"),
     ("cluster", &["ls", "list", "members"], "peers"),
     ("cluster", &["add"], "invite"),
     ("user", &["reset-password"], "invite"),
@@ -50,6 +51,7 @@ const OPTIONS: &[(&str, &str)] = &[
 const IMPLIED: &[(&str, &[&str])] = &[
     ("ls", &["-l", "-a", "-h", "--long"]),
     ("du", &["-s", "-h"]),
+    ("upload", &["-r", "-R", "--recursive"]),
     ("mkdir", &["-p", "--parents"]),
 ];
 
@@ -77,6 +79,10 @@ pub(super) fn rewrite(root: &Command, argv: &[OsString]) -> Vec<OsString> {
         } else if let Some((names, found)) = subcommand(command, &text) {
             rewritten.extend(names.split(' ').map(OsString::from));
             command = found;
+        } else if command.get_name() == "trash" && text == "restore" {
+            rewritten.pop_if(|last| *last == "trash");
+            rewritten.push(word.clone());
+            command = root.find_subcommand("restore").unwrap_or(command);
         } else if command.get_name() == "share" && (text.contains('/') || names_recipient) {
             // The slash or the recipient keeps a mistyped subcommand from sharing a bucket of that name.
             rewritten.extend(["create".into(), word.clone()]);
@@ -166,6 +172,9 @@ mod tests {
             ("share b/Work/ --with ann", "share create b/Work/ --user ann"),
             ("find ferry -draft", "search ferry -draft"),
             ("mkdir -p b/x/y", "mkdir b/x/y"),
+            ("upload -r d --to b/", "upload d --to b/"),
+            ("invite ann", "user add ann"),
+            ("trash restore -R b/x", "restore -r b/x"),
         ] {
             assert_eq!(parsed(guess), parsed(real), "{guess}");
             assert!(parsed(real).is_some(), "{real}");

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::args::{BucketCommand, BucketSettings};
-use crate::commands::{bucket_settings, class, contents, handover, list};
+use crate::commands::{bucket_settings, class, contents, handover, list, suggest};
 
 pub(crate) async fn run(
     endpoints: &Endpoints,
@@ -36,6 +36,12 @@ pub(crate) async fn run(
                 None => Vec::new(),
             };
             apply(endpoints, request(Method::PATCH, name, "change"), settings, json).await?;
+            if settings.private {
+                let command = suggest::command(&["ls", name, "--public"]);
+                output::warning(&format!(
+                    "its grants, shares, links and published files stay; to see what is public, run `{command}`"
+                ));
+            }
             Ok(handover::report_stopped(endpoints, &given).await?)
         }
         BucketCommand::Classes { class } => class::list(endpoints, *class, json).await,

@@ -7,8 +7,9 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, SCHEME, Target, split_cluster};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_bucket;
+use cli_client::shared::received;
 use cli_client::{home, profile};
-use protocol_api::{HOME_FOLDER, SHARED_FOLDER};
+use protocol_api::{HOME_FOLDER, SHARED_FOLDER, SharedItem};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::BucketName;
 
@@ -32,10 +33,12 @@ struct Stray<'a> {
     can_be_bucket: bool,
     /// Whether the first part is a folder in the home.
     starts_in_home: bool,
+    /// Whether the first part is instead the name of something that is shared with the user.
+    starts_in_share: bool,
 }
 
 /// Stops a person from creating a bucket, which others can read, in place of writing to the private
-/// folder of that name. A script still creates the bucket.
+/// or shared folder of that name. A script still creates the bucket.
 pub(super) async fn check_destination(json: bool) -> Result<(), Fault> {
     if json || !output::is_terminal() {
         return Ok(());
@@ -45,8 +48,8 @@ pub(super) async fn check_destination(json: bool) -> Result<(), Fault> {
         return Ok(());
     }
     let strays = strays(&line).await.unwrap_or_default();
-    if !strays.iter().any(|it| it.argument.is_destination && it.can_be_bucket && it.starts_in_home)
-    {
+    let names_folder = |it: &Stray<'_>| it.starts_in_home || it.starts_in_share;
+    if !strays.iter().any(|it| it.argument.is_destination && it.can_be_bucket && names_folder(it)) {
         return Ok(());
     }
     advice(&line, &strays).map_or(Ok(()), |detail| Err(Fault::new(Kind::NotFound, detail)))
@@ -128,13 +131,37 @@ async fn look_up<'a>(
         let in_home = BucketPrefix { bucket: home, prefix };
         let place = Box::pin(place::resolve(endpoints, &in_home)).await.ok()?;
         let starts_in_home = place::is_folder(endpoints, &first).await;
-        strays.push(Stray { argument, typed, in_home, place, can_be_bucket, starts_in_home });
+        let is_named = |share: &SharedItem| share.name == first.prefix;
+        let starts_in_share = !starts_in_home
+            && place == Place::Nothing
+            && received(endpoints).await.ok()?.iter().any(is_named);
+        strays.push(Stray {
+            argument,
+            typed,
+            in_home,
+            place,
+            can_be_bucket,
+            starts_in_home,
+            starts_in_share,
+        });
     }
     Some(strays)
 }
 
-/// Returns a message with the command line in which the paths are in the home.
+/// Returns a message with the command line in which a path is in the folder of received shares.
+fn share_advice(line: &CommandLine, stray: &Stray<'_>) -> Option<String> {
+    let Stray { argument, typed, in_home, .. } = stray;
+    let scheme = if typed.starts_with(SCHEME) { SCHEME } else { "" };
+    let mut words = line.words.clone();
+    words[argument.index] = format!("{scheme}{SHARED_FOLDER}/{}", in_home.prefix);
+    Some(format!("{typed} is shared with you; run `{}`", suggest::if_valid(words)?))
+}
+
+/// Returns a message with the command line in which the paths are in the home or in a share.
 fn advice(line: &CommandLine, strays: &[Stray<'_>]) -> Option<String> {
+    if let Some(stray) = strays.iter().find(|it| it.starts_in_share) {
+        return share_advice(line, stray);
+    }
     let wants_deleted = ["restore", "trash", "--deleted"].iter().any(|word| line.has_word(word));
     let is_meant = |stray: &&Stray<'_>| match stray.place {
         _ if stray.argument.is_destination => {

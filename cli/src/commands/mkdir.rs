@@ -4,9 +4,11 @@ use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::Name;
 use cli_client::endpoint::Endpoints;
-use cli_client::metadata::read_object;
+use cli_client::metadata::{read_bucket, read_object};
 use cli_client::request::ApiRequest;
 use protocol_base::{Fault, Kind};
+use protocol_metadata::metadata::BucketName;
+use protocol_metadata::metadata::home::NAME_PREFIX;
 use reqwest::Method;
 use serde_json::json;
 
@@ -25,6 +27,18 @@ pub(super) async fn run(endpoints: &Endpoints, new: &NewFolder, json: bool) -> R
                 let detail =
                     format!("{bucket} is your home, which exists; name a folder to create in it");
                 return Err(usage_fault(&detail).into());
+            }
+            if path.starts_with(NAME_PREFIX) && BucketName::new(path).is_ok() {
+                let detail = format!(
+                    "{path} is the name of a home; to create a folder in it, use {path}/NAME, or \
+                     for a folder in your own home, {bucket}/{path}"
+                );
+                return Err(Fault::new(Kind::Invalid, detail).into());
+            }
+            if BucketName::new(path).is_ok() && read_bucket(endpoints, path).await.is_ok() {
+                output::warning(&format!(
+                    "{path}/ names a bucket, which others may read; your own folder is {bucket}/{path}/"
+                ));
             }
             (Name { bucket, key: path.clone() }, " in your home")
         }

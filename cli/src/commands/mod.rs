@@ -79,6 +79,7 @@ use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::profile;
 
+use crate::args::share::ShareCommand;
 use crate::args::{Action, BucketCommand, Cli, Command, LocalCommand};
 
 pub(crate) async fn run(cli: &mut Cli) -> Result<(), Failure> {
@@ -109,6 +110,11 @@ async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
             shared_paths::resolve(&endpoints, command).await?;
             if let (Command::Ls(args), false) = (&mut **command, options.json) {
                 Box::pin(path_advice::open_folder(&endpoints, args)).await;
+            }
+            if let Command::Share(ShareCommand::Create(args)) = &mut **command
+                && !options.json
+            {
+                Box::pin(path_advice::complete_folder(&endpoints, &mut args.target)).await;
             }
             let result = remote(&endpoints, command, options.json).await;
             let Err(Failure::Error(fault)) = result else { return result };

@@ -194,6 +194,16 @@ pub(super) async fn check_marker(endpoints: &Endpoints, name: &Name, command: &s
     }
 }
 
+/// On a terminal, adds the slash to a path that names a folder and no file.
+pub(super) async fn complete_folder(endpoints: &Endpoints, path: &mut BucketPrefix) {
+    if output::is_terminal()
+        && !path.to_string().ends_with('/')
+        && matches!(place::resolve(endpoints, path).await, Ok(Place::Folder))
+    {
+        path.prefix.push('/');
+    }
+}
+
 /// On a terminal, opens the folder if it would be the only row of `ls BUCKET/FOLDER`. If other names
 /// start the same way, they are all listed, as in a pipe, and a notice says how to open it.
 pub(super) async fn open_folder(endpoints: &Endpoints, args: &mut List) -> Option<()> {
