@@ -69,6 +69,9 @@ prepare_inline() {
         'shoal user quota') add ann ;;
         'shoal user add ann') fill ann dora ;;
         'shoal share create home-admin/Family/'*) shoal mkdir Family ;;
+        'shoal mkdir') add Recipes ;;
+        'shoal share create') add photos/oslo.jpg ;;
+        'shoal share create --group') shoal group create readers && add readers photos/oslo.jpg ;;
         'shoal folder add') add Documents shoal://docs/documents --no-service '&& shoal folder rm Documents' ;;
         'shoal folder merge')
             mkdir many && seq -f many/%g 200 | xargs touch && shoal sync --two-way many shoal://docs/many && rm many/* &&
