@@ -25,11 +25,11 @@ export async function createLink(page) {
   return dialog(page).getByRole("textbox", { name: "Link", exact: true }).inputValue();
 }
 
-/** Revokes the only link. */
-export async function revokeLink(page) {
-  const revoke = dialog(page).getByRole("button", { name: "Revoke link to" });
-  await revoke.click();
-  await page.getByRole("button", { name: "Revoke", exact: true }).click();
-  await expect(page.getByRole("dialog", { name: "Revoke link" })).toBeHidden();
-  await expect(revoke).toBeHidden();
+/** Removes the only link. */
+export async function removeLink(page) {
+  const remove = dialog(page).getByRole("button", { name: "Remove link to" });
+  await remove.click();
+  await page.getByRole("button", { name: "Remove", exact: true }).click();
+  await expect(page.getByRole("dialog", { name: "Remove link" })).toBeHidden();
+  await expect(remove).toBeHidden();
 }

@@ -126,11 +126,11 @@ test("an invited user uploads, organises, restores and shares photos", async ({
     await ui.expectAccessible();
   });
 
-  await test.step("revoke the link", async () => {
+  await test.step("remove the link", async () => {
     await ui.link("Shared").click();
     await ui.link("Shared by me").click();
-    await ui.click("Revoke link to beach");
-    await ui.complete("Revoke");
+    await ui.click("Remove link to beach");
+    await ui.complete("Remove");
     await expect(page.getByText("No links")).toBeVisible();
     await ui.expectAccessible();
 

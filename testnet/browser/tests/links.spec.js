@@ -40,8 +40,8 @@ test("a file is shared, opened through another peer and revoked", async ({
   expect([name, bytes.toString()]).toEqual(["harbour.svg", svg()]);
 
   await ui.open("links", { bucket: "postcards" });
-  await ui.click("Revoke link to harbour.svg");
-  await ui.complete("Revoke");
+  await ui.click("Remove link to harbour.svg");
+  await ui.complete("Remove");
   await expect(page.getByText("No links")).toBeVisible();
   expectedErrors.push(/status of 404.*\/s\//);
   await page.goto(url);

@@ -3,7 +3,7 @@
 import { expect, test } from "../support/fixtures.js";
 import { createMember } from "../support/members.js";
 import { s3Client } from "../support/s3.js";
-import { createLink, removePerson, revokeLink, shareWith } from "../support/sharing.js";
+import { createLink, removeLink, removePerson, shareWith } from "../support/sharing.js";
 
 /** Creates a restricted user and returns their token. */
 async function createUser(cluster, name) {
@@ -38,7 +38,7 @@ test("a folder is shared with a user and a group, changed and revoked", async ({
     ]);
   await createLink(page);
   await ui.inspect("share-people");
-  await revokeLink(page);
+  await removeLink(page);
   await removePerson(page, "cooks (group)");
   await ui.complete("Done");
 

@@ -4,7 +4,7 @@
 import { expect, test } from "../support/fixtures.js";
 import { createMember } from "../support/members.js";
 import { imageFixture, photo, takenAt } from "../support/samples.js";
-import { createLink, removePerson, revokeLink, shareWith } from "../support/sharing.js";
+import { createLink, removeLink, removePerson, shareWith } from "../support/sharing.js";
 import { expectViewed, swipe } from "../support/viewer.js";
 
 const PASSWORD = "a long walk by the sea";
@@ -144,7 +144,7 @@ test("an invited user shares photos with a person and by link", async ({
     const { shared } = await recipient.api("GET", "shared");
     await ui.act("Share", "Our Year/");
     await removePerson(page, recipient.name);
-    await revokeLink(page);
+    await removeLink(page);
     await ui.complete("Done");
 
     await visitor.signIn("shared", {}, recipient.token);

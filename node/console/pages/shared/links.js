@@ -1,13 +1,13 @@
-// The section of the share dialog for links, and the dialogs that show and revoke one link.
+// The section of the share dialog for links, and the dialogs that show and remove one link.
 
 import { linkOrigin, refreshAddresses } from "../../api/addresses.js";
 import { createShare, listAllShares, revokeShare } from "../../api/shares.js";
-import { bytes, date } from "../../lib/format.js";
+import { bytes, date, visible } from "../../lib/format.js";
 import { html, nothing, repeat } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { redraw } from "../../lib/view.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { iconButton, loaded, userText } from "../../ui/elements.js";
+import { button, iconButton, loaded, userText } from "../../ui/elements.js";
 import { copyField, field, select, submitted } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { linkReach } from "../../ui/reach.js";
@@ -114,7 +114,7 @@ export function linksSection(target, signal) {
           <small>${link.path ? "" : `Created by ${link.creator}.`} ${describe(link)}</small>
         </div>
         ${link.path && !isShown ? iconButton("copy", `Show link to ${name}`, show) : nothing}
-        ${iconButton("close", `Revoke link to ${name}`, () => revokeDialog(link).then(links.reload))}
+        ${removeButton(link, links.reload)}
       </div>
       ${isShown ? address(link) : nothing}
     </li>`;
@@ -197,15 +197,24 @@ export function showLink(link) {
   return infoDialog("Share link", [html`<p>${describe(link)}</p>`, address(link)]);
 }
 
+/**
+ * @param {Share} link
+ * @param {() => unknown} reload
+ */
+export function removeButton(link, reload) {
+  const name = visible(`Remove link to ${targetName(link)}`);
+  return button("Remove link", () => removeDialog(link).then(reload), { style: "small", name });
+}
+
 /** @param {Share} share */
-export function revokeDialog(share) {
+function removeDialog(share) {
   return formDialog({
-    title: "Revoke link",
-    action: "Revoke",
+    title: "Remove link",
+    action: "Remove",
     danger: true,
     body: () =>
       html`<p>
-        Revoke this link to <b>${userText(targetName(share))}</b>? It stops working at once. No
+        Remove this link to <b>${userText(targetName(share))}</b>? It stops working at once. No
         files are deleted.
       </p>`,
     submit: () => revokeShare(share.id),

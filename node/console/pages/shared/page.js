@@ -19,7 +19,7 @@ import { toastError } from "../../ui/toast.js";
 import { newFolderButton } from "../files/new-home.js";
 import { givenLink, isFolder, sharedHeader, stateBadge, targetName } from "./common.js";
 import { shareDialog } from "./dialog.js";
-import { revokeDialog, showLink } from "./links.js";
+import { removeButton, showLink } from "./links.js";
 import { ACCESS_LABELS, recipientName } from "./people.js";
 import { listPublished, unpublishDialog } from "./publish.js";
 
@@ -233,9 +233,7 @@ function linkColumns(reload) {
     link.path
       ? iconButton("copy", `Show link to ${targetName(link)}`, () => showLink(link))
       : nothing,
-    iconButton("close", `Revoke link to ${targetName(link)}`, () =>
-      revokeDialog(link).then(reload),
-    ),
+    removeButton(link, reload),
   ];
   return [
     { title: "Name", kind: "name", cell: givenEntry },
