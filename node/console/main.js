@@ -80,7 +80,7 @@ const ROUTES = new Map([
   ["replace", { section: "Cluster", page: replacePage, adminOnly: true }],
   ["buckets", { section: "Buckets", page: bucketsPage }],
   ["bucket", { section: "Buckets", page: bucketPage }],
-  ["users", { section: "Users", page: usersPage, adminOnly: true }],
+  ["users", { section: "People", page: usersPage, adminOnly: true }],
   ["groups", { section: "Groups", page: groupsPage, adminOnly: true }],
   ["group", { section: "Groups", page: groupPage, adminOnly: true }],
   ["single-sign-on", { section: "Single sign-on", page: oidcPage, adminOnly: true }],
@@ -112,12 +112,16 @@ function errorRoute(section, reason) {
 
 /**
  * @param {string} name
+ * @param {URLSearchParams} params
  * @returns {Route}
  */
-function findRoute(name) {
+function findRoute(name, params) {
   if (name === "invitation") return { section: "Invitation", page: invitationPage };
   if (name === "oidc") return { section: "Sign in", page: callbackPage };
   if (!currentSession()) return { section: "Sign in", page: signInPage };
+  if (name === "account" && params.has("user") && isAdmin()) {
+    return { section: "People", page: accountPage };
+  }
   const route = ROUTES.get(name) ?? errorRoute("Not found", "There is no page at this address");
   return route.adminOnly && !isAdmin()
     ? errorRoute(route.section, "This page is for administrators")
@@ -132,7 +136,7 @@ function openPage() {
 
   const session = currentSession();
   const { name, params } = currentRoute();
-  const { section, page } = findRoute(name);
+  const { section, page } = findRoute(name, params);
   setPlainErrors(isInMenu(section) && !isTechnical());
   const path = params.get("key") ?? params.get("prefix") ?? "";
   const isInShare = () => section === "Files" && shareAt(params.get("bucket") ?? "", path);

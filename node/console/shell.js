@@ -25,6 +25,9 @@ const MENU = [
   { label: "Search", route: "search", icon: "search" },
 ];
 
+/** @type {MenuEntry} */
+const PEOPLE = { label: "People", route: "users", icon: "user" };
+
 /** @param {string} section */
 export function isInMenu(section) {
   return MENU.some(({ label }) => label === section);
@@ -73,7 +76,9 @@ export function shell({ user, cluster }, section, content) {
           >${isTechnical() ? html`<small>Cluster ${userText(cluster.name)}</small>` : nothing}
         </div>
       </div>
-      <nav class="main-menu" aria-label="Main">${MENU.map(link)}</nav>
+      <nav class="main-menu" aria-label="Main">
+        ${MENU.map(link)}${isAdmin() ? link(PEOPLE) : nothing}
+      </nav>
       <nav class="settings-menu" aria-label="More">
         ${link({ label: "Settings", route: "settings", icon: "settings" })}
         ${showsTools ? submenus : nothing}

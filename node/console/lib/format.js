@@ -1,6 +1,12 @@
 // Numbers, times and names as display text.
 
-export const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+
+/** The units in which a size can be typed, as on the command line. */
+const SIZE_UNITS = [
+  ...BYTE_UNITS.map((name, power) => ({ name, size: 1024 ** power })),
+  ...["kB", "MB", "GB", "TB", "PB"].map((name, index) => ({ name, size: 1000 ** (index + 1) })),
+];
 
 const numbers = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const dates = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -28,6 +34,42 @@ export function bytes(value) {
     BYTE_UNITS.findLastIndex((_, power) => value >= 1024 ** power),
   );
   return `${number(unit ? value / 1024 ** unit : Math.round(value))} ${BYTE_UNITS[unit]}`;
+}
+
+/**
+ * Shows a limit as it was probably typed: 10 MB, which `bytes` would round to 9.5 MiB.
+ * @param {number} value
+ */
+export function exactBytes(value) {
+  return SIZE_UNITS.filter(({ size }) => value >= size)
+    .map(({ name, size }) => `${Number((value / size).toFixed(3))} ${name}`)
+    .filter((text) => sizeOf(text) === value)
+    .reduce((best, text) => (text.length <= best.length ? text : best), `${value} B`);
+}
+
+/**
+ * @param {string} text
+ * @returns {number} NaN unless the text is a number and a unit.
+ */
+function sizeOf(text) {
+  const [, amount, unit] = /^(\d*\.?\d+)\s*([a-z]+)$/.exec(text.trim().toLowerCase()) ?? [];
+  const size = SIZE_UNITS.find(({ name }) => name.toLowerCase() === unit)?.size;
+  return Math.round(Number(amount) * Number(size));
+}
+
+/**
+ * Reads a size such as `10 MB` or `1.5GiB`, and throws if it is not one. Returns null for no text.
+ * @param {string} text
+ */
+export function parseSize(text) {
+  if (!text.trim()) return null;
+  const size = sizeOf(text);
+  if (Number.isSafeInteger(size)) return size;
+  throw new Error(
+    Number.isNaN(size)
+      ? "Enter a size with its unit, such as 500 MB or 1.5 GB."
+      : "Enter a size below 8 PiB.",
+  );
 }
 
 /** @param {number} ms */

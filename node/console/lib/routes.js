@@ -65,6 +65,11 @@ export function objectLink({ origin, bucket, key }, page) {
   return withQuery(origin ? "#/remote-file" : "#/object", { origin, bucket, key, page });
 }
 
+/** @param {import("../api/types.js").ObjectName} name */
+export function versionsLink({ bucket, key }) {
+  return withQuery("#/object", { bucket, key, versions: true });
+}
+
 /** @param {{ bucket: string } | { user: string }} scope */
 export function grantsLink(scope) {
   return withQuery("#/grants", scope);

@@ -1,4 +1,4 @@
-// A user's password, groups and sessions. Administrators can open it for any user.
+// A user's password, groups and sessions. Administrators can open it for any user, and set a quota.
 
 import {
   getAccount,
@@ -31,7 +31,8 @@ import { checkbox, field } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
-import { inviteDialog } from "./admin/invite.js";
+import { inviteAgain } from "./admin/invite.js";
+import { quotaCard } from "./admin/quota.js";
 import { singleSignOn } from "./oidc/account.js";
 
 /** @import { Account, BrowserSession } from "../api/accounts.js" */
@@ -43,6 +44,7 @@ export function accountPage(params, signal) {
   const account = new Resource(signal, (signal) => getAccount(name, signal));
   const sessions = new Resource(signal, (signal) => listSessions(name, signal));
   const sso = singleSignOn(name, signal, reload);
+  const quota = isAdmin() ? quotaCard(name, signal) : undefined;
 
   /** The change may have ended this browser's session. */
   async function reload() {
@@ -57,7 +59,9 @@ export function accountPage(params, signal) {
   function signInView(account) {
     const { password_changed, invitation_expires, groups } = account;
     const administration = [
-      sso.isLinked() ? nothing : action("Invite", () => inviteDialog(name)),
+      sso.isLinked() || account.disabled_by
+        ? nothing
+        : action(password_changed ? "Reset password" : "Invite", () => inviteAgain(account)),
       invitation_expires ? action("Revoke invitation", () => withdrawDialog(name)) : nothing,
       password_changed ? action("Remove password", () => removePasswordDialog(name)) : nothing,
     ];
@@ -116,7 +120,7 @@ export function accountPage(params, signal) {
   return () => html`
     ${pageHeader(title, html`A password works in the console, with <code>shoal login</code> and for network drives.`, name === own ? html`<a href="#/devices">Set up a device</a>` : nothing)}
     ${card("Sign-in", loaded(account, "the account", signInView))} ${sso.card(account.value)}
-    ${card("Sessions", loaded(sessions, "sessions", sessionsView), revokeAll)}
+    ${quota?.()} ${card("Sessions", loaded(sessions, "sessions", sessionsView), revokeAll)}
   `;
 }
 

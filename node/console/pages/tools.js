@@ -39,8 +39,7 @@ const SYSTEM = [
 ];
 
 /** @type {Tool[]} */
-const PEOPLE = [
-  { label: "Users", route: "users", icon: "user", hint: "Invite people and set quotas" },
+const ACCESS = [
   { label: "Groups", route: "groups", icon: "group", hint: "Give several people the same access" },
   {
     label: "Friends",
@@ -86,7 +85,7 @@ export function toolGroups() {
   return [
     personal,
     { title: "System", tools: SYSTEM },
-    { title: "People", tools: PEOPLE },
+    { title: "Access", tools: ACCESS },
     { title: "Developer tools", tools: [...DEVELOPMENT, WEBHOOKS] },
   ];
 }

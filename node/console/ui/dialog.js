@@ -22,7 +22,8 @@ function open(title, view) {
         ${view(() => dialog.close())}`,
   );
   dialog.showModal();
-  const input = dialog.querySelector("input");
+  /** @type {HTMLInputElement | HTMLTextAreaElement | null} */
+  const input = dialog.querySelector("input, .message textarea");
   input?.select();
   if (input?.dataset.selected) input.setSelectionRange(0, Number(input.dataset.selected));
   // Shows the start of a link or a secret that is wider than its field.
@@ -44,7 +45,6 @@ export function closeDialogs() {
  * @property {string} title
  * @property {() => unknown} body
  * @property {string} action Label of the submit button.
- * @property {string} [cancel] Label of the other button.
  * @property {boolean} [danger]
  * @property {() => boolean} [isLoading] While the body can still grow, the submit button stays hidden,
  *   so that it does not move under the pointer.
@@ -57,15 +57,7 @@ export function closeDialogs() {
  * @param {FormDialog} options
  * @returns {Promise<boolean>} Whether the action completed. Resolves once nothing is in flight.
  */
-export async function formDialog({
-  title,
-  body,
-  action,
-  cancel = "Cancel",
-  danger,
-  isLoading,
-  submit,
-}) {
+export async function formDialog({ title, body, action, danger, isLoading, submit }) {
   const closed = new AbortController();
   let pending = Promise.resolve();
   let busy = false;
@@ -101,7 +93,7 @@ export async function formDialog({
     return html`<form class="stack" @submit=${onSubmit}>
       ${body()} ${failure && notice("bad", failure)}
       <footer class="actions">
-        ${button(cancel, close)}
+        ${button("Cancel", close)}
         <button
           ?hidden=${isLoading?.()}
           class=${danger ? "danger" : "primary"}

@@ -1,6 +1,6 @@
 // Labelled form controls.
 
-import { BYTE_UNITS } from "../lib/format.js";
+import { exactBytes } from "../lib/format.js";
 import { html, keyed, nothing } from "../lib/lit.js";
 import { icon } from "./icons.js";
 
@@ -55,21 +55,14 @@ export function select(label, name, choices, selected) {
 }
 
 /**
- * A number of bytes, as the fields `size` and `power` (of 1024).
+ * A number of bytes with its unit, as the field `size`. `parseSize` reads it.
  * @param {string} label
  * @param {number | null} size
  * @param {{ optional?: boolean, placeholder?: string }} options
  */
 export function sizeField(label, size, options = {}) {
-  // The largest unit that shows the size exactly, so that saving does not round it.
-  const power = size
-    ? BYTE_UNITS.findLastIndex((_, power) => size % 1024 ** power === 0)
-    : BYTE_UNITS.indexOf("GiB");
-  const value = size && size / 1024 ** power;
-  return html`<div class="field-row">
-    ${field(label, "size", { ...options, type: "number", step: "any", value })}
-    ${select("Unit", "power", [...BYTE_UNITS.entries()], power)}
-  </div>`;
+  const value = size === null ? "" : exactBytes(size);
+  return field(label, "size", { ...options, value, hint: "For example, 500 MB or 20 GB." });
 }
 
 /**
@@ -98,10 +91,10 @@ export function submitted(event) {
  * @param {string} label
  * @param {string} value
  */
-export function copyField(label, value) {
+export function copyField(label, value, action = "Copy") {
   return html`<form class="copy" @submit=${copy}>
     <input readonly aria-label=${label} .value=${value} />
-    <button>${icon("copy")}Copy</button>
+    <button>${icon("copy")}${action}</button>
     <output></output>
   </form>`;
 }

@@ -2,18 +2,17 @@
 
 import { expect } from "@playwright/test";
 
-/** Completes the open "Invite user" dialog. Returns the message and its sign-in link. */
-export async function createInvitation(ui) {
-  await ui.submit("Create invitation");
+/** Returns the message and the sign-in link of the open invitation. */
+export async function readInvitation(ui) {
   const message = await ui.dialog.getByLabel("Invitation", { exact: true }).inputValue();
-  return { message, link: /^http.*secret=.*$/m.exec(message)[0] };
+  return { message, link: await ui.dialog.getByLabel("Link", { exact: true }).inputValue() };
 }
 
-/** Creates a user on the Users page, and follows on to their invitation, which stays open. */
+/** Invites a new user on the People page. The invitation stays open. */
 export async function inviteNewUser(ui, name) {
-  await ui.click("New user");
-  await ui.submit("Create", { Name: name });
-  return createInvitation(ui);
+  await ui.click("Invite");
+  await ui.submit("Invite", { Name: name });
+  return readInvitation(ui);
 }
 
 export async function acceptInvitation(ui, link, password) {

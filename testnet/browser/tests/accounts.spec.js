@@ -1,7 +1,7 @@
 // Invitations, passwords, sessions and groups.
 
 import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
-import { createInvitation } from "../support/invitations.js";
+import { acceptInvitation, inviteNewUser, readInvitation } from "../support/invitations.js";
 
 const PASSWORD = "correct horse";
 
@@ -19,13 +19,11 @@ async function enterPassword(ui, user, password) {
 test("an invited user chooses a password, and the link works once", async ({
   ui,
   page,
-  cluster,
   expectedErrors,
 }) => {
-  await cluster.api("POST", "users", { name: "ingrid", restricted: true });
-  await ui.signIn("users");
-  await ui.click("Invite", ui.row("ingrid"));
-  const { message, link } = await createInvitation(ui);
+  await ui.signIn();
+  await ui.link("People").click();
+  const { message, link } = await inviteNewUser(ui, "ingrid");
   expect(message.split("\n")).toEqual([
     "You are invited to Shoal. Your user name is ingrid.",
     "",
@@ -34,7 +32,8 @@ test("an invited user chooses a password, and the link works once", async ({
     expect.stringMatching(/^The link works once, until .*\d{4}.*\. Keep it private\.$/),
   ]);
   await ui.click("Copy message");
-  await expect(ui.dialog).toContainText("Copied");
+  await ui.click("Copy link");
+  await expect(ui.dialog.getByText("Copied")).toHaveCount(2);
   await expect(ui.dialog.getByRole("alert")).toContainText("works only on this computer");
   await ui.inspect("invitation-link");
   await ui.complete("Done");
@@ -65,6 +64,44 @@ test("an invited user chooses a password, and the link works once", async ({
   await ui.inspect("sign-in");
   await enterPassword(ui, "ingrid", PASSWORD);
   await expect(page.getByRole("banner")).toContainText("ingrid");
+});
+
+test("a failed invitation can be repeated, but a taken name gets none", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  expectedErrors.push(/status of 409.*users/, /status of 403.*invitation/);
+  await createUser(cluster, "inga");
+  await ui.signIn("users");
+  await ui.click("Invite");
+  await ui.submit("Invite", { Name: "inga" });
+  await expect(ui.dialog.getByRole("alert")).toContainText("exists");
+  expect((await cluster.api("GET", "users/inga")).invitation_expires).toBeNull();
+
+  const refuse = (route) => route.fulfill({ status: 403, json: { detail: "not this time" } });
+  await page.route("**/users/ivar/invitation", refuse, { times: 1 });
+  await ui.submit("Invite", { Name: "ivar" });
+  await expect(ui.dialog.getByRole("alert")).toContainText("not this time");
+  await ui.submit("Invite");
+  expect((await readInvitation(ui)).message).toContain("ivar");
+});
+
+test("an administrator resets a forgotten password", async ({ ui, visitor, cluster, request }) => {
+  await createUser(cluster, "isak");
+  async function signInStatus(password) {
+    const options = { headers: { "X-Shoal-CSRF": "1" }, data: { user: "isak", password } };
+    return (await request.post(`${cluster.url}/api/v1/session`, options)).status();
+  }
+  await ui.signIn("users");
+  await ui.link("isak").click();
+  await ui.click("Reset password");
+  const { link } = await readInvitation(ui);
+  await ui.capture("reset-password");
+  expect(await signInStatus(PASSWORD)).toBe(200);
+  await acceptInvitation(visitor, link, "battery staple");
+  expect(await signInStatus(PASSWORD)).toBe(401);
 });
 
 test("a user changes their password and revokes sessions", async ({

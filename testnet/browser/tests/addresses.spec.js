@@ -1,7 +1,7 @@
 // The cluster's URL in links, and the other addresses that a disconnected console offers.
 
 import { expect, test } from "../support/fixtures.js";
-import { createInvitation } from "../support/invitations.js";
+import { readInvitation } from "../support/invitations.js";
 
 const CLUSTER_URL = "https://home.local:4780";
 
@@ -69,7 +69,7 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   await expect(page.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
   await ui.goTo("Account");
   await ui.click("Invite");
-  const { message, link } = await createInvitation(ui);
+  const { message, link } = await readInvitation(ui);
   expect(link).toContain(`${CLUSTER_URL}/#/invitation?secret=`);
   expect(message.split("\n").slice(2, -1)).toEqual([
     "First, open this page on your device and install the certificate:",

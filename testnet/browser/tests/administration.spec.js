@@ -1,6 +1,7 @@
 // Sessions, users, tokens, buckets and quotas.
 
 import { expect, test } from "../support/fixtures.js";
+import { inviteNewUser } from "../support/invitations.js";
 
 test("the session is hidden from scripts and needs the CSRF header", async ({
   ui,
@@ -28,10 +29,8 @@ test("the session is hidden from scripts and needs the CSRF header", async ({
 
 test("an administrator manages users, tokens and buckets", async ({ ui, page, cluster }) => {
   await ui.signIn("users");
-  await ui.click("New user");
-  await ui.submit("Create", { Name: "builder" });
-  await ui.complete("Not now");
-  await expect(ui.row("builder")).not.toContainText("Invited");
+  await inviteNewUser(ui, "builder");
+  await ui.complete("Done");
   await ui.act("New token", "builder");
   await ui.submit("Create", { Label: "pipeline" });
   const headers = {
@@ -55,7 +54,7 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await expect(ui.dialog).toContainText("Deleted files are kept");
   await ui.complete("Create", { Name: "artifacts" });
   await ui.click("Edit artifacts");
-  await ui.submit("Save", { Owner: "builder", "Size quota": "1.5", "File quota": "0" });
+  await ui.submit("Save", { Owner: "builder", "Size quota": "1.5 GiB", "File quota": "0" });
   await expect(ui.dialog).toContainText("greater than zero");
   await ui.complete("Save", { "File quota": "7" });
   await expect(ui.row("artifacts")).toContainText("0 B of 1.5 GiB");
@@ -67,6 +66,9 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
     quota_objects: null,
     keep_versions: 3,
   });
+  await ui.click("Edit artifacts");
+  await ui.complete("Save", { "Size quota": "" });
+  expect((await cluster.api("GET", "buckets/artifacts")).quota_bytes).toBeNull();
   await ui.click("Delete artifacts");
   await ui.complete("Delete");
   await expect(ui.row("artifacts")).toBeHidden();
@@ -75,7 +77,7 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.click("Revoke", ui.row("pipeline"));
   await ui.complete("Revoke");
   expect(await whoami()).toMatchObject({ status: 401 });
-  await ui.goTo("Users");
+  await ui.link("People").click();
   await ui.act("Delete", "builder");
   await ui.complete("Delete");
   await expect(ui.row("builder")).toBeHidden();
@@ -98,10 +100,15 @@ test("a user sees only the controls they may use", async ({
   await expect(ui.health).toBeVisible();
   await ui.click("Show details");
   await expect(buttons).toHaveText(["Hide details"]);
-  await expect(ui.link("Users")).toBeHidden();
+  await expect(ui.link("People")).toBeHidden();
   await ui.open("folder", { bucket: "reference" });
   await expect(page.getByText("Read-only")).toBeVisible();
-  await expect(await ui.openMenu("guide.txt")).toHaveText(["Download", "Share", "Copy"]);
+  await expect(await ui.openMenu("guide.txt")).toHaveText([
+    "Download",
+    "Share",
+    "Copy",
+    "Version history",
+  ]);
   await page.keyboard.press("Escape");
   await expect(await ui.openMenu()).toHaveText([
     "Download as ZIP",

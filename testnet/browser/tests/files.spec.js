@@ -17,8 +17,10 @@ test("overwrite, restore, tag, publish, and open the link signed out", async ({
   await expect(ui.uploads).toContainText("1 of 1 file uploaded");
   await ui.closeUploads();
 
-  await ui.link("plan.txt").click();
+  await ui.act("Version history", "plan.txt");
   await expect(ui.region("Preview")).toContainText("second");
+  await expect(page.getByRole("heading", { level: 2 }).first()).toHaveText("Versions");
+  await ui.capture("version-history");
   await ui.click("Restore");
   await ui.complete("Restore");
   await expect(ui.region("Preview")).toContainText("first");

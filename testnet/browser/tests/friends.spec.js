@@ -116,7 +116,7 @@ testWithHomes(
       await ui.click("Open folder", hit);
       await ui.click("Follow");
       await expect(ui.dialog).toContainText("2 files");
-      await ui.dialog.getByLabel("Unit").selectOption("B");
+      await ui.dialog.getByLabel("Size limit").fill("1 B");
       expectedErrors.push(/status of 409 .*\/follows\)/);
       await ui.dialog.getByLabel("Publish my copy to everyone").check();
       await ui.submit("Follow");
@@ -126,7 +126,7 @@ testWithHomes(
       await ui.dialog.getByLabel("Publish my copy to everyone").uncheck();
       await ui.complete("Follow");
       await ui.click("Raise the limit");
-      await ui.dialog.getByLabel("Unit").selectOption("MiB");
+      await ui.dialog.getByLabel("Size limit").fill("1 MiB");
       await ui.complete("Save");
       await expect(followState(ui, "Up to date")).toBeVisible();
       expect(openFolder(ui)).toEqual({ bucket: reader.home, prefix: copy });

@@ -7,6 +7,7 @@ import { expectViewed, viewerOf } from "../support/viewer.js";
 import { expectArchive } from "../support/zip.js";
 
 const ALL_ACTIONS = ["Download", "Share", "Copy", "Move", "Rename", "Delete"];
+const MENU_ACTIONS = [...ALL_ACTIONS.slice(0, -1), "Version history", "Delete"];
 
 const numbered = (length, name) => Array.from({ length }, (_, index) => name(index + 1));
 const selectionOf = (page) => page.getByRole("group", { name: "Selection" });
@@ -66,6 +67,27 @@ test("counting, sorting, filtering and selecting cover a folder of several listi
   await expect(page.getByText("1 of 1,054 items")).toBeVisible();
   await page.getByLabel("Select all").check();
   await expect(selectionOf(page)).toContainText("1 selected");
+});
+
+test("Enter in the filter searches all folders if no name matches", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  await cluster.put("sifted", "notes.txt", "x");
+  await cluster.put("sifted", "papers/insurance 48213.txt", "x");
+  await expect.poll(() => cluster.hitCount("48213")).toBe(1);
+  await ui.signIn("folder", { bucket: "sifted" });
+  await expect(page.getByText("2 items")).toBeVisible();
+  const filter = page.getByLabel("Filter by name");
+  await filter.fill("notes");
+  await filter.press("Enter");
+  await expect(page.getByText("1 of 2 items")).toBeVisible();
+  await filter.fill("48213");
+  await filter.press("Enter");
+  await expect(ui.region("Results")).toContainText("insurance");
+  await page.goBack();
+  await expect(filter).toHaveValue("48213");
 });
 
 function gate() {
@@ -180,9 +202,13 @@ test("rows and files from the desktop can be dropped on a folder", async ({
     await expectKeys("c", "new", "one/a", "one/a (2)", "one/b", "two/new", "x");
   });
 
-  await test.step("a drop on a public folder asks first", async () => {
+  await test.step("a drop on a shared or public folder asks first", async () => {
+    await cluster.api("POST", "shares", { bucket: "dragged", key: "two/" });
     await cluster.api("PUT", "buckets/dragged/public?prefix=one/");
     await ui.link("dragged").click();
+    await ui.link("c").dragTo(ui.link("two"));
+    await expect(ui.dialog).toContainText("Shared by link");
+    await ui.complete("Cancel");
     await ui.link("c").dragTo(ui.link("one"));
     await expect(ui.dialog).toContainText("This folder has public access");
     await ui.complete("Cancel");
@@ -200,7 +226,7 @@ test("a right click opens the menu of a row, or of the selection that it is in",
   const menu = page.getByRole("menu");
   await ui.select("a", "b");
   await ui.button("Actions for c").click({ button: "right" });
-  await expect(menu.getByRole("menuitem")).toHaveText(ALL_ACTIONS);
+  await expect(menu.getByRole("menuitem")).toHaveText(MENU_ACTIONS);
   await expect(menu).toBeInViewport({ ratio: 1 });
   await page.keyboard.press("Escape");
   await expect(ui.link("c")).toBeFocused();
@@ -289,7 +315,7 @@ testWithOwnCluster(1)(
     await test.step("the viewer selects, renames, deletes and undoes", async () => {
       await ui.link("c.jpg").click();
       await viewer.getByLabel("Select c.jpg").check();
-      await expect(await ui.openMenu()).toHaveText(ALL_ACTIONS);
+      await expect(await ui.openMenu()).toHaveText(MENU_ACTIONS);
       await ui.inspect("viewer-menu");
       await page.keyboard.press("Escape");
       await ui.act("Rename");
@@ -303,6 +329,11 @@ testWithOwnCluster(1)(
       await ui.click("Undo", viewer);
       await expect(viewer).toContainText("Restored 1 item");
       await ui.click("Close", viewer);
+      await ui.link("d.jpg").click();
+      await ui.act("Version history");
+      await expect(ui.region("Versions")).toBeInViewport();
+      await expect(viewer).toBeHidden();
+      await page.goBack();
       await expect(ui.link("d.jpg")).toBeVisible();
       await expect(selectionOf(page)).toBeHidden();
     });

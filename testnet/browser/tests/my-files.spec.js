@@ -186,7 +186,7 @@ test("a recipient starts at the share and is offered only what it allows", async
   await ui.open("folder", { bucket, prefix: "Personal/Trip/Day 1/" });
   await expect(path).toHaveText(["Shared with me", "Trip", "Day 1"]);
   await ui.upload("map.txt", "north");
-  await expectMenu("map.txt", ["Download", "Copy", "Move", "Rename", "Delete"]);
+  await expectMenu("map.txt", ["Download", "Copy", "Move", "Rename", "Version history", "Delete"]);
   await ui.act("Rename", "map.txt");
   await ui.complete("Rename", { "New name": "route.txt" });
   expect(await olga.text(bucket, "Personal/Trip/Day 1/route.txt")).toBe("north");

@@ -26,7 +26,7 @@ test("an administrator sets up a provider, a new user signs in and another links
     "Client ID": "shoal",
     "Client secret": "walrus",
     "Required group": "Staff",
-    "Quota of new users": "5",
+    "Quota of new users": "5 GiB",
   });
   const settings = await cluster.api("GET", "oidc/provider");
   expect(settings.provider.scopes).toBe("openid profile email groups offline_access");

@@ -120,14 +120,22 @@ test("a menu works by mouse and keyboard, and stays within the window", async ({
   await ui.signIn("folder", { bucket: "menus" });
   const [menu, opener] = [page.getByRole("menu"), ui.button("Actions for a.txt")];
   const items = await ui.openMenu("a.txt");
-  await expect(items).toHaveText(["Download", "Share", "Copy", "Move", "Rename", "Delete"]);
+  await expect(items).toHaveText([
+    "Download",
+    "Share",
+    "Copy",
+    "Move",
+    "Rename",
+    "Version history",
+    "Delete",
+  ]);
   await expect(opener).toHaveAttribute("aria-expanded", "true");
   await ui.inspect("menu");
   for (const [key, index] of [
-    ["ArrowUp", 5],
+    ["ArrowUp", 6],
     ["ArrowDown", 0],
     ["ArrowDown", 1],
-    ["End", 5],
+    ["End", 6],
     ["Home", 0],
   ]) {
     await page.keyboard.press(key);

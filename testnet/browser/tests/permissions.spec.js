@@ -1,6 +1,7 @@
 // Restricted users, grants, token expiry, the audit log and cluster settings.
 
 import { expect, test } from "../support/fixtures.js";
+import { inviteNewUser } from "../support/invitations.js";
 
 test("an administrator restricts a user, grants access and reads the audit log", async ({
   ui,
@@ -9,9 +10,8 @@ test("an administrator restricts a user, grants access and reads the audit log",
 }) => {
   await cluster.put("contracts", "a.txt", "a");
   await ui.signIn("users");
-  await ui.click("New user");
-  await ui.submit("Create", { Name: "contractor" });
-  await ui.complete("Not now");
+  await inviteNewUser(ui, "contractor");
+  await ui.complete("Done");
   const row = ui.row("contractor");
   await expect(row).toContainText("Restricted");
   await ui.act("Unrestrict", "contractor");
@@ -57,6 +57,7 @@ test("an administrator restricts a user, grants access and reads the audit log",
     "valid for 30d",
     "contractor restricted",
     "contractor unrestricted",
+    "invit",
     "create restricted user",
   ]);
   await ui.expectAccessible();
@@ -65,20 +66,39 @@ test("an administrator restricts a user, grants access and reads the audit log",
   await ui.expectNoOverflow();
 });
 
-test("an administrator sets and removes a user's quota", async ({ ui, cluster }) => {
+test("an administrator sets and removes a user's quota", async ({ ui, page, cluster }) => {
   await cluster.api("POST", "users", { name: "tenant", restricted: true });
   const quota = () => cluster.api("GET", "users/tenant/quota");
   await ui.signIn("users");
-  await ui.act("Quota", "tenant");
-  await ui.complete("Save", { "Size quota": "1.5", "Bucket quota": "0" });
-  expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: 0 });
+  await ui.link("tenant").click();
+  await expect(ui.link("People")).toHaveAttribute("aria-current", "page");
+  const storage = ui.region("Storage");
+  const [size, buckets] = [storage.getByLabel("Quota"), storage.getByLabel("Bucket limit")];
+  async function save(text) {
+    await size.fill(text);
+    await ui.click("Save");
+  }
+  await save("10");
+  await expect(page.getByText("Enter a size with its unit")).toBeVisible();
+  await buckets.fill("0");
+  for (const [typed, shown, quota_bytes] of [
+    ["1.5gib", "1.5 GiB", 1.5 * 2 ** 30],
+    ["1234567 B", "1234567 B", 1_234_567],
+    ["10 MB", "10 MB", 10_000_000],
+  ]) {
+    await save(typed);
+    await expect(storage).toContainText(`0 B of ${shown} used`);
+    expect(await quota()).toMatchObject({ quota_bytes, quota_buckets: 0 });
+  }
 
-  await ui.act("Quota", "tenant");
-  await expect(ui.dialog.getByLabel("Bucket quota")).toHaveValue("0");
-  await ui.expectAccessible();
-  await ui.screenshot("quota");
-  await ui.complete("Save", { "Bucket quota": "" });
-  expect(await quota()).toMatchObject({ quota_bytes: 1.5 * 2 ** 30, quota_buckets: null });
+  await page.reload();
+  await expect(size).toHaveValue("10 MB");
+  await expect(buckets).toHaveValue("0");
+  await ui.inspect("quota");
+  await buckets.fill("");
+  await save("");
+  await expect(storage).toContainText("0 B used");
+  expect(await quota()).toMatchObject({ quota_bytes: null, quota_buckets: null });
 });
 
 test("a restricted user works in granted buckets and sees no others", async ({

@@ -81,6 +81,38 @@ test("files and folders are restored from the trash, or deleted permanently", as
   await expect(ui.row(bucket)).toHaveCount(0);
 });
 
+test("ticked files are restored together, from a deleted folder or several buckets", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const [bucket, other] = ["trash-ticked", "trash-ticked-too"];
+  const scans = ["a", "b", "c", "d", "e"].map((name) => `Scans/${name}.pdf`);
+  await putAll(cluster, bucket, scans);
+  await putAll(cluster, other, ["ticked.txt"]);
+  await deleteAll(cluster, bucket, scans);
+  await deleteAll(cluster, other, ["ticked.txt"]);
+  await ui.signIn("trash");
+  await ui.link("Scans").click();
+  await ui.select("c.pdf");
+  await page.getByLabel("Select a.pdf").click({ modifiers: ["Shift"] });
+  await ui.inspect("trash-ticked");
+  await ui.click("Restore 3 selected");
+  await expect(page.getByText("Restored 3 items")).toBeVisible();
+  expect(await cluster.keys(bucket)).toEqual(scans.slice(0, 3));
+  await expect(ui.row(".pdf")).toHaveCount(2);
+  await page.getByLabel("Select all").check();
+  await expect(ui.button("Restore 2 selected")).toBeVisible();
+
+  await ui.link("Trash").click();
+  await ui.select("Scans", "ticked.txt");
+  await ui.capture("trash-ticked-overview");
+  await ui.click("Restore 2 selected");
+  await expect(ui.link("ticked.txt")).toBeHidden();
+  expect(await cluster.keys(bucket)).toEqual(scans);
+  expect(await cluster.keys(other)).toEqual(["ticked.txt"]);
+});
+
 test("each deletion is undone, restored or removed on its own", async ({ ui, page, cluster }) => {
   const bucket = "trash-deletions";
   const kept = ["Recipes/cakes/plum.txt", "Recipes/soup.txt"];

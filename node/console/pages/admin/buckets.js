@@ -3,14 +3,14 @@
 import { deleteBucket, listBuckets, updateBucket } from "../../api/objects.js";
 import { isAdmin } from "../../api/session.js";
 import { purgeDeleted, readTrash } from "../../api/trash.js";
-import { BYTE_UNITS, bytes, number } from "../../lib/format.js";
+import { bytes, exactBytes, number, parseSize } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf, versionsKept } from "../../lib/modes.js";
 import { PagedResource } from "../../lib/resource.js";
 import { bucketLink, folderLink, grantsLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { iconButton, loaded, pageHeader, usageBar } from "../../ui/elements.js";
-import { checkbox, field, select } from "../../ui/forms.js";
+import { checkbox, field, sizeField } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { bucketBadges, isBucketPublic, ruleBadges } from "../files/badges.js";
@@ -68,7 +68,8 @@ export function bucketsPage(_params, signal) {
     {
       title: "Size",
       kind: "number",
-      cell: (bucket) => usage(bucket.counted_bytes ?? bucket.bytes, bucket.quota_bytes, bytes),
+      cell: (bucket) =>
+        usage(bucket.counted_bytes ?? bucket.bytes, bucket.quota_bytes, bytes, exactBytes),
     },
     {
       title: "Files",
@@ -93,36 +94,29 @@ export function bucketsPage(_params, signal) {
  * @param {number | null} quota
  * @param {(value: number) => string} format
  */
-function usage(used, quota, format) {
+function usage(used, quota, format, formatQuota = format) {
   if (quota === null) return format(used);
-  return [`${format(used)} of ${format(quota)}`, usageBar("Quota used", used, quota)];
+  return [`${format(used)} of ${formatQuota(quota)}`, usageBar("Quota used", used, quota)];
 }
 
 /** @param {Bucket} bucket */
 function adminFields({ owner, quota_bytes, quota_objects }) {
-  // The largest unit that shows the quota exactly, so that saving does not round it.
-  const power = quota_bytes
-    ? BYTE_UNITS.findLastIndex((_, power) => quota_bytes % 1024 ** power === 0)
-    : BYTE_UNITS.indexOf("GiB");
-  const limit = /** @type {const} */ ({ type: "number", optional: true, placeholder: "Unlimited" });
+  const limit = { optional: true, placeholder: "Unlimited" };
   return html`
-    ${field("Owner", "owner", { value: owner })}
-    <div class="field-row">
-      ${field("Size quota", "size", { ...limit, step: "any", value: quota_bytes && quota_bytes / 1024 ** power })}
-      ${select("Unit", "power", [...BYTE_UNITS.entries()], power)}
-    </div>
-    ${field("File quota", "objects", { ...limit, value: quota_objects })}
+    ${field("Owner", "owner", { value: owner })} ${sizeField("Size quota", quota_bytes, limit)}
+    ${field("File quota", "objects", { ...limit, type: "number", value: quota_objects })}
   `;
 }
 
 /**
  * The API reads 0 as "no limit", which is not what a user who types 0 expects.
  * @param {string} text
+ * @param {(text: string) => number | null} parse
  */
-function parseLimit(text, unit = 1) {
-  if (!text) return 0;
-  const limit = Math.ceil(Number(text) * unit);
-  if (limit <= 0) {
+function parseLimit(text, parse = Number) {
+  if (!text.trim()) return 0;
+  const limit = parse(text);
+  if (!limit) {
     throw new Error("A limit must be greater than zero. Leave it empty for no limit.");
   }
   return limit;
@@ -155,7 +149,7 @@ function settingsDialog(bucket) {
       const settings = isUnversioned ? {} : { keep_versions: parseLimit(value("versions")) };
       if (isAdmin()) {
         settings.owner = value("owner").trim();
-        settings.quota_bytes = parseLimit(value("size"), 1024 ** Number(value("power")));
+        settings.quota_bytes = parseLimit(value("size"), parseSize);
         settings.quota_objects = parseLimit(value("objects"));
       }
       return updateBucket(bucket.name, { ...settings, ...classChange(bucket, value("class")) });

@@ -1,54 +1,84 @@
-// The dialog that creates an invitation, as one message to send.
+// Invitations, with which a person chooses their first password or a new one.
 
-import { createInvitation } from "../../api/access.js";
+import { createInvitation, createUser } from "../../api/access.js";
 import { linkOrigin, refreshAddresses, rootFingerprint, trustUrl } from "../../api/addresses.js";
 import { date } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { copyMessage, select } from "../../ui/forms.js";
+import { copyField, copyMessage, field, select } from "../../ui/forms.js";
 import { linkReach } from "../../ui/reach.js";
+import { toastError } from "../../ui/toast.js";
 
-const DAY_MS = 86_400_000;
+const LIFETIME_MS = 7 * 86_400_000;
 
-/** @type {[days: number, label: string][]} */
-const LIFETIMES = [
-  [1, "In 1 day"],
-  [7, "In 7 days"],
-  [30, "In 30 days"],
-];
+const ROLES = {
+  restricted: "Restricted: sees only their own and shared files",
+  user: "Unrestricted: reads every bucket except homes",
+  admin: "Administrator",
+};
 
 /**
- * @param {string} user
- * @param {string} [cancel] Label of the button that declines.
+ * Creates a user and their invitation.
+ * @param {() => unknown} reload
  */
-export async function inviteDialog(user, cancel) {
-  let message = "";
-  await formDialog({
-    title: "Invite user",
-    action: "Create invitation",
-    cancel,
+export async function inviteDialog(reload) {
+  /** If only the invitation fails, another attempt must not create this user again. */
+  let created = "";
+  /** @type {unknown} */
+  let invitation;
+  const isInvited = await formDialog({
+    title: "Invite a person",
+    action: "Invite",
     body: () => [
-      html`<p>
-        With an invitation, <b>${user}</b> chooses a password and signs in. It works once and
-        replaces any earlier one.
-      </p>`,
-      select("Expires", "days", LIFETIMES, 7),
+      field("Name", "name", { hint: "Up to 64 letters, digits, dots, underscores and hyphens." }),
+      select("Role", "role", Object.entries(ROLES)),
     ],
     async submit(value) {
-      const { path, expires } = await createInvitation(user, Number(value("days")) * DAY_MS);
-      await refreshAddresses();
-      message = invitationMessage(user, linkOrigin() + path, expires);
+      const name = value("name").trim();
+      const role = value("role");
+      if (!created || name !== created) {
+        await createUser({ name, admin: role === "admin", restricted: role === "restricted" });
+        created = name;
+      }
+      invitation = await invite(name);
     },
   });
-  if (!message) return;
-  await infoDialog("Invitation created", [
+  reload();
+  if (isInvited) await infoDialog("Invitation created", invitation);
+}
+
+/**
+ * Creates an invitation for an existing user, which replaces any earlier one.
+ * @param {import("../../api/accounts.js").Account} account
+ */
+export async function inviteAgain({ name, password_changed }) {
+  try {
+    const invitation = await invite(name);
+    if (!password_changed) return await infoDialog("Invitation created", invitation);
+    const note = html`<p>The old password works until ${name} chooses a new one.</p>`;
+    await infoDialog("Reset password", [note, invitation]);
+  } catch (error) {
+    toastError(`Cannot create a link for ${name}`, error);
+  }
+}
+
+/**
+ * Creates an invitation, and returns the view from which it is copied.
+ * @param {string} user
+ */
+async function invite(user) {
+  const { path, expires } = await createInvitation(user, LIFETIME_MS);
+  await refreshAddresses();
+  const link = linkOrigin() + path;
+  return [
     html`<p>
       Send this message to ${user}. Whoever opens its link first gets the account. Copy it now: it
       is shown only once.
     </p>`,
-    copyMessage("Invitation", message),
+    copyMessage("Invitation", invitationMessage(user, link, expires)),
+    copyField("Link", link, "Copy link"),
     linkReach({ explainsTrust: true }),
-  ]);
+  ];
 }
 
 /**

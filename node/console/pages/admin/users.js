@@ -1,33 +1,25 @@
-// User administration.
+// The People page, on which administrators invite and manage users.
 
-import { createUser, listUsers, setRestricted } from "../../api/access.js";
+import { listUsers, setRestricted } from "../../api/access.js";
 import { date } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
 import { grantsLink, withQuery } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.js";
-import { field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
 import { pager, table } from "../../ui/table.js";
 import { deleteUserDialog, disableDialog, enableDialog } from "./account-state.js";
 import { inviteDialog } from "./invite.js";
-import { quotaDialog } from "./quota.js";
 import { newTokenDialog } from "./tokens.js";
 
 /** @import { Account } from "../../api/accounts.js" */
 
-const ROLES = {
-  restricted: "Restricted: sees only their own and shared files",
-  user: "Unrestricted: reads every bucket except homes",
-  admin: "Administrator",
-};
-
 /** @type {import("../../lib/routes.js").Page} */
 export function usersPage(_params, signal) {
   const pages = new PagedResource(signal, listUsers);
-  const create = button("New user", () => newUserDialog(pages.reload), {
+  const create = button("Invite", () => inviteDialog(pages.reload), {
     icon: "plus",
     style: "primary",
   });
@@ -53,18 +45,13 @@ export function usersPage(_params, signal) {
     {
       title: "Actions",
       kind: "controls",
-      cell: ({ name, role, restricted, disabled_by }) => [
-        button("Invite", () => inviteDialog(name).then(pages.reload), {
-          style: "small",
-          disabled: Boolean(disabled_by),
-        }),
+      cell: ({ name, role, restricted, disabled_by }) =>
         menuButton(`Actions for ${name}`, [
           role !== "admin" && {
             label: "Grants",
             icon: "bucket",
             run: () => location.assign(grantsLink({ user: name })),
           },
-          { label: "Quota", icon: "gauge", run: () => quotaDialog(name) },
           { label: "New token", icon: "key", run: () => newTokenDialog(name) },
           role !== "admin" && {
             label: restricted ? "Unrestrict" : "Restrict",
@@ -88,12 +75,11 @@ export function usersPage(_params, signal) {
             run: () => deleteUserDialog(name).then(pages.reload),
           },
         ]),
-      ],
     },
   ];
 
   return () => html`
-    ${pageHeader("Users", "Restricted users see only what they own or were given. An invited user chooses a password and gets a private home folder.", create)}
+    ${pageHeader("People", "Each person gets private files of their own. Open a name to set a quota or reset a password.", create)}
     <div class="card">
       ${loaded(pages, "users", ({ users }) => table(users, ({ name }) => name, columns))}
       ${pager(pages)}
@@ -129,26 +115,4 @@ function restrictDialog(name, restricted) {
     body: () => html`<p><b>${name}</b> ${effect}. This applies at once to all their tokens.</p>`,
     submit: () => setRestricted(name, restricted),
   });
-}
-
-/** @param {() => unknown} reload */
-async function newUserDialog(reload) {
-  let name = "";
-  const isCreated = await formDialog({
-    title: "New user",
-    action: "Create",
-    body: () => [
-      field("Name", "name", { hint: "Up to 64 letters, digits, dots, underscores and hyphens." }),
-      select("Role", "role", Object.entries(ROLES)),
-    ],
-    submit(value) {
-      name = value("name").trim();
-      const role = value("role");
-      return createUser({ name, admin: role === "admin", restricted: role === "restricted" });
-    },
-  });
-  reload();
-  if (!isCreated) return;
-  await inviteDialog(name, "Not now");
-  reload();
 }

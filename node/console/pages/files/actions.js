@@ -3,12 +3,13 @@
 import { findObject, isDownloadable, objectUrl } from "../../api/objects.js";
 import { relativePath } from "../../api/places.js";
 import { canWrite } from "../../api/session.js";
-import { currentRoute } from "../../lib/routes.js";
+import { currentRoute, versionsLink } from "../../lib/routes.js";
 import { downloadZip } from "../../ui/download-zip.js";
 import { download } from "../../ui/download.js";
 import { toastError } from "../../ui/toast.js";
 import { importDialog } from "../remote/import.js";
 import { shareDialog } from "../shared/dialog.js";
+import { showsHistory } from "../trash/links.js";
 import { deleteDialog, renameDialog } from "./dialogs.js";
 import { parentOf, pathOf } from "./listing.js";
 import { renameFolderDialog, transferDialog } from "./transfer.js";
@@ -29,6 +30,7 @@ import { renameFolderDialog, transferDialog } from "./transfer.js";
  * @property {Action["icon"]} icon
  * @property {boolean} [danger]
  * @property {boolean} [isForOne] Whether it needs exactly one item.
+ * @property {boolean} [isOnlyInMenus] The selection's bar has no room for it on a phone.
  * @property {(group: Group) => boolean} applies
  * @property {(group: Group) => unknown} [run] For an action that leaves the list as it is.
  * @property {(entries: Entry[], place: Bucket, onRenamed: (name: ObjectName) => void) => Promise<boolean>} [change]
@@ -84,6 +86,14 @@ const ACTIONS = [
         ? renameDialog(entry, place, onRenamed)
         : renameFolderDialog(entry, place);
     },
+  },
+  {
+    label: "Version history",
+    icon: "restore",
+    isForOne: true,
+    isOnlyInMenus: true,
+    applies: ({ first, place }) => "key" in first && place !== undefined && showsHistory(place),
+    run: ({ first }) => location.assign(versionsLink(/** @type {StoredObject} */ (first))),
   },
   {
     label: "Delete",
@@ -168,7 +178,7 @@ async function entriesOf(items) {
  * @param {Item[]} items
  * @param {ItemList} list
  * @param {(renamed?: ObjectName) => void} [onGone] Called once the items have left their paths.
- * @returns {Action[]}
+ * @returns {(Action & Pick<ItemAction, "isOnlyInMenus">)[]}
  */
 export function actionsOn(items, list, onGone = () => {}) {
   const groups = groupByPlace(items, list);

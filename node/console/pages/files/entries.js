@@ -11,7 +11,7 @@ import { menuButton } from "../../ui/menu.js";
 import { table } from "../../ui/table.js";
 import { actionsOn } from "./actions.js";
 import { folderBadge, objectBadges } from "./badges.js";
-import { checkbox, itemCheckbox, labelOf, selectOnClick } from "./list.js";
+import { allCheckbox, itemCheckbox, labelOf, selectOnClick } from "./list.js";
 import { entryLink, pathOf } from "./listing.js";
 import { thumbnail } from "./thumbnail.js";
 import { viewOnClick } from "./viewer.js";
@@ -87,19 +87,12 @@ export function entryTable(entries, { bucket, all, list, marks, order, sortBy })
   const isPersonal =
     bucket?.name === homeBucket() &&
     entries.every((entry) => !("key" in entry) || entry.owner === bucket.owner);
-  const { selection } = list;
-  const isAll = selection.size === all.length;
 
   /** @type {import("../../ui/table.js").Column<Entry>} */
   const checkboxes = {
     title: "Select",
     kind: "select",
-    header: checkbox(
-      "Select all",
-      isAll || (selection.size > 0 && "mixed"),
-      () => (isAll ? selection.clear() : list.selectAll()),
-      !list.extent(),
-    ),
+    header: allCheckbox(list),
     cell: (entry) => itemCheckbox(entry, list),
   };
   return table(entries, entryLink, [

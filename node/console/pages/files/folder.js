@@ -40,7 +40,7 @@ import { currentCursor, followFolder } from "./live.js";
 import { breadcrumbs } from "./location.js";
 import { keepPosition } from "./position.js";
 import { ORDERS, prefer, preferences } from "./preferences.js";
-import { Selection } from "./selection.js";
+import { Selection, itemId } from "./selection.js";
 import { shareMarks } from "./share-marks.js";
 import { spaceUsed } from "./usage.js";
 
@@ -57,7 +57,7 @@ export function folderPage(params, signal) {
   const path = bucket && `${bucket}/${prefix}`;
   const follows = followsAt(origin, path, signal);
   const filters = { name: params.get("name") ?? "", owner: params.get("owner") ?? "" };
-  const selection = new Selection();
+  const selection = new Selection(itemId);
   const isTopOfHome = !origin && bucket === homeBucket() && !prefix;
   const places =
     isTopOfHome && !isAdmin()
@@ -172,10 +172,23 @@ export function folderPage(params, signal) {
     void pages.first();
   }
 
+  const saveFilters = () => saveQuery({ origin, bucket, prefix, ...filters });
   const applyFilters = debounce(200, signal, () => {
-    saveQuery({ origin, bucket, prefix, ...filters });
+    saveFilters();
     void pages.first();
   });
+  const searchLink = () => withQuery("#/search", { q: filters.name });
+
+  /**
+   * The rows lag behind the typing, so this filters the listing itself.
+   * @param {KeyboardEvent} event
+   */
+  function searchIfNoMatch({ key, isComposing }) {
+    if (key !== "Enter" || isComposing || !filters.name.trim()) return;
+    if (!shown || arrange(shown.listing, filters.name).entries.length) return;
+    saveFilters();
+    location.assign(searchLink());
+  }
 
   /**
    * @param {keyof typeof filters} name
@@ -194,6 +207,7 @@ export function folderPage(params, signal) {
       autocapitalize="off"
       .value=${filters[name]}
       @input=${onInput}
+      @keydown=${name === "name" ? searchIfNoMatch : nothing}
     />`;
   }
 
@@ -284,7 +298,7 @@ export function folderPage(params, signal) {
         "search",
         "No matching files",
         `A name in this folder must contain the text${filters.owner ? ", and the owner must match exactly" : ""}.`,
-        html`<a href=${withQuery("#/search", { q: filters.name })}>Search all folders</a>`,
+        html`<a href=${searchLink()}>Search all folders</a>`,
       );
     }
     const catalog = pages.value?.listing.catalog;

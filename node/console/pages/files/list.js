@@ -23,6 +23,11 @@ import { ENTRIES_MAX, entryLink, nameOf } from "./listing.js";
  * @property {() => unknown} reload
  */
 
+/**
+ * The part of a list that counts and clears its selection. The trash has one too.
+ * @typedef {Pick<ItemList, "extent" | "selectAll"> & { selection: { size: number, clear(): void } }} Selectable
+ */
+
 /** The element of one item. Its first link is the item's own. */
 export const ROW = ".folder tbody tr, .grid > li, .photo-grid > li";
 
@@ -91,13 +96,30 @@ export function selectOnClick(event, item, list) {
   list.toggle(item, event.shiftKey);
 }
 
+/** @param {Selectable} list */
+export function allCheckbox({ selection, extent, selectAll }) {
+  const size = extent()?.size;
+  const isAll = selection.size === size;
+  const toggle = () => (isAll ? selection.clear() : selectAll());
+  return checkbox("Select all", isAll || (selection.size > 0 && "mixed"), toggle, !size);
+}
+
 /** @param {ItemList} list */
 export function selectionBar(list) {
+  const actions = actionsOn(list.selection.items, list).filter((action) => !action.isOnlyInMenus);
+  return actionBar(list, actions);
+}
+
+/**
+ * @param {Selectable} list
+ * @param {import("../../ui/menu.js").Action[]} actions
+ */
+export function actionBar(list, actions) {
   const { selection } = list;
   if (!selection.size) return nothing;
   const { size = 0, isWhole = true } = list.extent() ?? {};
   const summary = `${number(selection.size)} selected`;
-  const buttons = actionsOn(selection.items, list).map(({ label, icon, run }) =>
+  const buttons = actions.map(({ label, icon, run }) =>
     button(label, run, { icon, name: `${label} ${summary}` }),
   );
   function rest() {

@@ -1,6 +1,6 @@
 // The space that a bucket uses, and what its quota and its owner's quota leave.
 
-import { bytes } from "../../lib/format.js";
+import { bytes, exactBytes } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { usageBar } from "../../ui/elements.js";
 
@@ -17,7 +17,7 @@ export function spaceUsed(bucket, owner) {
   const hasLimit = limit < Infinity;
   const history = bucket.bytes - counted;
   const text = [
-    hasLimit ? `${bytes(used)} of ${bytes(limit)} used` : `${bytes(used)} used`,
+    hasLimit ? `${bytes(used)} of ${exactBytes(limit)} used` : `${bytes(used)} used`,
     history > 0 ? `, plus ${bytes(history)} of old versions and trash` : "",
   ];
   return html`<span>${text}${hasLimit ? usageBar("Space used", used, limit) : nothing}</span>`;

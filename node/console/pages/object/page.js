@@ -83,10 +83,13 @@ export function objectPage(params, signal) {
           </div>
         </div>`
       : [notice("warn", `This file was deleted. ${modeOf(bucket).removed}`), sharing];
-    return html`<div class="stack">
-      ${overview}
-      ${versions.length || pages.page > 1 ? card("Versions", [versionTable(versions, current, bucket, editing), pager(pages)]) : nothing}
-    </div>`;
+    const history =
+      versions.length || pages.page > 1
+        ? card("Versions", [versionTable(versions, current, bucket, editing), pager(pages)])
+        : nothing;
+    // Scrolling to the versions would not keep them in view, because the preview grows as it loads.
+    const cards = params.has("versions") ? [history, overview] : [overview, history];
+    return html`<div class="stack">${cards}</div>`;
   }
 
   return () => {

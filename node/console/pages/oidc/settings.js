@@ -2,7 +2,7 @@
 
 import { listGroups } from "../../api/access.js";
 import { getOidcSettings, removeProvider, setProvider } from "../../api/oidc.js";
-import { bytes, count, date, duration } from "../../lib/format.js";
+import { count, date, duration, exactBytes, parseSize } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { confirmStep, formDialog } from "../../ui/dialog.js";
@@ -141,7 +141,7 @@ function providerFacts({
       ? html`Members of ${userText(required_group)}`
       : "Everyone with an account at the provider",
     "Access lasts": `${lifetime} after the provider last confirmed an account`,
-    "Quota of new users": default_quota_bytes === null ? "None" : bytes(default_quota_bytes),
+    "Quota of new users": default_quota_bytes === null ? "None" : exactBytes(default_quota_bytes),
   });
 }
 
@@ -220,8 +220,7 @@ function providerDialog(old) {
             in. Carry their accounts over with <code>shoal oidc relink</code>.`,
         );
       }
-      const unit = 1024 ** Number(value("power"));
-      const quota = value("size") ? Math.ceil(Number(value("size")) * unit) : null;
+      const quota = parseSize(value("size"));
       return setProvider({
         // A cluster below feature level 5 refuses this field.
         default_quota_bytes: quota === oldQuota ? undefined : quota,

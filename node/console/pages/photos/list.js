@@ -4,7 +4,7 @@ import { loadBucket, placeAt } from "../../api/places.js";
 import { Resource } from "../../lib/resource.js";
 import { toastError } from "../../ui/toast.js";
 import { ENTRIES_MAX } from "../files/listing.js";
-import { Selection } from "../files/selection.js";
+import { Selection, itemId } from "../files/selection.js";
 import { firstPhotos, totalCount } from "./timeline.js";
 
 /** @import { Photo } from "../../api/photos.js" */
@@ -16,7 +16,7 @@ import { firstPhotos, totalCount } from "./timeline.js";
  * @param {AbortSignal} signal
  */
 export function photoList({ months, shown, reload }, signal) {
-  const selection = new Selection();
+  const selection = new Selection(itemId);
   /** @type {Map<string, Resource<Bucket>>} */
   const buckets = new Map();
   /** The month of the photo that was toggled last. */

@@ -11,7 +11,7 @@ import {
 import { LISTING_ROWS_MAX, listObjects } from "../../api/objects.js";
 import { homeBucket } from "../../api/places.js";
 import { createHome } from "../../api/session.js";
-import { baseName, bytes, count, visible } from "../../lib/format.js";
+import { baseName, bytes, count, parseSize, visible } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { pathLink, splitPath } from "../../lib/routes.js";
@@ -50,10 +50,8 @@ async function measure(origin, path, signal) {
 
 /** @param {(name: string) => string} value */
 function parseLimit(value) {
-  const limit = Math.ceil(Number(value("size")) * 1024 ** Number(value("power")));
-  if (!limit || !Number.isSafeInteger(limit)) {
-    throw new Error("Enter a size limit above 0 and below 8 PiB.");
-  }
+  const limit = parseSize(value("size"));
+  if (!limit) throw new Error("Enter a size limit above 0.");
   return limit;
 }
 

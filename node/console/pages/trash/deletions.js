@@ -66,27 +66,31 @@ function commonFolder(one, other) {
 }
 
 /**
- * Returns a page of a folder's trash.
+ * Returns a page of a folder's trash. `all` also has the other pages, unless it is listed by name.
  * @param {{ bucket: string, prefix: string }} folder
  * @param {string} cursor `OFFSET/` among the deletions, or `0/AFTER` in a listing by name.
  * @param {AbortSignal} signal
- * @returns {Promise<{ rows: Deletion[], next: string | null, isTooLarge?: boolean }>}
+ * @returns {Promise<{ rows: Deletion[], all: Deletion[], next: string | null, isTooLarge?: boolean }>}
  */
 export async function listDeletions({ bucket, prefix }, cursor, signal) {
   const after = cursor.slice(cursor.indexOf("/") + 1);
   // A share or a policy may allow only the listing by name.
-  const all = after
+  const files = after
     ? undefined
     : await readTrash(bucket, prefix, signal, GROUPED_FILES_MAX).catch(ifDenied(undefined));
-  if (all && all.length <= GROUPED_FILES_MAX) {
-    const rows = groupDeletions(all, prefix);
+  if (files && files.length <= GROUPED_FILES_MAX) {
+    const all = groupDeletions(files, prefix);
     const end = parseInt(cursor, 10) + PAGE_ROWS;
-    return { rows: rows.slice(end - PAGE_ROWS, end), next: end < rows.length ? `${end}/` : null };
+    return {
+      rows: all.slice(end - PAGE_ROWS, end),
+      all,
+      next: end < all.length ? `${end}/` : null,
+    };
   }
   const page = await listTrash(bucket, { prefix, delimiter: "/", after }, signal);
   const rows = [
     ...page.prefixes.map((path) => ({ path, files: [] })),
     ...page.objects.map((file) => ({ path: file.key, files: [file] })),
   ];
-  return { rows, next: page.next && `0/${page.next}`, isTooLarge: all !== undefined };
+  return { rows, all: rows, next: page.next && `0/${page.next}`, isTooLarge: files !== undefined };
 }

@@ -42,19 +42,44 @@ async function restoreFiles(bucket, files, progress, signal) {
 }
 
 /**
+ * Restores files without asking, and reports the result in a toast.
+ * @param {string} failure How the report of an error starts.
+ * @param {Iterable<string>} buckets
+ * @param {(bucket: string, signal: AbortSignal) => Promise<DeletedVersion[]>} listFiles
+ */
+async function restoreAtOnce(failure, buckets, listFiles) {
+  const { signal } = new AbortController();
+  let progress = new Progress();
+  let restored = 0;
+  toast("Restoring…");
+  try {
+    for (const bucket of buckets) {
+      progress = new Progress();
+      await restoreFiles(bucket, await listFiles(bucket, signal), progress, signal);
+      restored += progress.done;
+    }
+    toast(`Restored ${count(restored, "item")}`);
+  } catch (error) {
+    toastError(failure, `${errorText(error)} ${progress.firstFailure}`);
+  }
+  folderEvents.dispatchEvent(new Event("change"));
+}
+
+/**
  * @param {string} bucket
  * @param {DeletedVersion[]} files
  */
-export async function undoDeletion(bucket, files) {
-  const progress = new Progress();
-  toast("Restoring…");
-  try {
-    await restoreFiles(bucket, files, progress, new AbortController().signal);
-    toast(`Restored ${count(progress.done, "item")}`);
-  } catch (error) {
-    toastError("Cannot undo", `${errorText(error)} ${progress.firstFailure}`);
-  }
-  folderEvents.dispatchEvent(new Event("change"));
+export function undoDeletion(bucket, files) {
+  return restoreAtOnce("Cannot undo", [bucket], async () => files);
+}
+
+/** @param {import("./rows.js").Row[]} rows */
+export function restoreRows(rows) {
+  const buckets = new Set(rows.map(({ settings }) => settings.name));
+  return restoreAtOnce("Cannot restore", buckets, async (bucket, signal) => {
+    const inBucket = rows.filter(({ settings }) => settings.name === bucket);
+    return (await Promise.all(inBucket.map((row) => filesOf(bucket, row, signal)))).flat();
+  });
 }
 
 /**

@@ -13,6 +13,14 @@ export function trashLink(bucket, prefix = "") {
   return withQuery("#/trash", { bucket, prefix });
 }
 
+/**
+ * Whether there are deleted files and earlier versions to open. A read-only share has neither.
+ * @param {Bucket} bucket
+ */
+export function showsHistory(bucket) {
+  return bucket.versioning !== "unversioned" && (!bucket.share || canWrite(bucket));
+}
+
 /** @param {Bucket} bucket */
 function canRewind(bucket) {
   return canWrite(bucket) && !bucket.share && ["native", "enabled"].includes(bucket.versioning);
@@ -39,9 +47,8 @@ export function rewindButton(bucket, prefix, reload) {
 export function folderHistoryActions(bucket, prefix, reload) {
   const open = () => location.assign(trashLink(bucket.name, prefix));
   const rewind = () => rewindDialog(bucket, prefix).then(reload);
-  const hasTrash = bucket.versioning !== "unversioned" && (!bucket.share || canWrite(bucket));
   return [
-    hasTrash && { label: "Deleted files", icon: "trash", run: open },
+    showsHistory(bucket) && { label: "Deleted files", icon: "trash", run: open },
     canRewind(bucket) && { label: "Restore to a time", icon: "restore", run: rewind },
   ];
 }

@@ -12,7 +12,7 @@ import { button, emptyState, loaded, notice, pageHeader } from "../../ui/element
 import { pager } from "../../ui/table.js";
 import { GROUPED_FILES_MAX, groupDeletions } from "./deletions.js";
 import { purgeDialog } from "./dialogs.js";
-import { deletionTable, placeLink } from "./rows.js";
+import { TrashSelection, deletionTable, placeLink } from "./rows.js";
 
 /** @import { Place, Row } from "./rows.js" */
 
@@ -126,8 +126,11 @@ function gapNotice({ gaps, hasMore }) {
 
 /** @type {import("../../lib/routes.js").Page} */
 export function trashOverviewPage(_params, signal) {
+  const ticked = new TrashSelection();
   const pages = new PagedResource(signal, async (cursor = "0", signal) => {
     const trash = await readEverywhere(signal);
+    signal.throwIfAborted();
+    ticked.update(trash.rows);
     const end = parseInt(cursor, 10) + PAGE_ROWS;
     const shown = trash.rows.slice(end - PAGE_ROWS, end);
     return { ...trash, shown, next: end < trash.rows.length ? String(end) : null };
@@ -148,7 +151,7 @@ export function trashOverviewPage(_params, signal) {
 
   /** @param {NonNullable<typeof pages.value>} trash */
   function content({ shown, gaps, hasMore }) {
-    if (shown.length) return deletionTable(shown, pages.reload, true);
+    if (shown.length) return deletionTable(shown, ticked, pages.reload, true);
     if (pages.page > 1) return emptyState("trash", "No more files", "");
     if (gaps.length || hasMore) return emptyState("trash", "No deleted files found so far", "");
     const hint = "Files that you delete appear here, if their folder keeps them.";
@@ -158,8 +161,17 @@ export function trashOverviewPage(_params, signal) {
   const description = "What you deleted, and what others deleted from your folders.";
   const byFolder = button("Show by folder", () => location.assign("#/trashes"));
   return () => html`
-    ${pageHeader("Trash", description, [byFolder, emptyButton(pages.value?.rows ?? [])])}
+    ${pageHeader("Trash", "", emptyButton(pages.value?.rows ?? []))}
     ${pages.value && !pages.error ? gapNotice(pages.value) : nothing}
-    <div class="card files trash">${loaded(pages, "the trash", content)} ${pager(pages)}</div>
+    <div class="card files trash">
+      <div class="bars">
+        <div class="toolbar">
+          <span class="muted grow">${description}</span>
+          <div class="actions">${byFolder}</div>
+        </div>
+        ${ticked.bar()}
+      </div>
+      ${loaded(pages, "the trash", content)} ${pager(pages)}
+    </div>
   `;
 }

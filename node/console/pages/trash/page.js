@@ -24,7 +24,7 @@ import { GROUPED_FILES_MAX, listDeletions } from "./deletions.js";
 import { purgeDialog, restoreFolderDialog } from "./dialogs.js";
 import { rewindButton, trashLink } from "./links.js";
 import { trashOverviewPage } from "./overview.js";
-import { deletionTable } from "./rows.js";
+import { TrashSelection, deletionTable } from "./rows.js";
 
 /** @import { Bucket } from "../../api/types.js" */
 
@@ -85,12 +85,17 @@ function path(bucket, prefix) {
  */
 function folderView(bucket, prefix, signal) {
   const everything = { path: prefix, files: [] };
+  const ticked = new TrashSelection();
   const pages = new PagedResource(signal, async (cursor = "0/", signal) => {
     const [page, settings] = await Promise.all([
       listDeletions({ bucket, prefix }, cursor, signal),
       openPlace(bucket, prefix, signal),
     ]);
-    return { ...page, settings };
+    signal.throwIfAborted();
+    /** @param {import("./deletions.js").Deletion} deletion */
+    const placed = (deletion) => ({ ...deletion, settings, prefix });
+    ticked.update(page.all.map(placed));
+    return { ...page, rows: page.rows.map(placed), settings };
   });
   folderEvents.addEventListener("change", pages.reload, { signal });
 
@@ -109,9 +114,8 @@ function folderView(bucket, prefix, signal) {
   }
 
   /** @param {NonNullable<typeof pages.value>} page */
-  function content({ rows, settings }) {
-    const placed = rows.map((row) => ({ ...row, settings, prefix }));
-    if (rows.length) return deletionTable(placed, pages.reload);
+  function content({ rows }) {
+    if (rows.length) return deletionTable(rows, ticked, pages.reload);
     const title = pages.page > 1 ? "No more files" : "This folder has no deleted files";
     return emptyState("trash", title, html`<a href="#/trash">See all that you deleted</a>`);
   }
@@ -120,12 +124,15 @@ function folderView(bucket, prefix, signal) {
     ${pageHeader("Trash", path(bucket, prefix), actions())}
     ${pages.value?.isTooLarge ? notice("info", `More than ${number(GROUPED_FILES_MAX)} deleted files are listed by name. Open a folder to see its deletions.`) : nothing}
     <div class="card files trash">
-      <div class="toolbar">
-        <span class="muted grow">${pages.value && retention(pages.value.settings)}</span>
-        <div class="actions">
-          ${pages.value && rewindButton(pages.value.settings, prefix, pages.first)}
-          ${iconButton("refresh", "Refresh", pages.reload)}
+      <div class="bars">
+        <div class="toolbar">
+          <span class="muted grow">${pages.value && retention(pages.value.settings)}</span>
+          <div class="actions">
+            ${pages.value && rewindButton(pages.value.settings, prefix, pages.first)}
+            ${iconButton("refresh", "Refresh", pages.reload)}
+          </div>
         </div>
+        ${ticked.bar()}
       </div>
       ${loaded(pages, "the trash", content)} ${pager(pages)}
     </div>

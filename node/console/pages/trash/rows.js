@@ -9,7 +9,9 @@ import { objectLink } from "../../lib/routes.js";
 import { badge, iconButton, userText } from "../../ui/elements.js";
 import { fileIcon, icon } from "../../ui/icons.js";
 import { table } from "../../ui/table.js";
-import { purgeDialog, restoreFile, restoreFolderDialog } from "./dialogs.js";
+import { actionBar, allCheckbox, checkbox } from "../files/list.js";
+import { Selection } from "../files/selection.js";
+import { purgeDialog, restoreFile, restoreFolderDialog, restoreRows } from "./dialogs.js";
 import { trashLink } from "./links.js";
 
 /** @import { TrashEntry } from "../../api/trash.js" */
@@ -33,6 +35,58 @@ function nameOf({ path, prefix }) {
 /** @param {Row} row */
 function singleFile({ path, files }) {
   return path.endsWith("/") ? undefined : files[0];
+}
+
+/** @param {Row} row */
+function rowId({ settings, path, files }) {
+  return `${settings.name}/${files[0]?.key ?? path}`;
+}
+
+/** @param {Row} row */
+function canRestore(row) {
+  return canWrite(row.settings) && singleFile(row)?.version !== null;
+}
+
+/** The rows that are ticked, to be restored together. */
+export class TrashSelection {
+  selection = new Selection(rowId);
+  /** @type {Row[]} */
+  #restorable = [];
+
+  /** @param {Row[]} rows Those of every page. */
+  update(rows) {
+    this.#restorable = rows.filter(canRestore);
+    this.selection.keepOnly(this.#restorable);
+  }
+
+  extent = () => ({ size: this.#restorable.length, isWhole: true });
+
+  selectAll = () => this.selection.set(this.#restorable, true);
+
+  #restore = () => {
+    const { items } = this.selection;
+    this.selection.clear();
+    // The button that has the focus disappears with the selection.
+    document.querySelector("main")?.focus({ preventScroll: true });
+    return restoreRows(items);
+  };
+
+  bar() {
+    return actionBar(this, [{ label: "Restore", icon: "restore", run: this.#restore }]);
+  }
+
+  /** @returns {import("../../ui/table.js").Column<Row>[]} Empty if nothing can be restored. */
+  columns() {
+    if (!this.#restorable.length) return [];
+    /** @param {Row} row */
+    const cell = (row) =>
+      canRestore(row)
+        ? checkbox(`Select ${nameOf(row)}`, this.selection.has(row), ({ shiftKey }) =>
+            this.selection.toggle(row, shiftKey ? this.#restorable : []),
+          )
+        : nothing;
+    return [{ title: "Select", kind: "select", header: allCheckbox(this), cell }];
+  }
 }
 
 /** @param {Row} row */
@@ -62,22 +116,24 @@ function controls(row, reload) {
     (file ? restoreFile(bucket, file) : restoreFolderDialog(bucket, row)).then(reload);
   const purge = () => purgeDialog(bucket, row).then(reload);
   return [
-    !file || file.version ? iconButton("restore", `Restore ${nameOf(row)}`, restore) : nothing,
+    canRestore(row) ? iconButton("restore", `Restore ${nameOf(row)}`, restore) : nothing,
     share ? nothing : iconButton("trash", `Delete ${nameOf(row)} permanently`, purge),
   ];
 }
 
 /**
  * @param {Row[]} rows
+ * @param {TrashSelection} ticked
  * @param {() => unknown} reload
  */
-export function deletionTable(rows, reload, showsPlaces = false) {
+export function deletionTable(rows, ticked, reload, showsPlaces = false) {
   /** @type {(cell: (newest: TrashEntry, files: TrashEntry[]) => unknown) => (row: Row) => unknown} */
   const ofFiles =
     (cell) =>
     ({ files }) =>
       files[0] ? cell(files[0], files) : nothing;
-  return table(rows, ({ settings, path, files }) => `${settings.name}/${files[0]?.key ?? path}`, [
+  return table(rows, rowId, [
+    ...ticked.columns(),
     { title: "Name", kind: "name", cell: entry },
     ...(showsPlaces ? [{ title: "From", cell: placeLink }] : []),
     { title: "Size", kind: "number", cell: ofFiles((_, files) => totalSize(files)) },
