@@ -87,6 +87,19 @@ test("Done shares with a full match, and otherwise stays open and says why", asy
     await expect(ui.dialog.getByRole("alert")).toContainText(reason);
   }
   await ui.inspect("share-no-match");
+
+  await test.step("a correction typed while the list reloads keeps the dialog open", async () => {
+    let release;
+    const released = new Promise((resolve) => (release = resolve));
+    const hold = (route) => released.then(() => route.continue());
+    await ui.page.route("**/file-grants?*", hold, { times: 1 });
+    await ui.submit("Done", { "Person or group": "bened" });
+    await expect(ui.dialog.getByRole("alert")).toContainText("“bened”");
+    await ui.dialog.getByLabel("Person or group").fill("benedi");
+    release();
+    await ui.expectAccessible();
+    await expect(ui.dialog).toBeVisible();
+  });
   await ui.complete("Done", { "Person or group": " " });
   await ui.act("Share", "Post/");
   await ui.dialog.getByLabel("Person or group").fill("quentin");

@@ -104,7 +104,8 @@ export function peopleSection(target, signal) {
     if (!typed.trim()) return true;
     add();
     await changes.settled;
-    if (!changes.failure) return true;
+    // Sharing empties the field. `changes.failure` is no guide, because typing a correction clears it.
+    if (!typed.trim()) return true;
     // On a phone, the reason may be out of sight.
     document.querySelector("dialog[open] .share-add")?.scrollIntoView({ block: "center" });
     return false;
