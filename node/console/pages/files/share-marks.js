@@ -33,6 +33,11 @@ export function shareMarks(bucket, signal) {
     );
   return {
     reload: marks.reload,
+    /** Returns the paths that are shared now, or undefined if that cannot be checked. */
+    async paths() {
+      await marks.reload();
+      return marks.error ? undefined : marks.value?.flatMap(({ keys }) => [...keys]);
+    },
     /** @param {string} path */
     ofEntry: (path) => badges([path]),
     /** @param {string} prefix The shares of the folders above it count too. */

@@ -25,6 +25,7 @@ import { Batch } from "./batch.js";
 import { describe, dialogWithHistoryNote, renamedPath, sample } from "./dialogs.js";
 import { nameOf, parentOf, pathOf } from "./listing.js";
 import { folderPicker } from "./picker.js";
+import { shareMarks } from "./share-marks.js";
 import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, StoredObject } from "../../api/types.js" */
@@ -226,7 +227,7 @@ async function moveShares(bucket, paths, signal) {
  * @param {Entry[]} entries They are in one bucket or share.
  * @param {Bucket} source
  * @param {string} [droppedOn] A folder of `source`. The transfer then starts at once, unless the
- *   dialog has a warning about public access.
+ *   move could change who can open the files.
  */
 export function transferDialog(operation, entries, source, droppedOn) {
   const parent = entries[0] ? parentOf(entries[0]) : "";
@@ -251,6 +252,11 @@ export function transferDialog(operation, entries, source, droppedOn) {
     (entry) => isPublishedAt(source, pathOf(entry)) || ("key" in entry && entry.public),
   );
   const note = html`<p class="muted">Public links of moved files will change.</p>`;
+  const marks = shareMarks(source.name, closed.signal);
+  function sharingNote() {
+    const { bucket, prefix } = picker.place();
+    return bucket === source.name ? html`<p>${marks.ofOpenFolder(prefix)}</p>` : nothing;
+  }
   function departureNote() {
     if (operation === "Copy" || ["", source.name].includes(picker.place().bucket)) return nothing;
     return html`<p class="muted">
@@ -264,6 +270,7 @@ export function transferDialog(operation, entries, source, droppedOn) {
     action: `${operation} here`,
     body: () => [
       picker.view(),
+      sharingNote(),
       operation === "Move" && hasLinks ? note : nothing,
       departureNote(),
       batch.view(),
@@ -294,7 +301,15 @@ export function transferDialog(operation, entries, source, droppedOn) {
     operation === "Move" ? dialogWithHistoryNote(source, options) : formDialog(options);
   const isPublic = source.public_access || isPublishedAt(source, droppedOn ?? "");
   if (droppedOn !== undefined && !isPublic && !hasLinks) {
-    [...document.forms].at(-1)?.requestSubmit();
+    const form = [...document.forms].at(-1);
+    /** @param {string} path */
+    const changesReaders = (path) =>
+      (droppedOn.startsWith(path) && !parent.startsWith(path)) ||
+      [...folders].some((folder) => path.startsWith(folder));
+    void marks.paths().then((paths) => {
+      const isUntouched = !closed.signal.aborted && !attempt && picker.place().prefix === droppedOn;
+      if (isUntouched && paths && !paths.some(changesReaders)) form?.requestSubmit();
+    });
   }
   return dialog.finally(() => closed.abort());
 }
