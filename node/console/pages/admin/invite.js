@@ -72,8 +72,8 @@ async function invite(user) {
   const link = linkOrigin() + path;
   return [
     html`<p>
-      Send this message to ${user}. Whoever opens its link first gets the account. Copy it now: it
-      is shown only once.
+      Send this message to ${user}. The first person to open its link gets the account. Copy it now:
+      it is shown only once.
     </p>`,
     copyMessage("Invitation", invitationMessage(user, link, expires)),
     copyField("Link", link, "Copy link"),
