@@ -48,17 +48,24 @@ export function exactBytes(value) {
 }
 
 /**
+ * Reads a size as the CLI does, but ignores case. A unit of one letter is binary, a whole number
+ * without a unit is bytes, and a fraction of a byte is dropped.
  * @param {string} text
- * @returns {number} NaN unless the text is a number and a unit.
+ * @returns {number} NaN unless the text is a size.
  */
 function sizeOf(text) {
-  const [, amount, unit] = /^(\d*\.?\d+)\s*([a-z]+)$/.exec(text.trim().toLowerCase()) ?? [];
-  const size = SIZE_UNITS.find(({ name }) => name.toLowerCase() === unit)?.size;
-  return Math.round(Number(amount) * Number(size));
+  const typed = text.trim().toLowerCase();
+  if (/^\d+$/.test(typed)) return Number(typed);
+  const [, amount = "", suffix] = /^(\d*\.?\d+)\s*([a-z]+)$/.exec(typed) ?? [];
+  const unit = SIZE_UNITS.find(({ name }) => [suffix, `${suffix}ib`].includes(name.toLowerCase()));
+  if (!unit) return NaN;
+  // In floating point, 4.1 MB would be just under 4,100,000 and lose a byte.
+  const [whole, decimals = ""] = amount.split(".");
+  return Number((BigInt(whole + decimals) * BigInt(unit.size)) / 10n ** BigInt(decimals.length));
 }
 
 /**
- * Reads a size such as `10 MB` or `1.5GiB`, and throws if it is not one. Returns null for no text.
+ * Reads a size such as `10 MB` or `50G`, and throws if it is not one. Returns null for no text.
  * @param {string} text
  */
 export function parseSize(text) {

@@ -78,12 +78,16 @@ test("an administrator sets and removes a user's quota", async ({ ui, page, clus
     await size.fill(text);
     await ui.click("Save");
   }
-  await save("10");
+  await save("1.5");
   await expect(page.getByText("Enter a size with its unit")).toBeVisible();
   await buckets.fill("0");
   for (const [typed, shown, quota_bytes] of [
     ["1.5gib", "1.5 GiB", 1.5 * 2 ** 30],
     ["1234567 B", "1234567 B", 1_234_567],
+    ["50G", "50 GiB", 50 * 2 ** 30],
+    ["0.7K", "716 B", 716],
+    ["4.1MB", "4.1 MB", 4_100_000],
+    ["2000000", "2 MB", 2_000_000],
     ["10 MB", "10 MB", 10_000_000],
   ]) {
     await save(typed);
