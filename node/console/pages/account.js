@@ -31,7 +31,7 @@ import { checkbox, field } from "../ui/forms.js";
 import { chosenPassword, newPasswordFields, passwordField } from "../ui/passwords.js";
 import { table } from "../ui/table.js";
 import { toast, toastError } from "../ui/toast.js";
-import { inviteAgain } from "./admin/invite.js";
+import { inviteAgainDialog, resetPasswordDialog } from "./admin/invite.js";
 import { quotaCard } from "./admin/quota.js";
 import { singleSignOn } from "./oidc/account.js";
 
@@ -58,10 +58,11 @@ export function accountPage(params, signal) {
   /** @param {Account} account */
   function signInView(account) {
     const { password_changed, invitation_expires, groups } = account;
+    const invite = password_changed
+      ? action("Reset password", () => resetPasswordDialog(name))
+      : action("Invite", () => inviteAgainDialog(name));
     const administration = [
-      sso.isLinked() || account.disabled_by
-        ? nothing
-        : action(password_changed ? "Reset password" : "Invite", () => inviteAgain(account)),
+      sso.isLinked() || account.disabled_by ? nothing : invite,
       invitation_expires ? action("Revoke invitation", () => withdrawDialog(name)) : nothing,
       password_changed ? action("Remove password", () => removePasswordDialog(name)) : nothing,
     ];

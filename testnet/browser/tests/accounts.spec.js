@@ -88,6 +88,23 @@ test("a failed invitation can be repeated, but a taken name gets none", async ({
   expect((await readInvitation(ui)).message).toContain("ivar");
 });
 
+test("an invitation lasts 7 days, or as long as chosen", async ({ ui, cluster }) => {
+  async function invite(name, lifetime, fields) {
+    await ui.click("Invite");
+    if (lifetime) await ui.dialog.getByLabel("Invitation expires").selectOption(lifetime);
+    await ui.submit("Invite", fields);
+    await ui.complete("Done");
+    const { invitation_expires } = await cluster.api("GET", `users/${name}`);
+    return Math.round((Date.parse(invitation_expires) - Date.now()) / 86_400_000);
+  }
+  await ui.signIn("users");
+  expect(await invite("ilse", undefined, { Name: "ilse" })).toBe(7);
+  expect(await invite("imre", "In 30 days", { Name: "imre" })).toBe(30);
+  await ui.link("imre").click();
+  await expect(ui.button("Revoke invitation")).toBeVisible();
+  expect(await invite("imre", "In 1 day")).toBe(1);
+});
+
 test("an administrator resets a forgotten password", async ({ ui, visitor, cluster, request }) => {
   await createUser(cluster, "isak");
   async function signInStatus(password) {

@@ -69,6 +69,7 @@ test("the trust page is offered only where the cluster's CA is needed", async ({
   await expect(page.getByLabel("Trust page")).toHaveValue("http://home.local:4780/trust");
   await ui.goTo("Account");
   await ui.click("Invite");
+  await ui.submit("Invite");
   const { message, link } = await readInvitation(ui);
   expect(link).toContain(`${CLUSTER_URL}/#/invitation?secret=`);
   expect(message.split("\n").slice(2, -1)).toEqual([

@@ -9,7 +9,15 @@ import { copyField, copyMessage, field, select } from "../../ui/forms.js";
 import { linkReach } from "../../ui/reach.js";
 import { toastError } from "../../ui/toast.js";
 
-const LIFETIME_MS = 7 * 86_400_000;
+const DAY_MS = 86_400_000;
+const DEFAULT_LIFETIME_DAYS = 7;
+
+/** @type {[days: number, label: string][]} */
+const LIFETIMES = [
+  [1, "In 1 day"],
+  [7, "In 7 days"],
+  [30, "In 30 days"],
+];
 
 const ROLES = {
   restricted: "Restricted: sees only their own and shared files",
@@ -32,6 +40,7 @@ export async function inviteDialog(reload) {
     body: () => [
       field("Name", "name", { hint: "Up to 64 letters, digits, dots, underscores and hyphens." }),
       select("Role", "role", Object.entries(ROLES)),
+      lifetimeField(),
     ],
     async submit(value) {
       const name = value("name").trim();
@@ -40,7 +49,7 @@ export async function inviteDialog(reload) {
         await createUser({ name, admin: role === "admin", restricted: role === "restricted" });
         created = name;
       }
-      invitation = await invite(name);
+      invitation = await invite(name, Number(value("days")));
     },
   });
   reload();
@@ -48,13 +57,30 @@ export async function inviteDialog(reload) {
 }
 
 /**
- * Creates an invitation for an existing user, which replaces any earlier one.
- * @param {import("../../api/accounts.js").Account} account
+ * Invites an existing user who has no password.
+ * @param {string} name
  */
-export async function inviteAgain({ name, password_changed }) {
+export async function inviteAgainDialog(name) {
+  /** @type {unknown} */
+  let invitation;
+  const isInvited = await formDialog({
+    title: `Invite ${name}`,
+    action: "Invite",
+    body: () => [html`<p>The new invitation replaces any earlier one.</p>`, lifetimeField()],
+    async submit(value) {
+      invitation = await invite(name, Number(value("days")));
+    },
+  });
+  if (isInvited) await infoDialog("Invitation created", invitation);
+}
+
+/**
+ * Creates an invitation for a user who has a password. It replaces any earlier one.
+ * @param {string} name
+ */
+export async function resetPasswordDialog(name) {
   try {
-    const invitation = await invite(name);
-    if (!password_changed) return await infoDialog("Invitation created", invitation);
+    const invitation = await invite(name, DEFAULT_LIFETIME_DAYS);
     const note = html`<p>The old password works until ${name} chooses a new one.</p>`;
     await infoDialog("Reset password", [note, invitation]);
   } catch (error) {
@@ -62,12 +88,17 @@ export async function inviteAgain({ name, password_changed }) {
   }
 }
 
+function lifetimeField() {
+  return select("Invitation expires", "days", LIFETIMES, DEFAULT_LIFETIME_DAYS);
+}
+
 /**
  * Creates an invitation, and returns the view from which it is copied.
  * @param {string} user
+ * @param {number} lifetimeDays
  */
-async function invite(user) {
-  const { path, expires } = await createInvitation(user, LIFETIME_MS);
+async function invite(user, lifetimeDays) {
+  const { path, expires } = await createInvitation(user, lifetimeDays * DAY_MS);
   await refreshAddresses();
   const link = linkOrigin() + path;
   return [
