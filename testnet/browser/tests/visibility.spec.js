@@ -138,6 +138,21 @@ test("lifecycle rules, retention and legal holds are visible", async ({ ui, clus
   await ui.capture("locked-file");
 });
 
+test("the Buckets table fits a long owner name at every width", async ({ ui, page, cluster }) => {
+  const owner = "m".repeat(64);
+  await cluster.api("POST", "users", { name: owner });
+  await cluster.put("wide-row", "a", "a");
+  await cluster.api("PATCH", "buckets/wide-row", { owner, quota_bytes: 5e11, quota_objects: 1e6 });
+  await ui.signIn("buckets");
+  await expect(ui.row("wide-row")).toContainText(owner);
+  // The content is narrowest where the columns begin, and where the sidebar appears.
+  for (const width of [760, 1000]) {
+    await page.setViewportSize({ width, height: 900 });
+    await ui.expectNoOverflow();
+  }
+  await ui.capture("buckets-long-owner");
+});
+
 test("the Tokens table does not break words", async ({ ui, cluster }) => {
   await s3Client(cluster);
   await cluster.api("POST", "tokens", { expires_in_ms: 86_400_000 });

@@ -82,7 +82,7 @@ export function bucketsPage(_params, signal) {
 
   return () => html`
     ${pageHeader("Buckets", "Sizes include older versions and the trash. A private bucket can hold files that are public individually.", newBucketButton(pages.reload))}
-    <div class="card">
+    <div class="card bucket-list">
       ${loaded(pages, "buckets", ({ buckets }) => (buckets.length ? table(buckets, ({ name }) => name, columns) : noBuckets()))}
       ${pager(pages)}
     </div>
