@@ -55,6 +55,16 @@ const IMPLIED: &[(&str, &[&str])] = &[
     ("mkdir", &["-p", "--parents"]),
 ];
 
+/// Removes `-h` from `du -h PATH` and `ls -h PATH`, where it asks for readable sizes and not for help.
+pub(super) fn without_units_flag(argv: &[OsString]) -> Vec<OsString> {
+    match argv {
+        [program, command, flag, path] if flag == "-h" && (command == "du" || command == "ls") => {
+            vec![program.clone(), command.clone(), path.clone()]
+        }
+        _ => argv.to_vec(),
+    }
+}
+
 /// Returns `argv` with each guessed command and option replaced. Other words are kept.
 pub(super) fn rewrite(root: &Command, argv: &[OsString]) -> Vec<OsString> {
     let mut words = argv.iter();
@@ -160,6 +170,7 @@ mod tests {
         for (guess, real) in [
             ("list -lhR b/Work", "ls -r b/Work"),
             ("--profile list delete -R list", "--profile list rm -r list"),
+            ("du -h b/Work", "du b/Work"),
             ("delete -- -R", "rm -- -R"),
             ("status --json", "cluster status --json"),
             ("machine list", "cluster peers"),
@@ -190,6 +201,7 @@ mod tests {
             "rms b/k",
             "rm -Rf b",
             "cluster new",
+            "rm -h b/k",
             "user add ann --admin --restricted",
         ] {
             assert_eq!(parsed(line), None, "{line}");

@@ -6,7 +6,7 @@ use cli_base::target::{Name, SCHEME, split_cluster};
 use protocol_api::SHARED_FOLDER;
 use protocol_metadata::metadata::BucketName;
 
-/// Where a new folder goes. The spelling alone decides, so a script always gets the same result.
+/// Where a new folder goes. In a script, the spelling alone decides, so the result is always the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NewFolder {
     /// A path with several parts, whose first can name a bucket, as in `photos/2024`.

@@ -239,8 +239,8 @@ pub(crate) enum Command {
     /// Create an empty folder in your home or in a bucket, unless it exists
     #[command(
         after_help = "Examples:\n  shoal mkdir Family\n  shoal mkdir home-admin/Family/Recipes\n\n\
-                      The folder is in your home, unless the part before a slash is `Shared` or a valid bucket name, \
-                      as in `photos/2024`."
+                      The folder is in your home, unless the part before a slash is `Shared` or a bucket. \
+                      In a script, any valid bucket name counts, so `photos/2024` creates the bucket `photos`."
     )]
     Mkdir {
         /// The new folder. Its parent folders need not exist

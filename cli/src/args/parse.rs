@@ -20,6 +20,7 @@ const SUGGESTIONS: [(&str, &[&str]); 4] = [
 
 /// Parses `argv`, the program name first.
 pub(crate) fn parse(argv: &[OsString]) -> Result<Cli, clap::Error> {
+    let argv = &guess::without_units_flag(argv);
     let matches = matches_of(argv).or_else(|error| match error.use_stderr() {
         true => matches_of(&guess::rewrite(&help::command(), argv)),
         false => Err(error),

@@ -5,8 +5,11 @@ use cli_base::output;
 use cli_client::endpoint::Endpoints;
 use cli_client::home::fetch;
 use cli_client::request::ApiRequest;
-use protocol_api::{Buckets, Home, Users};
+use cli_client::shared::{is_folder, received};
+use protocol_api::{Buckets, Home, SHARED_FOLDER, Users};
 use protocol_base::{Fault, Kind};
+
+const SHARES_SHOWN_MAX: usize = 5;
 
 const NO_HOME: &str = "you have no home; `shoal home --create` creates one";
 
@@ -48,6 +51,15 @@ pub(super) async fn print_hint(endpoints: &Endpoints) -> Result<(), Failure> {
     {
         let hint = format!("your files are in {bucket}/, and those shared with you in Shared/");
         output::line(&output::plain(&hint))?;
+        let shares = received(endpoints).await.unwrap_or_default();
+        for share in shares.iter().take(SHARES_SHOWN_MAX) {
+            let slash = if is_folder(share) { "/" } else { "" };
+            let line = format!("  {SHARED_FOLDER}/{}{slash}, from {}", share.name, share.owner);
+            output::line(&output::plain(&line))?;
+        }
+        if shares.len() > SHARES_SHOWN_MAX {
+            output::line(&format!("  and {} more", shares.len() - SHARES_SHOWN_MAX))?;
+        }
     }
     Ok(())
 }

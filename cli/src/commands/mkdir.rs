@@ -6,6 +6,7 @@ use cli_base::target::Name;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::{read_bucket, read_object};
 use cli_client::request::ApiRequest;
+use cli_client::shared::received;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::BucketName;
 use protocol_metadata::metadata::home::NAME_PREFIX;
@@ -18,6 +19,13 @@ use crate::args::parse::usage_fault;
 
 pub(super) async fn run(endpoints: &Endpoints, new: &NewFolder, json: bool) -> Result<(), Failure> {
     let (file, place) = match new {
+        // A person who types `mkdir photos/2024` does not mean a new bucket, which others may read.
+        NewFolder::InBucket(name)
+            if !json && output::is_terminal() && creates_bucket(endpoints, name).await? =>
+        {
+            let key = format!("{}/{}", name.bucket, name.key.trim_end_matches('/'));
+            (Name { bucket: home::create(endpoints).await?, key }, " in your home")
+        }
         NewFolder::InBucket(name) => {
             (Name { key: name.key.trim_end_matches('/').to_owned(), ..name.clone() }, "")
         }
@@ -61,4 +69,19 @@ pub(super) async fn run(endpoints: &Endpoints, new: &NewFolder, json: bool) -> R
         return output::json(&json!({ "bucket": folder.bucket, "key": folder.key }));
     }
     output::line(&output::plain(&format!("Folder {folder} is ready{place}")))
+}
+
+/// Returns whether writing to `name` would create a bucket that is not a home.
+async fn creates_bucket(endpoints: &Endpoints, name: &Name) -> Result<bool, Fault> {
+    if name.bucket.starts_with(NAME_PREFIX) || BucketName::new(&name.bucket).is_err() {
+        return Ok(false);
+    }
+    match read_bucket(endpoints, &name.bucket).await {
+        // A user may have a share in a bucket that is hidden from them.
+        Err(fault) if fault.kind == Kind::NotFound => {
+            Ok(received(endpoints).await?.iter().all(|share| share.bucket != name.bucket))
+        }
+        Err(fault) if fault.kind != Kind::Denied => Err(fault),
+        _ => Ok(false),
+    }
 }
