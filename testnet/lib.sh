@@ -240,6 +240,36 @@ run_cargo() { # SUBCOMMAND [ARGUMENT...]
     cargo "$1" --profile "$profile" --workspace --locked "${@:2}"
 }
 
+# Builds what the demo, the local network and the experiments run, and sets bin to its directory.
+build_demo() {
+    prepare_build dev
+    say "Building"
+    run_cargo build --no-default-features --bin shoald --bin shoal --bin testnet
+    bin=$(bin_dir dev)
+}
+
+# Succeeds if a program exists and is newer than its sources, which cargo lists beside it.
+is_current() { # PROGRAM
+    local sources source
+    [[ -x $1 && -s $1.d ]] || return 1
+    # shellcheck disable=SC2162 # The list escapes spaces with backslashes.
+    read -a sources <"$1.d"
+    for source in "${sources[@]:1}" Cargo.lock Cargo.toml; do
+        # Another checkout may share the target directory.
+        [[ $source != /* || $source == @("$PWD"|"${1%/*}")/* ]] || return 1
+        [[ -e $source && ! $source -nt $1 ]] || return 1
+    done
+}
+
+# Sets bin to the optimised build if it is current, and otherwise to the demo's.
+select_build() {
+    need_cargo
+    bin=$(bin_dir release)
+    if is_current "$bin/shoald" && is_current "$bin/shoal"; then return; fi
+    [ ! -e "$bin/shoald" ] || echo "The optimised build is out of date, so the demo's is used. ./testnet/build updates it."
+    build_demo
+}
+
 # Unpacks a release, so that cargo can build it beside today's build and reuse the dependencies that they share.
 unpack_release() { # COMMIT DIRECTORY
     git archive "$1" | tar -x -C "$2"

@@ -44,12 +44,12 @@ step_shellcheck() {
     shellcheck --external-sources node/deploy/{package,docker/entrypoint,debian/{postinst,prerm,postrm}}
 }
 
-step_ruff() { "$ruff" check --no-cache --line-length 120 testnet; }
+step_ruff() { "$ruff" check --no-cache --line-length 120 testnet testnet/experiments; }
 
 # The other Python files are tests.
 step_mypy() {
     "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
-        testnet/api/generator testnet/e2e/{run.py,harness,measure} testnet/guides
+        testnet/api/generator testnet/e2e/{run.py,experiments,harness,measure} testnet/{experiments,guides}
 }
 
 # Runs Prettier, ESLint and TypeScript.

@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -28,11 +29,16 @@ class Peer:
         self.flags = [f"--data-dir={self.data}", f"--name={name}", "--mdns=false", f"--http={address}:{self.port}"]
         self.flags += [f"--s3={self.s3_address}", f"--listen=/ip4/{address}/tcp/{free_port()}"]
 
+    def on_machine(self) -> AbstractContextManager[None]:
+        """Puts the sockets and programs that the block starts in this peer's network namespace, if it has one."""
+        return nullcontext()
+
     def launch(self, *flags: str, program: str = "shoald") -> None:
         """Starts the daemon without waiting for it. The flags apply only to this start."""
         self.has_tls = any(flag.startswith(("--tls=auto", "--acme-domain")) for flag in flags)
         self.url = f"{'https' if self.has_tls else 'http'}://{self.address}:{self.port}"
-        self.daemon = self.scope.start(self.name, program, *self.flags, *flags)
+        with self.on_machine():
+            self.daemon = self.scope.start(self.name, program, *self.flags, *flags)
 
     def start(self, *flags: str, program: str = "shoald") -> None:
         self.launch(*flags, program=program)
@@ -45,7 +51,8 @@ class Peer:
             if reply.status != 200:
                 return False
             CLUSTER_ROOT.write_bytes(reply.body)
-        return fetch(f"{self.url}/readyz", host=LOCAL_NAME, root=CLUSTER_ROOT).status == 200
+        with self.on_machine():
+            return fetch(f"{self.url}/readyz", host=LOCAL_NAME, root=CLUSTER_ROOT).status == 200
 
 
 class Cluster:
@@ -124,7 +131,8 @@ class Cluster:
     def shoal(self, *arguments: str | Path, through: Peer | None = None, token: str = "", **options: Any) -> str:
         peer = through or self.running()[0]
         command = ["shoal", f"--ca-cert={CLUSTER_ROOT}"] if peer.has_tls else ["shoal"]
-        return run(*command, *arguments, SHOAL_ENDPOINT=peer.url, SHOAL_TOKEN=token or self.token, **options).stdout
+        with peer.on_machine():
+            return run(*command, *arguments, SHOAL_ENDPOINT=peer.url, SHOAL_TOKEN=token or self.token, **options).stdout
 
     def query(self, *arguments: str | Path, **options: Any) -> Any:
         return json.loads(self.shoal("--json", *arguments, **options))
@@ -139,7 +147,8 @@ class Cluster:
         elif body is not None:
             headers["Content-Type"] = "application/octet-stream"
         trust: dict[str, Any] = {"host": LOCAL_NAME, "root": CLUSTER_ROOT} if peer.has_tls else {}
-        reply = fetch(peer.url + path, method, body or b"", headers, **trust | options)
+        with peer.on_machine():
+            reply = fetch(peer.url + path, method, body or b"", headers, **trust | options)
         assert reply.status < 300, f"{peer.name} answered {method} {path} with {reply.status}: {reply.body[:500]!r}"
         return reply.body
 

@@ -37,14 +37,6 @@ class Suite(Scope):
         self.caller_environment = dict(os.environ)
         self.caller_directory = Path.cwd()
 
-    def isolate(self) -> None:
-        """Hides the user's credentials, configuration and proxies from every program that starts later."""
-        kept = {name: value for name, value in os.environ.items() if name in KEPT_VARIABLES}
-        path = f"{self.options.binaries}:{os.environ['PATH']}"
-        os.environ.clear()
-        os.environ.update(kept, PATH=path, HOME=str(self.directory), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
-        os.chdir(self.directory)
-
     @contextmanager
     def reporting(self, name: str, scope: Scope) -> Iterator[Scope]:
         """Closes the scope after the block, and records a failure instead of raising it."""
@@ -68,6 +60,15 @@ class Suite(Scope):
     def case(self, name: str) -> AbstractContextManager[Scope]:
         """Gives one test its own directory and processes, and reports its result."""
         return self.reporting(name, Scope(self.directory / name))
+
+
+def isolate(binaries: Path, directory: Path) -> None:
+    """Hides the user's credentials, configuration and proxies from every program that starts later."""
+    kept = {name: value for name, value in os.environ.items() if name in KEPT_VARIABLES}
+    path = f"{binaries}:{os.environ['PATH']}"
+    os.environ.clear()
+    os.environ.update(kept, PATH=path, HOME=str(directory), LC_ALL="C.UTF-8", AWS_EC2_METADATA_DISABLED="true")
+    os.chdir(directory)
 
 
 def absolute_path(text: str) -> Path:
@@ -109,7 +110,7 @@ def run_suite(title: str, module: ModuleType, arguments: list[str]) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     with tempfile.TemporaryDirectory(prefix=f"shoal-{title}-") as scratch:
         suite = Suite(absolute_path(scratch), *parse(title, module, arguments))
-        suite.isolate()
+        isolate(suite.options.binaries, suite.directory)
         with suite.reporting(title, suite):
             module.main(suite)
     if suite.failed:

@@ -1,15 +1,14 @@
 """A closed internet of network namespaces, with home routers, on the link emulator of `testnet`."""
 
-import ctypes
 import itertools
 import json
-import os
 import socket
 import struct
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness.processes import CLONE_NEWNET, run
+from harness.namespaces import Namespace, prepare_namespaces
+from harness.processes import run
 
 # This range is reserved for documentation.
 PUBLIC = "203.0.113"
@@ -41,37 +40,6 @@ uuid=00000000-0000-4000-8000-000000000001
 allow 1024-65535 {PRIVATE}.0/24 1024-65535
 deny 0-65535 0.0.0.0/0 0-65535
 """
-
-
-def enter(path):
-    with Path(path).open() as namespace:
-        assert ctypes.CDLL(None).setns(namespace.fileno(), CLONE_NEWNET) == 0, f"cannot enter {path}"
-
-
-class Namespace:
-    numbers = itertools.count()
-
-    def __init__(self):
-        self.name = f"net{next(self.numbers)}"
-        run("ip", "netns", "add", self.name)
-        self.ip("link set lo up")
-
-    def ip(self, arguments):
-        return run("ip", "-n", self.name, *arguments.split()).stdout
-
-    def set(self, setting, value):
-        with self.entered():
-            Path("/proc/sys/net", setting).write_text(value)
-
-    @contextmanager
-    def entered(self):
-        """Puts the sockets and programs that the block starts in this namespace."""
-        with Path("/proc/thread-self/ns/net").open() as previous:
-            enter(f"/run/netns/{self.name}")
-            try:
-                yield
-            finally:
-                enter(f"/proc/self/fd/{previous.fileno()}")
 
 
 class Network:
@@ -141,9 +109,7 @@ class Internet(Network):
     """Every host has a public address and a line of its own."""
 
     def __init__(self, suite, down_mbit=20, up_mbit=3, loss_percent=1, subnet=PUBLIC):
-        assert os.getpid() == 1, "a test must not change the machine's own network and mounts"
-        run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")
-        os.environ["PATH"] += ":/usr/sbin"
+        prepare_namespaces()
         super().__init__(suite, Namespace(), subnet, 32)
         line = [f"--down-bits-per-second={down_mbit * 10**6}", f"--up-bits-per-second={up_mbit * 10**6}"]
         line += [f"--loss-ppm={loss_percent * 10**4}", f"--round-trip-ms={ROUND_TRIP_MS}"]

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from unittest import SkipTest
 
+from harness.namespaces import UNSHARE
 from harness.processes import run
 from harness.suite import SKIPPED
 
@@ -17,8 +18,6 @@ from machines import cgroups
 
 GROUPS = ["acme", "https", "upgrade", "home", "alerts", "findings"]
 GROUPS += ["friends", "two_homes", "links", "relays", "discovery"]
-# When a test's process ends, the kernel removes its children, mounts and network.
-UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.getuid() else [])]
 
 
 def add_arguments(parser):

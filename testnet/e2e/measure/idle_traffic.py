@@ -14,11 +14,11 @@ import time
 from functools import partial
 from typing import Any
 
+from harness.namespaces import UNSHARE
 from harness.processes import eventually, run
 from harness.suite import Suite
 from machines.homes import Home, befriend, make_folder
 from machines.internet import Internet, Router
-from machines.suite import UNSHARE
 from machines.test_friends import three_friends
 from machines.test_relays import share_shoal_relay
 

@@ -12,9 +12,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.cluster import Cluster, Peer
+from harness.namespaces import UNSHARE
 from harness.processes import run, wait_until
 from harness.suite import Suite, absolute_path
-from machines.suite import UNSHARE
 
 FIREWALL = """
 table inet test {
