@@ -35,8 +35,11 @@ class Machine:
         self.pid = int((self.directory / ".local/state/shoal/shoald.pid").read_text())
         return output
 
+    def on_machine(self):
+        return self.host.entered()
+
     def attempt(self, *command, **options):
-        with self.host.entered():
+        with self.on_machine():
             return run(*command, HOME=str(self.directory), **options)
 
     def run(self, *command, **options):
@@ -86,8 +89,7 @@ class Home(Cluster):
     def http(self, *request, through=None):
         peer = through or self.running()[0]
         host = peer.host
-        with host.entered():
-            return super().http(*request, through=peer, host=host.address, root=self.root, source=host.address)
+        return super().http(*request, through=peer, host=host.address, root=self.root, source=host.address)
 
     def open_browser(self):
         """Returns a browser that has accepted the invitation from setup."""
