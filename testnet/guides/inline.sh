@@ -98,6 +98,7 @@ prepare_inline() {
         'shoal home') shoal home --create ;;
         'shoal unpublish') add --bucket photos ;;
         'shoal '@(rm|stat)) add photos/oslo.jpg ;;
+        'shoal '@(ls|download|mv|rm)' home-admin/Photos/'*) shoal upload album/oslo.jpg --to home-admin/Photos/ ;;
         'shoal download') add photos/oslo.jpg -o copy.jpg ;;
         'shoal mv') add photos/oslo.jpg photos/bergen.jpg ;;
         'shoal restore'?( -r)) shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
