@@ -67,7 +67,6 @@ prepare_inline() {
             add docs/holiday.txt && command="eventually $command"
             ;;
         'shoal user quota') add ann ;;
-        'shoal user add ann') fill ann dora ;;
         'shoal share create home-admin/Family/'*) shoal mkdir Family ;;
         'shoal mkdir') add Recipes ;;
         'shoal share create') add photos/oslo.jpg ;;
@@ -82,7 +81,6 @@ prepare_inline() {
         *'-r home-admin') shoal home --create && date | shoal upload - --to home-admin/a && shoal upload scan.pdf --to home-admin/a ;;
         'shoal '@(user\ invite|user\ disable)) add ann '&& shoal user enable ann' ;;
         'shoal user passwd') add "<<<${PASSWORD@Q}" ;;
-        'shoal session revoke') add --all --user ann ;;
         'shoal login'*)
             link="https://127.0.0.1:4780/#ca=$(fingerprint 1)"
             fill "'LINK'" LINK && fill LINK "'$link'" && fill NAME other
@@ -100,7 +98,6 @@ prepare_inline() {
         'shoal '@(rm|stat)) add photos/oslo.jpg ;;
         'shoal '@(ls|download|mv|rm)' home-admin/Photos/'*) shoal upload album/oslo.jpg --to home-admin/Photos/ ;;
         'shoal download') add photos/oslo.jpg -o copy.jpg ;;
-        'shoal mv') add photos/oslo.jpg photos/bergen.jpg ;;
         'shoal restore'?( -r)) shoal rm photos/oslo.jpg && add photos/oslo.jpg ;;
         'shoal upload'*) add scan.pdf --to docs/ ;;
         'shoal trash empty') shoal upload scan.pdf --to home-admin/old && shoal rm home-admin/old && add --yes ;;
