@@ -67,6 +67,7 @@ prepare_inline() {
             add docs/holiday.txt && command="eventually $command"
             ;;
         'shoal user quota') add ann ;;
+        'shoal user add ann') fill ann dora ;;
         'shoal share create home-admin/Family/'*) shoal mkdir Family ;;
         'shoal mkdir') add Recipes ;;
         'shoal share create') add photos/oslo.jpg ;;
