@@ -248,6 +248,17 @@ build_demo() {
     bin=$(bin_dir dev)
 }
 
+# Prints the N-th value of a field of testnet.json, which describes the network in $net.
+# shellcheck disable=SC2154
+field() { sed -n "s/.*\"$1\": \"\(.*\)\".*/\1/p" "$net/testnet.json" | sed -n "$2p"; }
+address() { sed -n "/\"name\": \"$1\"/,/\"http\"/s/.*\"http\": \"\(.*\)\".*/\1/p" "$net/testnet.json"; } # PEER
+
+# Stops the network in $net, and deletes the temporary directory that holds it.
+remove_network() { # DIRECTORY
+    "$bin/testnet" down --dir "$net" >/dev/null 2>&1 || true
+    rm -rf "$1"
+}
+
 # Succeeds if a program exists and is newer than its sources, which cargo lists beside it.
 is_current() { # PROGRAM
     local sources source
