@@ -4,7 +4,7 @@
 
 basic_steps=(build tests scenarios simulation)
 ci_steps=(format shellcheck ruff mypy eslint alerts links clippy api surfaces)
-extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends swarm)
+extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
 steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy api sha_lanes releases deny rustdoc fuzz)
@@ -23,7 +23,7 @@ computing_steps=(
 # These steps may have to compile every dependency, so they have the longest deadline.
 compiling_steps=(build releases clippy api sha_lanes rustdoc deny fuzz)
 # These steps need an idle machine, so they run last.
-lone_steps=(more_scenarios:backlog hundred)
+lone_steps=(more_scenarios:backlog experiments hundred)
 
 # Replication, work stealing and federation.
 basic_scenarios=(heal thieves catalogs)
@@ -38,7 +38,7 @@ older_clients=(6d156bdb 8438703e 5587a41f)
 step_format() { cargo fmt --all --check; }
 
 step_shellcheck() {
-    shellcheck --external-sources .ci/run testnet/{lib.sh,build,build-book,demo,edit,test,checks/*.sh,check-{docs,install,links}}
+    shellcheck --external-sources .ci/run testnet/{lib.sh,build,build-book,demo,edit,local,test,checks/*.sh,check-{docs,install,links}}
     shellcheck --external-sources testnet/{browser/run,e2e/ipfs/run,fuzz/run}
     shellcheck --external-sources testnet/{arm64,build-release,source-times,without-sha,api/regenerate,guides/{run,context.sh,inline.sh}}
     shellcheck --external-sources node/deploy/{package,docker/entrypoint,debian/{postinst,prerm,postrm}}
@@ -314,6 +314,8 @@ step_upgrade() {
 }
 
 step_swarm() { e2e swarm night overlay; }
+
+step_experiments() { e2e experiments; }
 
 step_hundred() { e2e swarm hundred thirty_readers; }
 

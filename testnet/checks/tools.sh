@@ -8,7 +8,7 @@ uses_browser() {
 install_tools() {
     local programs=(ps:procps)
     if selected shellcheck; then programs+=(shellcheck:shellcheck); fi
-    if selected long_tests manual more_scenarios; then programs+=(ip:iproute2); fi
+    if selected long_tests manual more_scenarios experiments; then programs+=(ip:iproute2); fi
     if $full && selected more_scenarios; then programs+=(nft:nftables); fi
     if selected long_tests manual more_scenarios browser; then programs+=(pdftotext:poppler-utils); fi
     if selected long_tests browser; then programs+=(ffmpeg:ffmpeg heif-thumbnailer:heif-thumbnailer); fi

@@ -24,6 +24,7 @@ SUITES = {
     "mount": "mount.suite",
     "machines": "machines.suite",
     "swarm": "swarm.suite",
+    "experiments": "experiments.suite",
     "arm64": "machines.arm64",
     "idle-traffic": "measure.idle_traffic",
     "mount-speed": "measure.mount_speed",

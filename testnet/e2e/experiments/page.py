@@ -16,11 +16,11 @@ body { margin: 0 auto; padding: 8px 12px 40px; max-width: 1320px; font: 16px/1.5
   background: var(--page); color: var(--ink) }
 h1, h2 { line-height: 1.25 } p { max-width: 75ch; overflow-wrap: anywhere }
 section { margin-top: 32px; border-top: 1px solid var(--rule) }
-.method { color: var(--faint); font-size: 14px } .problem { color: var(--bad); white-space: pre-wrap }
-.graphs { display: flex; flex-wrap: wrap; gap: 12px; align-items: flex-start }
+.method { margin-top: 0; color: var(--faint); font-size: 14px } .problem { color: var(--bad); white-space: pre-wrap }
+.row { display: flex; flex-wrap: wrap; gap: 12px; align-items: flex-start }
 .graph { width: 430px; max-width: 100%; height: auto }
-.tables { display: flex; flex-wrap: wrap; gap: 0 12px } .tables > * { min-width: min(430px, 100%); max-width: 100% }
-details { margin-top: 12px; font-size: 14px } summary { cursor: pointer; font-weight: 600 }
+.data { flex: 1 1 400px; min-width: 0 }
+details { width: 430px; max-width: 100%; font-size: 14px } summary { cursor: pointer; font-weight: 600 }
 .scroll { overflow-x: auto } table { border-collapse: collapse; font-variant-numeric: tabular-nums }
 th, td { padding: 3px 8px; border-bottom: 1px solid var(--rule); text-align: right }
 th { color: var(--faint); font-weight: 400 } tr > :first-child { padding-left: 0; text-align: left }
@@ -38,7 +38,7 @@ def table(title: str, rows: Sequence[Row]) -> str:
     if len(rows) < len(rows[0]) > 4:
         cells = [list(line) for line in zip(*cells, strict=True)]
     body = "\n".join(f"<tr>{''.join(line)}</tr>" for line in cells)
-    state = " open" if len(cells) <= OPEN_ROWS_MAX else ""
+    state = ' open=""' if len(cells) <= OPEN_ROWS_MAX else ""
     return f'<details{state}>{tag("summary", title)}<div class="scroll"><table>{body}</table></div></details>'
 
 
@@ -50,9 +50,9 @@ def section(question: str, outcome: Result | NoResult, build: str) -> str:
         if outcome.failure:
             parts.append(tag("p", f"Failed: {outcome.failure}", "problem"))
         parts.append(tag("p", " ".join(outcome.sentences), "answer"))
-        parts += ['<div class="graphs">', *(draw(graph, build) for graph in outcome.graphs.values()), "</div>"]
-        parts.append(tag("p", outcome.method, "method"))
-        parts += ['<div class="tables">', *(table(title, rows) for title, rows in outcome.tables.items()), "</div>"]
+        parts += ['<div class="row">', *(draw(graph, build) for graph in outcome.graphs.values())]
+        parts += ['<div class="data">', tag("p", outcome.method, "method"), '<div class="row">']
+        parts += [*(table(title, rows) for title, rows in outcome.tables.items()), "</div></div></div>"]
     return "\n".join(["<section>", *parts, "</section>\n"])
 
 

@@ -9,12 +9,14 @@ Row = Mapping[str, str | float | None]
 
 @dataclass
 class Lines:
+    """A graph has one or two series."""
+
     title: str
     conditions: str
     x_label: str
     y_label: str
     series: Mapping[str, Points]
-    # Otherwise the x axis has cluster sizes.
+    # The x axis of a timeline has seconds, and that of any other graph has cluster sizes.
     is_timeline: bool = False
     events: Mapping[str, float] = field(default_factory=dict)
 

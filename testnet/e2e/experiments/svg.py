@@ -18,16 +18,15 @@ LINE = 17
 CHARACTER = 7.6
 PLOT_HEIGHT = 190
 STYLE = """
-.graph { --paper: #fff; --ink: #1c2430; --faint: #566170; --grid: #dde2e8; --c0: #0b6bcb; --c1: #c2570c; --c2: #15803d;
+.graph { --paper: #fff; --ink: #1c2430; --faint: #566170; --grid: #dde2e8; --c0: #0b6bcb; --c1: #c2570c;
   font: 12px system-ui, sans-serif; fill: var(--ink) }
 @media (prefers-color-scheme: dark) { .graph { --paper: #161b22; --ink: #e6edf3; --faint: #a3aebb; --grid: #333c48;
-  --c0: #62b0ff; --c1: #ffa657; --c2: #56d364 } }
+  --c0: #62b0ff; --c1: #ffa657 } }
 .graph .paper { fill: var(--paper) } .graph .faint { fill: var(--faint) } .graph .title { font-weight: 600 }
 .graph path { fill: none; stroke: currentColor; stroke-width: 2; stroke-linejoin: round }
 .graph .grid { color: var(--grid); stroke-width: 1 } .graph .mark { fill: currentColor }
 .graph .s0 { color: var(--c0) } .graph .s1 { color: var(--c1); stroke-dasharray: 6 3 }
-.graph .s2 { color: var(--c2); stroke-dasharray: 2 3 }
-.graph .e0, .graph .e1 { color: var(--faint); stroke-width: 1 } .graph .e1 { stroke-dasharray: 3 3 }
+.graph .event { color: var(--faint); stroke-width: 1 }
 """
 
 
@@ -54,7 +53,7 @@ class Canvas:
 
     def key(self, label: str, style: str) -> None:
         """Adds a line to the legend. An event's key is vertical, like its line in the plot."""
-        ends = [(12, 2), (12, 15)] if style.startswith("e") else [(0, 8), (24, 8)]
+        ends = [(12, 2), (12, 15)] if style == "event" else [(0, 8), (24, 8)]
         self.path(((MARGIN + x, self.y + y) for x, y in ends), style)
         self.paragraph(label, "", MARGIN + 32)
 
@@ -70,8 +69,8 @@ def ticks(highest: float, is_count: bool) -> list[float]:
 def draw_lines(canvas: Canvas, graph: Lines) -> None:
     for index, label in enumerate(graph.series):
         canvas.key(label, f"s{index}")
-    for index, label in enumerate(graph.events):
-        canvas.key(label, f"e{index}")
+    for label in graph.events:
+        canvas.key(label, "event")
     canvas.y += 6
     canvas.paragraph(graph.y_label)
     points = [point for series in graph.series.values() for point in series]
@@ -95,8 +94,8 @@ def draw_lines(canvas: Canvas, graph: Lines) -> None:
             canvas.text(centre, bottom + 20, f"{tick:g}", anchor="middle")
             free_until = centre - half - 4
     canvas.text((left + right) / 2, bottom + 38, graph.x_label, anchor="middle")
-    for index, time in enumerate(graph.events.values()):
-        canvas.path([place(time, 0), place(time, y_ticks[-1])], f"e{index}")
+    for time in graph.events.values():
+        canvas.path([place(time, 0), place(time, y_ticks[-1])], "event")
     for index, series in enumerate(graph.series.values()):
         placed = [place(*point) for point in series]
         if graph.is_timeline:
@@ -136,6 +135,7 @@ def draw(graph: Graph, footnote: str) -> str:
         draw_lines(canvas, graph)
     else:
         draw_bars(canvas, graph)
+    canvas.y += 4
     canvas.paragraph(footnote)
     height = round(canvas.y + MARGIN)
     size = f'viewBox="0 0 {WIDTH} {height}" width="{WIDTH * 1.25:.0f}" height="{height * 1.25:.0f}"'

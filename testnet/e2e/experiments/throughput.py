@@ -1,6 +1,5 @@
 """Lets every peer's client transfer a file at once over equal links, and compares the result with plain TCP."""
 
-import os
 import shutil
 import time
 from argparse import Namespace
@@ -103,6 +102,7 @@ class LinkedCluster(MeasuredCluster):
         held = {peer: held_by(peer) for peer in self.peers}
         first_cpu_ms, start = sum(map(cpu_ms, self.peers)), time.monotonic()
         succeeded = self.at_once(self.upload if is_upload else self.download, names)
+        answered_s = time.monotonic() - start
         if is_upload:
             self.wait_for_uploads()
         seconds, used_cpu_ms = time.monotonic() - start, sum(map(cpu_ms, self.peers)) - first_cpu_ms
@@ -124,6 +124,8 @@ class LinkedCluster(MeasuredCluster):
             "Hedges": hedges,
             "Remote reads": reads,
             "Hedges over reads": ratio(hedges, reads),
+            "Seconds": seconds,
+            "Last response, s": answered_s,
             "Plain TCP, MB/s": self.tcp_rate / 1e6,
             "Busy cores": used_cpu_ms / 1000 / seconds,
         }
@@ -148,8 +150,9 @@ def measure(options: Namespace) -> Result:
     )
     graphs = {}
     for phase, rows in tables.items():
-        series = {"Shoal": column(rows, "Peers", "MB/s"), "Limit of the links": column(rows, "Peers", "Limit, MB/s")}
-        graphs[phase] = Lines(f"Throughput: {PHASES[phase].lower()}", conditions, "Peers", "MB/s in total", series)
+        keys = {"Shoal": "MB/s", "The links' limit, from plain TCP": "Limit, MB/s"}
+        series = {label: column(rows, "Peers", key) for label, key in keys.items()}
+        graphs[phase] = Lines(f"Throughput: {PHASES[phase].lower()}", conditions, "Peers", "Total MB/s", series)
     every_row = [row for rows in tables.values() for row in rows]
     shares, excess = ([y for _, y in column(every_row, "Peers", it)] for it in ("Share of limit", "Bytes over minimum"))
     failures = round(sum(count for _, count in column(every_row, "Peers", "Failures")))
@@ -161,7 +164,7 @@ def measure(options: Namespace) -> Result:
         f"{conditions} Its client runs on the same host. An upload ends when every replica is on disk. The minimum is "
         "the bytes that must enter a peer, given where the blocks are. The limit is the throughput if only those were "
         "sent, at the rate that plain TCP reached from every host to all others. Bytes sent include headers. If the "
-        f"daemons keep nearly all {len(os.sched_getaffinity(0))} cores busy, the processor is the limit instead.",
+        "daemons keep nearly every core busy, the processor is the limit instead.",
         (
             f"When {PHASES[phase].lower()}, the total was {by_size(graph.series['Shoal'], 'MB/s')}.",
             f"{efficiency}, and {failures} of {sum(options.peers) * len(tables)} transfers failed.",

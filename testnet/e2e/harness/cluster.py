@@ -152,8 +152,8 @@ class Cluster:
         assert reply.status < 300, f"{peer.name} answered {method} {path} with {reply.status}: {reply.body[:500]!r}"
         return reply.body
 
-    def api(self, method: str, route: str, body: Any = None) -> Any:
-        return json.loads(self.http(method, f"/api/v1/{route}", body) or "null")
+    def api(self, method: str, route: str, body: Any = None, through: Peer | None = None) -> Any:
+        return json.loads(self.http(method, f"/api/v1/{route}", body, through=through) or "null")
 
     def metric(self, name: str, peer: Peer | None = None) -> float:
         """Returns the sum of a peer's series of that name."""
