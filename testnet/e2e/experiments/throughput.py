@@ -11,7 +11,7 @@ from unittest import SkipTest
 from harness.cluster import Peer
 from harness.files import MIB, random_bytes
 from harness.links import LinkedPeer, Switch
-from harness.processes import Scope
+from harness.processes import Scope, wait_until
 from harness.segments import leaves
 from measure.swarm_cost import cpu_ms
 
@@ -24,7 +24,6 @@ GRAPHS = list(PHASES)
 COUNTERS = ["shoal_download_hedges_total", "shoal_rpc_reads_served_total"]
 # After a phase, the links count as idle below this share of the rate of plain TCP.
 IDLE_SHARE = 0.05
-DRAIN_MAX_S = 30
 
 Figures = dict[str, float | None]
 
@@ -33,7 +32,8 @@ class LinkedCluster(MeasuredCluster):
     def __init__(self, scope: Scope, size: int, options: Namespace) -> None:
         self.switch = Switch(size, options.mbit)
         self.tcp_rate = self.switch.tcp_rate()
-        progress(f"plain TCP carries {number(self.tcp_rate / 1e6)} MB/s in total")
+        self.tcp_share = self.tcp_rate * 8 / (size * options.mbit * 1e6)
+        progress(f"plain TCP carries {number(self.tcp_rate / 1e6)} MB/s, or {self.tcp_share:.2f} of the links' rate")
         self.file_bytes = options.file_mib * MIB
         self.contents: dict[str, bytes] = {}
         self.digests: dict[str, set[bytes]] = {}
@@ -59,13 +59,14 @@ class LinkedCluster(MeasuredCluster):
 
     def drain(self) -> int:
         """Waits for the transfers that outlast their requests, such as hedges, and returns the bytes sent so far."""
-        sent = self.switch.bytes_sent()
-        for _ in range(DRAIN_MAX_S):
+
+        def is_idle() -> bool:
+            before = self.switch.bytes_sent()
             time.sleep(1)
-            before, sent = sent, self.switch.bytes_sent()
-            if sent - before < IDLE_SHARE * self.tcp_rate:
-                break
-        return sent
+            return self.switch.bytes_sent() - before < IDLE_SHARE * self.tcp_rate
+
+        wait_until("the links to become idle", is_idle, 0)
+        return self.switch.bytes_sent()
 
     def at_once(self, transfer: Callable[[Peer, str], None], names: Mapping[Peer, str]) -> list[Peer]:
         """Returns the peers whose transfers succeeded."""
@@ -127,6 +128,7 @@ class LinkedCluster(MeasuredCluster):
             "Seconds": seconds,
             "Last response, s": answered_s,
             "Plain TCP, MB/s": self.tcp_rate / 1e6,
+            "TCP over link rate": self.tcp_share,
             "Busy cores": used_cpu_ms / 1000 / seconds,
         }
 
@@ -163,8 +165,9 @@ def measure(options: Namespace) -> Result:
     return Result(
         f"{conditions} Its client runs on the same host. An upload ends when every replica is on disk. The minimum is "
         "the bytes that must enter a peer, given where the blocks are. The limit is the throughput if only those were "
-        "sent, at the rate that plain TCP reached from every host to all others. Bytes sent include headers. If the "
-        "daemons keep nearly every core busy, the processor is the limit instead.",
+        "sent, at the rate that plain TCP reached from every host to all others. Bytes sent include headers, and are "
+        "counted until the links are idle again. If the daemons keep nearly every core busy, the processor is the "
+        "limit instead.",
         (
             f"When {PHASES[phase].lower()}, the total was {by_size(graph.series['Shoal'], 'MB/s')}.",
             f"{efficiency}, and {failures} of {sum(options.peers) * len(tables)} transfers failed.",

@@ -13,8 +13,9 @@ from harness.files import MIB
 from harness.namespaces import Namespace
 from harness.processes import Scope, run
 
-TCP_WARM_UP_S = 2
-TCP_WINDOW_S = 4
+# On slow links, the connections take several seconds to recover from the losses of slow start.
+TCP_WARM_UP_S = 5
+TCP_WINDOW_S = 8
 # Closing a socket with this option discards its unsent data, which would otherwise occupy the links.
 RESET_ON_CLOSE = (socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
