@@ -261,11 +261,11 @@ remove_network() { # DIRECTORY
 
 # Succeeds if a program exists and is newer than its sources, which cargo lists beside it.
 is_current() { # PROGRAM
-    local sources source
+    local inputs source
     [[ -x $1 && -s $1.d ]] || return 1
     # shellcheck disable=SC2162 # The list escapes spaces with backslashes.
-    read -a sources <"$1.d"
-    for source in "${sources[@]:1}" Cargo.lock Cargo.toml; do
+    read -a inputs <"$1.d"
+    for source in "${inputs[@]:1}" Cargo.lock Cargo.toml; do
         # Another checkout may share the target directory.
         [[ $source != /* || $source == @("$PWD"|"${1%/*}")/* ]] || return 1
         [[ -e $source && ! $source -nt $1 ]] || return 1
