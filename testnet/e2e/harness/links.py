@@ -13,6 +13,8 @@ from harness.files import MIB
 from harness.namespaces import Namespace
 from harness.processes import Scope, run
 
+# The kernel handles this many packets as one. Single packets would make the processor the limit.
+SEGMENTS_MAX = 8
 # On slow links, the connections take several seconds to recover from the losses of slow start.
 TCP_WARM_UP_S = 5
 TCP_WINDOW_S = 8
@@ -29,8 +31,7 @@ class Host(Namespace):
         switch.ip(f"link add {self.name} master switch type veth peer eth0 address {self.mac} netns {self.name}")
         self.ip(f"address add {self.address}/24 dev eth0")
         for side, device in ((self, "eth0"), (switch, self.name)):
-            # With packets that fit the MTU, the counters include every header.
-            side.ip(f"link set {device} gso_max_segs 1 up")
+            side.ip(f"link set {device} gso_max_segs {SEGMENTS_MAX} up")
             run(*f"tc -n {side.name} qdisc add dev {device} root tbf rate {mbit}mbit burst 72k latency 50ms".split())
 
 
@@ -58,8 +59,9 @@ class Switch(Namespace):
 
     def bytes_sent(self) -> int:
         """Returns the bytes that all hosts have sent, with their headers."""
-        ports = json.loads(self.ip("-json -statistics link show master switch"))
-        return sum(port["stats64"]["rx"]["bytes"] for port in ports)
+        # Unlike a device, a queue counts the headers of each segment.
+        queues = (run("tc", "-n", it.name, *"-json -statistics qdisc show dev eth0".split()) for it in self.hosts)
+        return sum(json.loads(it.stdout)[0]["bytes"] for it in queues)
 
     def tcp_rate(self) -> float:
         """Returns the payload in bytes per second that arrives in total while every host sends to all others."""

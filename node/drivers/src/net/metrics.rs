@@ -7,6 +7,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use protocol_base::wire::Class;
 
+use super::block_times::BlockTimes;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ClassLabel {
     class: &'static str,
@@ -27,6 +29,7 @@ pub struct NetMetrics {
     handshake_failures: Counter,
     commands_refused: Counter,
     guests_refused: Counter,
+    pub(super) block_times: BlockTimes,
 }
 
 impl NetMetrics {

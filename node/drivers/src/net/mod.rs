@@ -15,6 +15,7 @@
 mod activity;
 mod addresses;
 mod behaviour;
+mod block_times;
 mod connection_limits;
 mod connections;
 mod discovery;

@@ -429,6 +429,10 @@ impl Net for RealNet {
         self.0.connections.newest_age(peer_to_libp2p(peer)?, Instant::now())
     }
 
+    fn block_time(&self) -> Duration {
+        self.0.metrics.block_times.typical(Instant::now())
+    }
+
     fn reach(&self) -> Reach {
         let mut reach = self.0.reach.lock().unwrap_or_else(PoisonError::into_inner).clone();
         // The only reachable peer among friends has nobody to test it.

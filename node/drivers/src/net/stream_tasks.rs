@@ -146,9 +146,11 @@ impl StreamTasks {
         let Some(name) = peer_from_libp2p(&peer) else { return };
         let inbox = self.inboxes.get(class).clone();
         let counters = self.metrics.received(class);
+        let timer = self.metrics.block_times.received.timer(name);
         let failures = self.failures.clone();
         let task = tokio::spawn(async move {
-            if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, counters).await {
+            if let ReadEnd::Malformed(err) = read_frames(stream, name, inbox, counters, timer).await
+            {
                 // The send fails only during shutdown.
                 let _has_stopped =
                     failures.send(StreamFailure::Malformed { peer, class, err }).await.is_err();
@@ -172,6 +174,7 @@ impl StreamTasks {
         let sockets = self.writers.get(&peer)?.get(class).sockets.clone();
         let inbox = self.inboxes.get(class).clone();
         let counters = self.metrics.received(class);
+        let timer = self.metrics.block_times.received.timer(name);
         let failures = self.failures.clone();
         let open = self.metrics.block_sockets.clone();
         let token = CancellationToken::new();
@@ -190,7 +193,7 @@ impl StreamTasks {
                 // While blocks arrive, a ping that times out behind them closes nothing.
                 let note = |bytes: &[u8]| activity.record_read(bytes.len(), Instant::now());
                 let reader = InspectReader::new(reader.compat(), note).compat();
-                Some(read_frames(reader, name, inbox, counters).await)
+                Some(read_frames(reader, name, inbox, counters, timer).await)
             };
             let watch = async {
                 match until_silent(peer, ends, &written, &connections).await {
@@ -244,6 +247,7 @@ impl StreamTasks {
                 streams_out,
                 sockets_out,
                 counters,
+                self.metrics.block_times.sent.timer(name),
                 async move || {
                     // The send fails only during shutdown.
                     let _has_stopped =

@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
+use super::block_times::FrameTimer;
 use super::metrics::FrameCounters;
 use super::transport::Encrypted;
 
@@ -56,9 +57,10 @@ pub(super) async fn read_frames(
     from: PeerId,
     inbox: mpsc::Sender<Inbound>,
     counters: FrameCounters,
+    mut timer: FrameTimer,
 ) -> ReadEnd {
     loop {
-        let frame = match read_frame(&mut stream).await {
+        let frame = match read_frame(&mut stream, &mut timer).await {
             Ok(Ok(frame)) => frame,
             Ok(Err(malformed)) => return ReadEnd::Malformed(malformed),
             Err(_) => return ReadEnd::Closed,
@@ -72,6 +74,7 @@ pub(super) async fn read_frames(
 
 async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
+    timer: &mut FrameTimer,
 ) -> io::Result<Result<Frame, FrameError>> {
     let mut header = [0; FRAME_HEADER_BYTES];
     stream.read_exact(&mut header).await?;
@@ -83,9 +86,11 @@ async fn read_frame(
     let length = head_bytes + header.body_bytes as usize;
     // The allocator would clear a large buffer by returning its pages to the kernel.
     let mut bytes = BytesMut::with_capacity(length);
+    timer.start(length);
     for start in (0..length).step_by(PIECE_BYTES) {
         bytes.resize(length.min(start + PIECE_BYTES), 0);
         stream.read_exact(&mut bytes[start..]).await?;
+        timer.advance(bytes.len() == length);
     }
     let mut body = bytes.freeze();
     let head = body.split_to(head_bytes);
@@ -100,6 +105,7 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
     mut streams: mpsc::Receiver<S>,
     mut sockets: mpsc::Receiver<SocketWriter>,
     counters: FrameCounters,
+    mut timer: FrameTimer,
     mut on_failure: impl AsyncFnMut(),
 ) {
     let mut current = None;
@@ -125,12 +131,12 @@ pub(super) async fn write_frames<S: AsyncWrite + Unpin>(
                 gathered.clear();
                 // After a failure, the batch may or may not have arrived. Senders retry.
                 if let Some(SocketWriter { half, closed }) = &mut socket {
-                    let write = write_batch(half, frame, &mut outbox, &mut gathered, &counters);
+                    let write = write_batch(half, frame, &mut outbox, &mut gathered, &counters, &mut timer);
                     if let Some(Err(_)) = closed.run_until_cancelled(write).await {
                         closed.cancel();
                     }
                 } else if let Some(stream) = &mut current
-                    && write_batch(stream, frame, &mut outbox, &mut gathered, &counters).await.is_err()
+                    && write_batch(stream, frame, &mut outbox, &mut gathered, &counters, &mut timer).await.is_err()
                 {
                     current = None;
                     on_failure().await;
@@ -177,6 +183,7 @@ async fn write_batch(
     outbox: &mut mpsc::Receiver<Frame>,
     gathered: &mut Vec<u8>,
     counters: &FrameCounters,
+    timer: &mut FrameTimer,
 ) -> io::Result<()> {
     let mut next = Some(first);
     let mut left = BATCH_FRAMES_MAX;
@@ -193,7 +200,7 @@ async fn write_batch(
         }
         counters.count(frame.wire_bytes());
         gathered.extend_from_slice(&frame.head);
-        write_body(stream, &frame.body, gathered).await?;
+        write_body(stream, &frame.body, gathered, timer).await?;
     }
     if !gathered.is_empty() {
         stream.write_all(gathered).await?;
@@ -205,6 +212,7 @@ async fn write_body(
     stream: &mut (impl AsyncWrite + Unpin),
     body: &Bytes,
     gathered: &mut Vec<u8>,
+    timer: &mut FrameTimer,
 ) -> io::Result<()> {
     let is_small = body.len() <= GATHER_BYTES_MAX;
     if is_small {
@@ -215,7 +223,16 @@ async fn write_body(
     }
     stream.write_all(gathered).await?;
     gathered.clear();
-    if is_small { Ok(()) } else { stream.write_all(body).await }
+    let mut rest = if is_small { &[] } else { &body[..] };
+    timer.start(rest.len());
+    while !rest.is_empty() {
+        match stream.write(rest).await? {
+            0 => return Err(io::ErrorKind::WriteZero.into()),
+            written => rest = &rest[written..],
+        }
+        timer.advance(rest.is_empty());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -235,8 +252,12 @@ mod tests {
     use protocol_base::wire::{Class, Frame, FrameError};
     use tokio::sync::mpsc;
 
-    use super::{BATCH_FRAMES_MAX, ReadEnd, read_frame, read_frames, write_frames};
+    use super::{BATCH_FRAMES_MAX, FrameTimer, ReadEnd, read_frame, read_frames, write_frames};
     use crate::net::NetMetrics;
+
+    fn timer() -> FrameTimer {
+        NetMetrics::default().block_times.sent.timer(PeerId::from_public_key([1; 32]))
+    }
 
     fn frame(head: usize, body: usize) -> Frame {
         let bytes = |n: usize| (0..=250).cycle().take(n).collect::<Bytes>();
@@ -254,9 +275,14 @@ mod tests {
         drop(frames_in);
         streams_in.try_send(&mut bytes).unwrap();
         let counters = NetMetrics::default().sent(Class::Bulk);
-        block_on(write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {
-            panic!("writing to a Vec cannot fail")
-        }));
+        block_on(write_frames(
+            outbox,
+            streams,
+            mpsc::channel(1).1,
+            counters,
+            timer(),
+            async || panic!("writing to a Vec cannot fail"),
+        ));
         drop(streams_in);
         bytes
     }
@@ -266,7 +292,7 @@ mod tests {
         let (inbox, mut frames) = mpsc::channel(1000);
         let from = PeerId::from_public_key([1; 32]);
         let counters = NetMetrics::default().received(Class::Bulk);
-        let end = block_on(read_frames(Cursor::new(bytes), from, inbox, counters));
+        let end = block_on(read_frames(Cursor::new(bytes), from, inbox, counters, timer()));
         (std::iter::from_fn(|| frames.try_recv().ok()).map(|i| i.frame).collect(), end)
     }
 
@@ -335,9 +361,10 @@ mod tests {
         let newer = (Box::new(stream('b', None)), streams_in.clone());
         streams_in.try_send(stream('a', Some(newer))).unwrap_or_else(|_| panic!("there is room"));
         let counters = NetMetrics::default().sent(Class::Bulk);
-        let written = write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {
-            panic!("streams do not fail")
-        });
+        let written =
+            write_frames(outbox, streams, mpsc::channel(1).1, counters, timer(), async || {
+                panic!("streams do not fail")
+            });
         assert!(written.now_or_never().is_none(), "it waits for frames");
         let used = used.lock().unwrap();
         let on_first = used.find('b').expect("the newer stream was used");
@@ -354,8 +381,14 @@ mod tests {
         let stream = Flooded { name: 'a', used: Arc::clone(&used), frames: discarded, newer: None };
         assert!(streams_in.try_send(stream).is_ok());
         let counters = NetMetrics::default().sent(Class::Bulk);
-        let mut writer =
-            Box::pin(write_frames(outbox, streams, mpsc::channel(1).1, counters, async || {}));
+        let mut writer = Box::pin(write_frames(
+            outbox,
+            streams,
+            mpsc::channel(1).1,
+            counters,
+            timer(),
+            async || {},
+        ));
         for _ in 0..2 {
             frames.try_send(frame(10, 100)).unwrap();
             assert!(writer.as_mut().now_or_never().is_none());
@@ -384,7 +417,7 @@ mod tests {
         let bytes = written(&[frame(10, 100)]);
         for length in 0..bytes.len() {
             let cut = bytes.get(..length).unwrap();
-            assert!(block_on(read_frame(&mut Cursor::new(cut))).is_err(), "{length}");
+            assert!(block_on(read_frame(&mut Cursor::new(cut), &mut timer())).is_err(), "{length}");
         }
     }
 }

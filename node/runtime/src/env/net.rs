@@ -294,6 +294,13 @@ pub trait Net: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Returns how long a block now takes to cross this peer's own link, beside the other blocks on
+    /// it. It is zero if the link is idle, or if that is not measured.
+    #[doc(hidden)]
+    fn block_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the IP address of the newest direct connection to `peer`.
     #[doc(hidden)]
     fn remote_ip(&self, _peer: PeerId) -> Option<IpAddr> {

@@ -32,6 +32,9 @@ const QUEUE_AHEAD_BYTES: u64 = 3 << 20;
 /// A block transfer that takes this long under the LAN preset shows a [`Backlog`].
 const BACKLOG_MIN: Duration = Duration::from_secs(3);
 
+/// On a full link, chance makes some blocks take this many times the typical time.
+const BLOCK_TIME_SPREAD: u32 = 4;
+
 /// The response time of a recent block transfer. A window of blocks can take minutes on a slow link,
 /// so timeouts grow by this time while the queue keeps moving.
 #[derive(Clone, Copy, Debug)]
@@ -150,7 +153,15 @@ impl<E: Env> Rpc<E> {
     #[must_use]
     pub fn block_timeout(&self) -> Duration {
         let longest = self.shared.backlogs().values().map(|it| it.at(self.env.now())).max();
-        self.timeouts().block_timeout() + longest.unwrap_or_default()
+        self.timeouts().block_timeout() + longest.unwrap_or_default() + self.congestion()
+    }
+
+    /// Returns the delay that this peer's own link can explain. Transfers add it to their timeouts,
+    /// because repeating a block that is only queued would fill the link further.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn congestion(&self) -> Duration {
+        self.env.net().block_time().saturating_mul(BLOCK_TIME_SPREAD)
     }
 
     /// Both classes that carry blocks share a connection, and so a backlog.
@@ -210,7 +221,10 @@ impl<E: Env> Rpc<E> {
             let mut waited = timeout;
             loop {
                 self.env.sleep_until(started.after(waited)).await;
-                let allowed = timeout.saturating_add(self.backlog(to, class));
+                let mut allowed = timeout.saturating_add(self.backlog(to, class));
+                if class != Class::Control {
+                    allowed = allowed.saturating_add(self.congestion());
+                }
                 if allowed <= waited {
                     return waited;
                 }

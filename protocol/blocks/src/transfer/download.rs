@@ -245,9 +245,7 @@ impl Download {
             DownloadInput::Got { cid, peer, bytes } => self.receive(cid, peer, bytes, &mut call),
             DownloadInput::Missing { cid, peer } => {
                 self.answer(cid, peer, &mut call, |fetch, pace| {
-                    if fetch.missing(peer) {
-                        pace.refund();
-                    }
+                    pace.record_miss(fetch.missing(peer))
                 });
             }
             DownloadInput::Corrupt { cid, peer } => {

@@ -99,7 +99,7 @@ impl Gather {
             // coding.
             spare_from.or((self.has_received && !self.untried.is_empty()).then_some(now))
         } else {
-            let slow_at = oldest.map(|(since, _)| since.after(pace.hedge_after()));
+            let slow_at = oldest.map(|(since, peer)| pace.hedge_at(peer, since));
             slow_at.zip(spare_from).filter(|_| pace.may_hedge()).map(|(one, other)| one.max(other))
         };
         match due {

@@ -33,6 +33,10 @@ const OTHER_ZONE_MICROS_UNKNOWN: u64 = 250_000;
 /// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
 const QUEUED_WINDOWS_MAX: u64 = 4;
 
+/// The link counts as idle once no block has arrived for this fraction of the congestion delay,
+/// which is about the time of one block.
+const IDLE_GAP_DIVISOR: u32 = 4;
+
 /// A local disk that sustains this rate is busy rather than slow. A remote read would cost more CPU
 /// for encryption and hashing than a local one, and would share the link with the clients.
 const STREAMING_BYTES_PER_SECOND: u64 = 64 << 20;
@@ -84,8 +88,12 @@ pub struct LatencyTracker {
     /// Whether the median latency exceeds the longest hedge delay. Hedging would then only add
     /// load.
     is_slow: bool,
-    /// Each ordinary request earns 1, and a hedge costs [`HEDGE_PRICE`].
+    /// Each ordinary request earns 1 unless it finds no block, and a hedge costs [`HEDGE_PRICE`].
     hedge_credit: u32,
+    /// The latency that this peer's own link can explain, which says nothing about a replica.
+    congestion: Duration,
+    /// When a remote peer last delivered a block.
+    answered_at: Instant,
 }
 
 impl Default for LatencyTracker {
@@ -97,11 +105,20 @@ impl Default for LatencyTracker {
             is_slow: false,
             // Start with one hedge, because the first reads can be slow too.
             hedge_credit: HEDGE_PRICE,
+            congestion: Duration::ZERO,
+            answered_at: Instant::ZERO,
         }
     }
 }
 
 impl LatencyTracker {
+    /// Sets the latency that this peer's own link can explain. Replicas that respond within it count
+    /// as equally fast, and a request is hedged within it only if blocks stop arriving.
+    #[doc(hidden)]
+    pub const fn set_congestion(&mut self, congestion: Duration) {
+        self.congestion = congestion;
+    }
+
     /// Records a request to `peer` for about `bytes`.
     pub(super) fn asked(&mut self, peer: PeerId, bytes: u64, is_hedge: bool) {
         if self.holders.len() >= PACE_HOLDERS_MAX && !self.holders.contains_key(&peer) {
@@ -122,10 +139,13 @@ impl LatencyTracker {
         holder.bytes_in_flight = holder.bytes_in_flight.saturating_sub(bytes);
     }
 
-    /// Refunds a hedge whose target did not have the block.
-    pub(super) fn refund(&mut self) {
-        let most = HEDGES_SAVED_MAX * HEDGE_PRICE;
-        self.hedge_credit = self.hedge_credit.saturating_add(HEDGE_PRICE).min(most);
+    /// Returns what a request paid or earned, because its target did not have the block.
+    pub(super) fn record_miss(&mut self, is_hedge: bool) {
+        self.hedge_credit = if is_hedge {
+            self.hedge_credit.saturating_add(HEDGE_PRICE).min(HEDGES_SAVED_MAX * HEDGE_PRICE)
+        } else {
+            self.hedge_credit.saturating_sub(1)
+        };
     }
 
     /// Records the latency of a local read, which does not affect the hedge delay. Returns it in
@@ -151,6 +171,7 @@ impl LatencyTracker {
     /// Records that a remote peer delivered a block after `latency`.
     pub(super) fn answered(&mut self, now: Instant, peer: PeerId, latency: Duration) {
         let micros = self.read(now, peer, latency);
+        self.answered_at = now;
         if self.samples.len() == SAMPLES_MAX {
             self.samples.pop_front();
         }
@@ -212,7 +233,10 @@ impl LatencyTracker {
         let queued = self.holders.get(&peer).map_or(0, |holder| holder.bytes_in_flight);
         let windows = queued.div_ceil(DOWNLOAD_WINDOW_BYTES.into()).clamp(1, QUEUED_WINDOWS_MAX);
         let is_slow = u128::from(own / windows) > HEDGE_AFTER_MIN.as_micros();
-        is_slow && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
+        // On a full link, a remote read is slow even from a replica that has not been measured.
+        is_slow
+            && Duration::from_micros(own) > self.congestion
+            && others.map(latency).min().is_some_and(|least| own / LOCAL_SLOWDOWN_MAX > least)
     }
 
     /// If any of `peers` is in the reader's zone, removes those elsewhere that are not much faster.
@@ -268,18 +292,17 @@ impl LatencyTracker {
     fn expected_cost(&self, now: Instant, peer: PeerId) -> u64 {
         let holder = self.holders.get(&peer).copied().unwrap_or_default();
         let queue = holder.bytes_in_flight.saturating_add(u64::from(CHUNK_BYTES));
-        holder.latency_at(now).saturating_mul(queue)
-    }
-
-    /// Returns how long a request may be open before it is hedged.
-    pub(super) const fn hedge_after(&self) -> Duration {
-        self.hedge_after
+        let explained = u64::try_from(self.congestion.as_micros()).unwrap_or(u64::MAX);
+        holder.latency_at(now).max(explained).saturating_mul(queue)
     }
 
     /// Returns when to hedge a request that was sent to `peer` at `since`.
     pub(super) fn hedge_at(&self, peer: PeerId, since: Instant) -> Instant {
         let queued_until = self.streaming_until(peer).min(since.after(STREAMING_WAIT_MAX));
-        since.after(self.hedge_after()).max(queued_until)
+        // A hedge would only queue behind the blocks that fill this peer's link.
+        let link_idle_at = self.answered_at.after(self.congestion / IDLE_GAP_DIVISOR);
+        let link_busy_until = link_idle_at.min(since.after(self.congestion));
+        since.after(self.hedge_after).max(queued_until).max(link_busy_until)
     }
 
     fn streaming_until(&self, peer: PeerId) -> Instant {

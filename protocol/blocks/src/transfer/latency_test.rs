@@ -1,5 +1,7 @@
 //! Tests of the latency estimates that consecutive one-block downloads share.
 
+use core::time::Duration;
+
 use bytes::Bytes;
 use protocol_base::dag::ByteRange;
 use protocol_base::limits::HEDGE_PRICE;
@@ -68,7 +70,7 @@ impl Reader {
                         let (after, has_it) = answer(peer);
                         let got = In::Got { cid, peer, bytes: bytes.clone() };
                         let input = if has_it { got } else { In::Missing { cid, peer } };
-                        inputs.push((self.now.after(core::time::Duration::from_millis(after)), input));
+                        inputs.push((self.now.after(Duration::from_millis(after)), input));
                     }
                     Out::Cancel { peer, .. } => inputs.retain(|(_, input)| {
                         !matches!(input, In::Got { peer: other, .. } if *other == peer)
@@ -103,7 +105,7 @@ fn slow_replica_is_avoided_by_later_downloads_and_retried() {
         let late = (0..200).filter(|_| reader.read(&holders, c_is_late).asked.contains(&C)).count();
         assert!(late <= 1, "seed {seed}: the slow replica was used {late} times");
         // The replica has recovered.
-        reader.now = reader.now.after(core::time::Duration::from_secs(60));
+        reader.now = reader.now.after(Duration::from_secs(60));
         let asked =
             (0..30).filter(|_| reader.read(&holders, |_| (5, true)).asked.contains(&C)).count();
         assert!(asked >= 5, "seed {seed}: used {asked} times after it recovered");
@@ -195,6 +197,41 @@ fn hedge_to_a_peer_without_the_block_is_refunded() {
 }
 
 #[test]
+fn asking_a_peer_without_the_block_earns_no_hedge() {
+    let mut reader = Reader { local: Some(A), ..Reader::new(1) };
+    let holders = [in_distinct_zones(&[B, C, D]), vec![spare(candidate(A, 1))]].concat();
+    for round in 0..2_000 {
+        // The slow replica keeps changing, so the estimates do not help.
+        let slow = [B, C, D][round / 3 % 3];
+        reader.read(&holders, |peer| (if peer == slow { 3_000 } else { 5 }, peer != A));
+    }
+    let hedges = reader.hedges - 2_000;
+    assert!((10..=2_000 / u64::from(HEDGE_PRICE) + 1).contains(&hedges), "{hedges}");
+}
+
+#[test]
+fn a_full_link_delays_a_hedge_only_while_blocks_arrive() {
+    let mut pace = LatencyTracker::default();
+    pace.set_congestion(Duration::from_secs(8));
+    for (arrival, hedge) in [(9_000, 12_000), (14_000, 16_000), (17_500, 18_000)] {
+        pace.answered(ms(arrival), C, Duration::from_secs(2));
+        assert_eq!(pace.hedge_at(B, ms(10_000)), ms(hedge));
+    }
+}
+
+#[test]
+fn on_a_full_link_the_shorter_queue_wins_unless_its_replica_is_slower_than_the_link() {
+    for (latency_ms, chosen) in [(3_000, B), (20_000, C)] {
+        let mut pace = LatencyTracker::default();
+        pace.set_congestion(Duration::from_secs(4));
+        pace.answered(ms(0), B, Duration::from_millis(latency_ms));
+        pace.answered(ms(0), C, Duration::from_millis(500));
+        pace.asked(C, 1 << 20, false);
+        assert_eq!(pace.better_of_two(ms(0), &[B, C], &mut Prng::new(1)), Some(chosen));
+    }
+}
+
+#[test]
 fn unassigned_candidates_are_tried_last() {
     let mut reader = Reader::new(1);
     let holders =
@@ -250,11 +287,21 @@ fn prefers_the_local_replica_unless_its_disk_is_slow() {
 }
 
 #[test]
+fn a_slow_local_disk_is_still_preferred_to_a_slower_link() {
+    for (congestion_ms, is_slow) in [(100, true), (4_000, false)] {
+        let mut pace = LatencyTracker::default();
+        pace.set_congestion(Duration::from_millis(congestion_ms));
+        pace.read(ms(0), A, Duration::from_millis(400));
+        assert_eq!(pace.is_much_slower(ms(0), A, [B].into_iter()), is_slow);
+    }
+}
+
+#[test]
 fn a_queue_of_read_ahead_does_not_make_the_local_disk_slow() {
     let is_slow = |queued_mib: u64, latency_ms| {
         let mut pace = LatencyTracker::default();
         pace.asked(A, queued_mib << 20, false);
-        pace.read(ms(0), A, core::time::Duration::from_millis(latency_ms));
+        pace.read(ms(0), A, Duration::from_millis(latency_ms));
         pace.is_much_slower(ms(0), A, [B].into_iter())
     };
     assert!(is_slow(16, 100));
@@ -266,8 +313,8 @@ fn a_queue_of_read_ahead_does_not_make_the_local_disk_slow() {
 fn reads_leave_their_zone_only_for_a_much_faster_replica() {
     let choices = |near_millis, far_millis| {
         let mut pace = LatencyTracker::default();
-        pace.answered(ms(0), B, core::time::Duration::from_millis(far_millis));
-        pace.answered(ms(60_000), A, core::time::Duration::from_millis(near_millis));
+        pace.answered(ms(0), B, Duration::from_millis(far_millis));
+        pace.answered(ms(60_000), A, Duration::from_millis(near_millis));
         let mut peers = vec![A, B, C];
         pace.keep_near(ms(60_000), &mut peers, |peer| peer == A);
         peers
@@ -281,10 +328,10 @@ fn reads_leave_their_zone_only_for_a_much_faster_replica() {
 /// Returns a reader whose disk has delivered 1 MiB every `interval_ms`, each after 400 ms in a queue.
 fn reader_with_queued_disk(interval_ms: u64) -> Reader {
     let mut reader = Reader { local: Some(A), ..Reader::new(1) };
-    reader.pace.answered(ms(0), B, core::time::Duration::from_millis(5));
+    reader.pace.answered(ms(0), B, Duration::from_millis(5));
     for number in 0..100 {
         reader.now = ms(number * interval_ms);
-        reader.pace.read(reader.now, A, core::time::Duration::from_millis(400));
+        reader.pace.read(reader.now, A, Duration::from_millis(400));
         reader.pace.record_local_bytes(reader.now, A, 1 << 20);
     }
     reader

@@ -35,7 +35,7 @@ pub use timeout::ForwardTimeouts;
 pub use uplink::{OpenWrite, Uplink};
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
 pub use wait::NeededWrite;
-pub use window::{window_bytes, window_bytes_within};
+pub use window::{window_bytes, window_bytes_in_cluster, window_bytes_within};
 
 #[cfg(test)]
 mod download_model_test;

@@ -116,11 +116,17 @@ pub struct OpenWrite {
 #[derive(Debug, Default)]
 pub struct Uplink {
     peers: BTreeMap<PeerId, PeerLink>,
+    congestion: Duration,
 }
 
 impl Uplink {
     /// Smaller writes measure latency instead of bandwidth, and are ignored.
     pub const MEASURED_BYTES_MIN: usize = 64 << 10;
+
+    /// Sets the delay that the gateway's own link can explain. No write stalls within it.
+    pub const fn set_congestion(&mut self, congestion: Duration) {
+        self.congestion = congestion;
+    }
 
     /// Records the start of a write to `target`. Returns `None` if it is too small to measure.
     pub fn begin(
@@ -243,7 +249,7 @@ impl Uplink {
             link.all.per_chunk().max(latency).saturating_mul(SLOWDOWN).clamp(timeout, longest)
         };
         let forwarded_at = forwarder.map_or(link.stored_at, |peer| self.link(peer).forwarded_at);
-        link.stored_at.min(forwarded_at).max(started).after(wait)
+        link.stored_at.min(forwarded_at).max(started).after(wait + self.congestion)
     }
 
     /// Stops using `peer` as a forwarder until it stores a block again.

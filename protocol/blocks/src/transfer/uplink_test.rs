@@ -77,6 +77,8 @@ fn a_forwarder_with_a_high_latency_gets_more_time() {
     assert_eq!(uplink.stalls_at(ms(3_000), C, Some(B), timeout), ms(4_000));
     send(&mut uplink, B, 2_000, 20, 45);
     assert_eq!(uplink.stalls_at(ms(3_000), C, Some(B), timeout), ms(6_600));
+    uplink.set_congestion(Duration::from_secs(20));
+    assert_eq!(uplink.stalls_at(ms(3_000), C, Some(B), timeout), ms(26_600), "on a full link");
 }
 
 #[test]

@@ -185,6 +185,12 @@ impl Upload {
         self.rule.request_timeout = timeout;
     }
 
+    /// Changes [`UploadConfig::late_copy_grace`], also for the replicas in flight.
+    #[doc(hidden)]
+    pub const fn set_late_copy_grace(&mut self, grace: Duration) {
+        self.config.late_copy_grace = grace;
+    }
+
     /// Returns whether there is room for another block. This changes only in [`Upload::handle`].
     #[must_use]
     pub fn wants_more(&self) -> bool {

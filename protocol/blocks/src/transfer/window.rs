@@ -2,6 +2,17 @@
 
 use protocol_base::limits::{CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, TRANSFER_BYTES_MAX};
 
+/// The read-ahead that each consumed byte earns. More fills the links sooner, but wastes more when a
+/// player seeks.
+const GROWTH: u32 = 3;
+
+/// In a larger cluster, the window has room for this many chunks from each member. Blocks are
+/// delivered in order, so a smaller window leaves most members idle while it waits for the slowest.
+const CHUNKS_PER_MEMBER: u32 = 3;
+
+/// The largest window in a cluster of any size.
+const WINDOW_BYTES_MAX: u32 = 2 * DOWNLOAD_WINDOW_BYTES;
+
 /// Returns the read-ahead window for a download whose consumer has read `taken` bytes.
 ///
 /// The window is an equal share among `transfers`. It also grows only with the bytes consumed, so
@@ -14,9 +25,24 @@ pub fn window_bytes(transfers: u32, taken: u64) -> u32 {
 /// Like [`window_bytes`], for transfers that share `budget_bytes`.
 #[must_use]
 pub fn window_bytes_within(budget_bytes: u32, transfers: u32, taken: u64) -> u32 {
+    window_bytes_in_cluster(1, budget_bytes, transfers, taken)
+}
+
+/// Like [`window_bytes_within`], for a download from a cluster that has `members`.
+#[must_use]
+pub fn window_bytes_in_cluster(
+    members: usize,
+    budget_bytes: u32,
+    transfers: u32,
+    taken: u64,
+) -> u32 {
+    let members = u32::try_from(members).unwrap_or(u32::MAX);
+    let largest = members.saturating_mul(CHUNKS_PER_MEMBER * CHUNK_BYTES);
+    let largest = largest.clamp(DOWNLOAD_WINDOW_BYTES, WINDOW_BYTES_MAX);
     let share = budget_bytes / transfers.max(1);
-    let earned = u32::try_from(taken).unwrap_or(u32::MAX).saturating_add(CHUNK_BYTES);
-    share.min(earned).clamp(CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES)
+    let earned =
+        u32::try_from(taken).unwrap_or(u32::MAX).saturating_mul(GROWTH).saturating_add(CHUNK_BYTES);
+    share.min(earned).clamp(CHUNK_BYTES, largest)
 }
 
 #[cfg(test)]
@@ -28,7 +54,7 @@ mod tests {
     #[test]
     fn window_grows_with_consumed_bytes() {
         assert_eq!(window_bytes(1, 0), CHUNK_BYTES);
-        assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (3 << 20));
+        assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (9 << 20));
         assert_eq!(window_bytes(0, u64::MAX), DOWNLOAD_WINDOW_BYTES);
     }
 
@@ -36,6 +62,13 @@ mod tests {
     fn the_window_follows_the_budget() {
         assert_eq!(window_bytes_within(16 << 20, 8, u64::MAX), 2 << 20);
         assert_eq!(window_bytes_within(1 << 30, 64, u64::MAX), DOWNLOAD_WINDOW_BYTES);
+    }
+
+    #[test]
+    fn more_members_widen_the_window_within_the_budget() {
+        for (members, transfers, mib) in [(3, 1, 16), (8, 1, 24), (256, 1, 32), (256, 8, 8)] {
+            assert_eq!(window_bytes_in_cluster(members, 64 << 20, transfers, u64::MAX), mib << 20);
+        }
     }
 
     #[test]

@@ -332,6 +332,7 @@ impl<E: Env> DownloadTask<E> {
 
     fn step(&mut self, input: DownloadInput) {
         self.machine.set_window(self.context.download_window(self.taken));
+        self.context.pace().set_congestion(self.context.rpc.congestion());
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             if let DownloadInput::Got { cid, .. } = &input {

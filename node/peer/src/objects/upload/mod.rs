@@ -29,6 +29,7 @@ use futures::{Stream, StreamExt};
 use node_runtime::env::{Env, INLINE_HASH_BYTES_MAX};
 use protocol_base::dag::{Block, Chunker, FileBuilder, Root, Splitter};
 use protocol_base::fault_injection::Bug;
+use protocol_base::limits::LATE_COPY_GRACE;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId, PeerId, sha256};
 use protocol_blocks::transfer::{Upload, UploadConfig, UploadInput, UploadOutput};
@@ -242,7 +243,6 @@ impl<E: Env> UploadTask<E> {
         let preset = context.rpc.timeouts();
         let mut config = UploadConfig::new(replicas);
         config.request_timeout = preset.block_timeout();
-        config.late_copy_grace = preset.scale(config.late_copy_grace);
         let machine = Upload::new(config).with_bugs(context.bugs);
         Self {
             spread: RelayPlan::new(context.spread.scaled(preset)),
@@ -445,6 +445,10 @@ impl<E: Env> UploadTask<E> {
         let mut outputs = Vec::new();
         let now = self.context.env.now();
         self.machine.set_request_timeout(self.context.rpc.block_timeout());
+        let congestion = self.context.rpc.congestion();
+        self.machine
+            .set_late_copy_grace(self.context.rpc.timeouts().scale(LATE_COPY_GRACE) + congestion);
+        self.context.uplink().set_congestion(congestion);
         if input == UploadInput::Tick {
             self.machine.extend_timeouts(now, |write| self.context.waits_for(write));
         }

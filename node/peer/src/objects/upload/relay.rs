@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use protocol_base::timeouts::TimeoutPreset;
+use node_runtime::rpc::Rpc;
 use protocol_base::wire::BlockOutcome;
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 use protocol_blocks::transfer::{
@@ -86,7 +86,7 @@ impl<E: Env> UploadTask<E> {
             peer: view.own(),
             zone: view.candidate(view.own(), true).zone,
             is_shared: self.context.active_transfers() > 1,
-            wait_max: wait_max(self.context.rpc.timeouts()),
+            wait_max: wait_max(&self.context.rpc),
         };
         let mut uplink = self.context.uplink();
         self.spread.routes.plan(now, &gateway, &mut uplink);
@@ -128,8 +128,8 @@ impl<E: Env> UploadTask<E> {
 
 /// Returns the longest wait for a peer that completes other writes, after which a message is assumed
 /// lost. It leaves time for a direct send before the upload gives up on the target.
-fn wait_max(preset: TimeoutPreset) -> Duration {
-    preset.block_timeout() * 4 / 5
+fn wait_max<E: Env>(rpc: &Rpc<E>) -> Duration {
+    (rpc.timeouts().block_timeout() + rpc.congestion()) * 4 / 5
 }
 
 /// Writes a replica to `peer` through `forwarder`, or directly if there is none or it fails.
@@ -156,8 +156,7 @@ async fn forward<E: Env>(
     bytes_len: u32,
 ) -> Result<(), Fault> {
     let context = &copy.context;
-    let preset = context.rpc.timeouts();
-    let timeout = context.spread.scaled(preset).bring_patience;
+    let timeout = context.spread.scaled(context.rpc.timeouts()).bring_patience;
     let started = context.env.now();
     let measured = MeasuredWrite::begin(context, target, Some(holder), bytes_len as usize);
     let job = ForwardJob { owner: copy.owner, target }.job(copy.cid, bytes_len, holder);
@@ -169,7 +168,7 @@ async fn forward<E: Env>(
         }
         let stalls_at = context.uplink().stalls_at(started, target, Some(holder), timeout);
         // A second copy would only queue behind the first on the link to a slow peer.
-        let is_lost = now.since(started) >= wait_max(preset) && !context.is_slow_peer(target);
+        let is_lost = now.since(started) >= wait_max(&context.rpc) && !context.is_slow_peer(target);
         if now >= stalls_at || is_lost {
             context.uplink().avoid(now, holder);
             return Err(Fault::new(Kind::Unavailable, "the forwarder made no progress"));
