@@ -6,6 +6,7 @@ from argparse import Namespace
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPException
+from io import BytesIO
 from unittest import SkipTest
 
 from harness.cluster import Peer
@@ -52,7 +53,14 @@ class LinkedCluster(MeasuredCluster):
         self.stored.add(name)
 
     def download(self, peer: Peer, name: str) -> None:
-        assert self.get(f"files/{name}", through=peer) == self.contents[name], "the content differs"
+        # Allocating memory for whole responses would take processor time from the daemons.
+        expected = BytesIO(self.contents[name])
+
+        def compare(piece: bytes) -> None:
+            assert piece == expected.read(len(piece)), "the content differs"
+
+        self.get(f"files/{name}", through=peer, sink=compare)
+        assert not expected.read(1), "the content is incomplete"
 
     def wait_for_uploads(self) -> None:
         self.wait_for_replicas(set[bytes]().union(*(self.digests[name] for name in self.stored)))

@@ -4,7 +4,7 @@ import http.client
 import random
 import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -46,8 +46,12 @@ def fetch(
     host: str | None = None,
     root: Path | None = None,
     source: str = "127.0.0.1",
+    sink: Callable[[bytes], None] | None = None,
 ) -> Reply:
-    """Sends one request on a new connection. `host` is the name to ask the server at `url` for."""
+    """Sends one request on a new connection. `host` is the name to ask the server at `url` for.
+
+    If there is a `sink`, it receives a successful response's body in pieces, and the reply has none.
+    """
     parts = urlsplit(url)
     with closing(http.client.HTTPConnection(host or str(parts.hostname), parts.port)) as connection:
         connection.sock = connect(url, connection.host, root, source)
@@ -57,4 +61,6 @@ def fetch(
             connection.putheader(name, value)
         connection.endheaders(body)
         response = connection.getresponse()
+        while sink and response.status < 300 and (piece := response.read(1 << 16)):
+            sink(piece)
         return Reply(response.status, response.headers, response.read())
