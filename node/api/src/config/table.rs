@@ -243,7 +243,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "compress",
         value_name: "BOOL",
-        help: "Compress new blocks of 64 KiB or more with zstd, where that saves at least an eighth. CIDs do not change, and stored blocks stay as they are. Takes effect at feature level 3. Default: false.",
+        help: "Compress new blocks of 64 KiB or more with zstd, where that saves at least an eighth. CIDs do not change, and stored blocks stay as they are. Default: false.",
     },
     SettingInfo {
         name: "encryption-key-file",
@@ -268,7 +268,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "tls",
         value_name: "MODE",
-        help: "Source of the HTTPS certificate, `auto` or `manual`. With `auto`, the peer gets and renews one from the cluster's own CA, which needs feature level 4. With `manual`, it uses `tls-cert` if that is set. Default: manual, or auto with `acme-domain`.",
+        help: "Source of the HTTPS certificate, `auto` or `manual`. With `auto`, the peer gets and renews one from the cluster's own CA. With `manual`, it uses `tls-cert` if that is set. Default: manual, or auto with `acme-domain`.",
     },
     SettingInfo {
         name: "tls-name",

@@ -1,6 +1,6 @@
 //! NAT traversal, with UPnP and libp2p's AutoNAT v1, circuit relay v2 and DCUtR.
 //!
-//! See <https://github.com/libp2p/specs> for the protocols and `docs/operating/networks.md` for the policy.
+//! See <https://github.com/libp2p/specs> for the protocols and `docs/reference/networks.md` for the policy.
 
 mod dial_filter;
 pub(super) mod interfaces;
