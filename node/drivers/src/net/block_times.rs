@@ -31,13 +31,6 @@ pub(super) struct BlockTimes {
     pub(super) sent: DirectionTimes,
 }
 
-impl BlockTimes {
-    /// Returns the typical time of a block in the slower direction.
-    pub(super) fn typical(&self, now: Instant) -> Duration {
-        self.received.typical(now).max(self.sent.typical(now))
-    }
-}
-
 /// The latest sample of each member in one direction. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DirectionTimes(Arc<Mutex<BTreeMap<PeerId, Sample>>>);
@@ -59,6 +52,12 @@ impl DirectionTimes {
         let mut times: Vec<Duration> = samples.values().map(|sample| sample.elapsed).collect();
         times.sort_unstable();
         times[(times.len() - 1) / 2]
+    }
+
+    /// Returns the time since any block last made progress.
+    pub(super) fn idle(&self, now: Instant) -> Duration {
+        let latest = self.samples().values().map(|sample| sample.moved_at).max();
+        latest.map_or(Duration::MAX, |moved_at| now.duration_since(moved_at))
     }
 
     fn record(&self, now: Instant, peer: PeerId, elapsed: Duration, is_whole: bool) {
@@ -103,7 +102,7 @@ mod tests {
 
     #[test]
     fn the_typical_time_follows_most_members_while_their_blocks_move() {
-        let (times, start) = (BlockTimes::default(), Instant::now());
+        let (times, start) = (DirectionTimes::default(), Instant::now());
         for (second, member, seconds, is_whole, typical, reason) in [
             (5, 1, 5, false, 0, "one member may have a slow link of its own"),
             (5, 2, 1, true, 1, "the faster of two counts"),
@@ -114,10 +113,9 @@ mod tests {
         ] {
             let (now, peer) =
                 (start + Duration::from_secs(second), PeerId::from_public_key([member; 32]));
-            times.received.record(now, peer, Duration::from_secs(seconds), is_whole);
-            // The socket's buffer takes the blocks that go the other way at once.
-            times.sent.record(now, peer, Duration::ZERO, true);
+            times.record(now, peer, Duration::from_secs(seconds), is_whole);
             assert_eq!(times.typical(now), Duration::from_secs(typical), "{reason}");
         }
+        assert_eq!(times.idle(start + Duration::from_secs(19)), Duration::from_secs(3));
     }
 }

@@ -429,8 +429,16 @@ impl Net for RealNet {
         self.0.connections.newest_age(peer_to_libp2p(peer)?, Instant::now())
     }
 
-    fn block_time(&self) -> Duration {
-        self.0.metrics.block_times.typical(Instant::now())
+    fn block_receive_time(&self) -> Duration {
+        self.0.metrics.block_times.received.typical(Instant::now())
+    }
+
+    fn block_receive_idle(&self) -> Duration {
+        self.0.metrics.block_times.received.idle(Instant::now())
+    }
+
+    fn block_send_time(&self) -> Duration {
+        self.0.metrics.block_times.sent.typical(Instant::now())
     }
 
     fn reach(&self) -> Reach {

@@ -294,10 +294,22 @@ pub trait Net: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Returns how long a block now takes to cross this peer's own link, beside the other blocks on
-    /// it. It is zero if the link is idle, or if that is not measured.
+    /// Returns how long a block now takes to arrive over this peer's own link, beside the other blocks
+    /// on it. It is zero if the link is idle, or if that is not measured.
     #[doc(hidden)]
-    fn block_time(&self) -> Duration {
+    fn block_receive_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns the time since part of a large block last arrived, or the maximum if that is unknown.
+    #[doc(hidden)]
+    fn block_receive_idle(&self) -> Duration {
+        Duration::MAX
+    }
+
+    /// Like [`Net::block_receive_time`], for the blocks that this peer sends.
+    #[doc(hidden)]
+    fn block_send_time(&self) -> Duration {
         Duration::ZERO
     }
 

@@ -35,6 +35,13 @@ const BACKLOG_MIN: Duration = Duration::from_secs(3);
 /// On a full link, chance makes some blocks take this many times the typical time.
 const BLOCK_TIME_SPREAD: u32 = 4;
 
+/// The most that a full link adds to a timeout. Clients give up after two minutes without progress.
+const CONGESTION_MAX: Duration = Duration::from_secs(60);
+
+fn congestion_of(block_time: Duration) -> Duration {
+    block_time.saturating_mul(BLOCK_TIME_SPREAD).min(CONGESTION_MAX)
+}
+
 /// The response time of a recent block transfer. A window of blocks can take minutes on a slow link,
 /// so timeouts grow by this time while the queue keeps moving.
 #[derive(Clone, Copy, Debug)]
@@ -161,7 +168,14 @@ impl<E: Env> Rpc<E> {
     #[doc(hidden)]
     #[must_use]
     pub fn congestion(&self) -> Duration {
-        self.env.net().block_time().saturating_mul(BLOCK_TIME_SPREAD)
+        congestion_of(self.env.net().block_send_time()).max(self.inbound_congestion())
+    }
+
+    /// Like [`Rpc::congestion`], for the blocks that this peer receives.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn inbound_congestion(&self) -> Duration {
+        congestion_of(self.env.net().block_receive_time())
     }
 
     /// Both classes that carry blocks share a connection, and so a backlog.

@@ -33,8 +33,8 @@ const _: () = assert!(BLOCK_PATH_LENGTH_MAX >= 2 * DAG_DEPTH_MAX);
 pub const BLOCK_PATHS_MAX: usize = 1 << 18;
 const _: () = assert!(BLOCK_PATHS_MAX >= 2 * READ_LINKS_AHEAD_MAX);
 
-/// Prefetch distance for interior nodes, in file bytes. At four windows, a node's leaves are known
-/// before the window reaches them.
+/// Prefetch distance for interior nodes, in file bytes. It is twice the largest window, so a node's
+/// leaves are known before the window reaches them.
 pub const NODE_AHEAD_BYTES: u64 = 4 * DOWNLOAD_WINDOW_BYTES as u64;
 
 /// Interior nodes prefetched concurrently.

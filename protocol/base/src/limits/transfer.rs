@@ -8,7 +8,8 @@ use super::{CHUNK_BYTES, REPLICAS_MAX};
 /// as the time to detect a stalled upload.
 pub const UPLOAD_WINDOW_BYTES: u32 = 16 << 20;
 
-/// Read-ahead per download in a small cluster.
+/// Read-ahead per download in a small cluster. In a cluster of any size, the replicas of a download
+/// share this many bytes of open requests.
 pub const DOWNLOAD_WINDOW_BYTES: u32 = 16 << 20;
 
 /// Default block memory shared by all uploads on a peer. Downloads share about as much again for

@@ -17,6 +17,7 @@ use protocol_base::{Cid, Fault, Instant, Kind, PeerId, Prng};
 use super::candidate::Candidate;
 use super::fetch::{Fetch, FetchStep};
 use super::latency::LatencyTracker;
+use super::requests::OpenRequests;
 
 /// Download settings.
 #[derive(Clone, Debug)]
@@ -128,6 +129,8 @@ pub enum DownloadOutput {
 #[derive(Debug)]
 pub struct Download {
     config: DownloadConfig,
+    /// The bytes of open requests that the replicas share. Tests lower it to suit their small blocks.
+    pub(super) request_budget_bytes: u32,
     root: Cid,
     reader: Reader,
     prng: Prng,
@@ -147,6 +150,7 @@ impl Download {
     #[must_use]
     pub fn new(config: DownloadConfig, root: Cid, range: ByteRange, prng: Prng) -> Self {
         Self {
+            request_budget_bytes: DOWNLOAD_WINDOW_BYTES,
             root,
             reader: Reader::new(root, range),
             prng,
@@ -234,12 +238,13 @@ impl Download {
             return;
         }
         let mut call = DownloadContext { now, pace, out };
+        let is_tick = matches!(input, DownloadInput::Tick);
         match input {
             DownloadInput::Start => {}
             DownloadInput::Holders { cid, candidates } => {
                 if let Some(fetch) = self.fetches.get_mut(&cid) {
                     fetch.locate(candidates);
-                    self.drive(cid, &mut call);
+                    fetch.needs_step = true;
                 }
             }
             DownloadInput::Got { cid, peer, bytes } => self.receive(cid, peer, bytes, &mut call),
@@ -261,14 +266,19 @@ impl Download {
             DownloadInput::Taken { bytes } => {
                 self.bytes_untaken = self.bytes_untaken.saturating_sub(u64::from(bytes));
             }
-            DownloadInput::Tick => self.tick(&mut call),
+            DownloadInput::Tick => self.expire(&mut call),
             DownloadInput::Abandon => self.stop(&mut call),
+        }
+        self.advance(&mut call);
+        // Hedges come last, because every other request can earn one.
+        if is_tick {
+            self.hedge(&mut call);
         }
         self.deliver(&mut call);
         self.fetch_ahead(&mut call);
     }
 
-    /// Records an expected response that brought no block, and tries the next replica.
+    /// Records an expected response that brought no block, so that the next replica is tried.
     fn answer(
         &mut self,
         cid: Cid,
@@ -282,7 +292,7 @@ impl Download {
         }
         call.pace.closed(peer, fetch.bytes_expected);
         note(fetch, call.pace);
-        self.drive(cid, call);
+        fetch.needs_step = true;
     }
 
     fn fail_get(&mut self, cid: Cid, peer: PeerId, kind: Kind, call: &mut DownloadContext<'_>) {
@@ -326,20 +336,18 @@ impl Download {
         }
     }
 
-    fn tick(&mut self, call: &mut DownloadContext<'_>) {
+    fn expire(&mut self, call: &mut DownloadContext<'_>) {
         let timeout = self.config.request_timeout;
         let now = call.now;
         for fetch in self.fetches.values_mut() {
             fetch.expire(now, timeout, |peer| call.pace.record_lag(now, peer, timeout));
+            fetch.needs_step = true;
         }
-        // Go in delivery order, so that the block needed soonest gets the hedge budget first.
-        let mut wanted: Vec<(u64, Cid)> =
-            self.fetches.iter().map(|(cid, fetch)| (fetch.order, *cid)).collect();
-        wanted.sort_unstable();
-        for (_, cid) in &wanted {
-            self.drive(*cid, call);
-        }
-        for (_, cid) in wanted {
+    }
+
+    fn hedge(&mut self, call: &mut DownloadContext<'_>) {
+        let now = call.now;
+        for cid in self.in_delivery_order(|_| true) {
             let Some(fetch) = self.fetches.get_mut(&cid) else { continue };
             let slow: Vec<PeerId> = fetch.open().collect();
             if let Some(peer) = fetch.hedge(now, self.config.local, call.pace, &mut self.prng) {
@@ -354,13 +362,41 @@ impl Download {
         }
     }
 
-    /// Takes the next step for one block.
-    fn drive(&mut self, cid: Cid, call: &mut DownloadContext<'_>) {
+    /// The block needed soonest gets a replica's room and the hedge budget first.
+    fn in_delivery_order(&self, is_included: impl Fn(&Fetch) -> bool) -> Vec<Cid> {
+        let included = self.fetches.iter().filter(|(_, fetch)| is_included(fetch));
+        let mut blocks: Vec<(u64, Cid)> =
+            included.map(|(cid, fetch)| (fetch.order, *cid)).collect();
+        blocks.sort_unstable();
+        blocks.into_iter().map(|(_, cid)| cid).collect()
+    }
+
+    /// Takes the next step for every block that needs one.
+    fn advance(&mut self, call: &mut DownloadContext<'_>) {
+        let due = self.in_delivery_order(|fetch| fetch.needs_step);
+        if due.is_empty() {
+            return;
+        }
+        let mut requests = OpenRequests::new(self.request_budget_bytes);
+        for fetch in self.fetches.values() {
+            for peer in fetch.pending().filter(|peer| self.config.local != Some(*peer)) {
+                requests.add(peer, fetch.bytes_expected);
+            }
+        }
+        for cid in due {
+            self.step(cid, &mut requests, call);
+        }
+    }
+
+    fn step(&mut self, cid: Cid, requests: &mut OpenRequests, call: &mut DownloadContext<'_>) {
         let Some(fetch) = self.fetches.get_mut(&cid) else { return };
         let open: Vec<PeerId> = fetch.open().collect();
-        match fetch.step(call.now, cid, self.config.local, call.pace, &mut self.prng) {
+        match fetch.step(call.now, cid, self.config.local, call.pace, requests, &mut self.prng) {
             FetchStep::Wait => {}
             FetchStep::Ask(peer) => {
+                if self.config.local != Some(peer) {
+                    requests.add(peer, fetch.bytes_expected);
+                }
                 call.pace.asked(peer, fetch.bytes_expected, false);
                 call.out.push(DownloadOutput::Get { cid, peer, is_hedge: false });
             }

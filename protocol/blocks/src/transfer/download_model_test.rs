@@ -318,6 +318,10 @@ fn run(seed: u64) -> Result<End, String> {
     let config = DownloadConfig { window_bytes, ..DownloadConfig::new(local) };
     let range = ByteRange { start, end };
     let mut download = Harness::new(config, world.object.root, range, world.prng.fork());
+    if seed.is_multiple_of(2) {
+        // Each replica has room for one block, as in a large cluster.
+        download.download.request_budget_bytes = 0;
+    }
 
     let mut seen = Observer::default();
     let mut now = Instant::ZERO;

@@ -1,8 +1,11 @@
 //! Tests of the download state machine, one input at a time.
 
+use core::time::Duration;
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use protocol_base::dag::ByteRange;
-use protocol_base::limits::CANDIDATES_MAX;
+use protocol_base::limits::{CANDIDATES_MAX, HEDGE_AFTER_MIN};
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, PeerId, Prng};
 
 use super::testing::{
@@ -103,6 +106,34 @@ fn cached_blocks_need_no_request() {
     let mut lengths: Vec<usize> = delivered.iter().map(Bytes::len).collect();
     lengths.sort_unstable();
     assert_eq!(lengths, [1_000; 5]);
+}
+
+#[test]
+fn a_hung_replica_gets_one_block_and_delays_a_download_by_one_hedge_on_a_full_link() {
+    let object = object(random_bytes(&mut Prng::new(1), 2_000), 100);
+    let mut download = download(object.root);
+    download.download.request_budget_bytes = 0;
+    download.pace.set_link(ms(0), Duration::from_secs(60), Duration::ZERO);
+    step(&mut download, ms(0), In::Start);
+    let root = got(object.root, A, &object.blocks[&object.root]);
+    let (mut inputs, mut hung) = (VecDeque::from([root]), 0);
+    while let Some(input) = inputs.pop_front() {
+        for out in step(&mut download, ms(0), input) {
+            if let Out::Locate { cid } = out {
+                inputs.push_back(In::Holders { cid, candidates: in_distinct_zones(&[B, C]) });
+            } else if let Out::Get { cid, peer: C, .. } = out {
+                inputs.push_back(got(cid, C, &object.blocks[&cid]));
+            } else if let Out::Get { .. } = out {
+                hung += 1;
+            }
+        }
+    }
+    assert_eq!(hung, 1);
+    let (at, out) = tick(&mut download);
+    assert_eq!(at, Instant::ZERO.after(HEDGE_AFTER_MIN));
+    let [Out::Get { cid, peer: C, is_hedge: true }] = out[..] else { panic!("{out:?}") };
+    let out = step(&mut download, at, got(cid, C, &object.blocks[&cid]));
+    assert_eq!(out.last(), Some(&Out::Done));
 }
 
 #[test]
@@ -443,9 +474,7 @@ fn a_lost_peer_is_replaced_for_every_block_at_once() {
         let out = step(&mut download, ms(2), In::Holders { cid: *cid, candidates });
         assert_eq!(out, [get(*cid, B)]);
     }
-    let mut expected: Vec<Cid> = asked;
-    expected.sort_unstable();
-    let expected: Vec<Out> = expected.into_iter().map(|cid| get(cid, D)).collect();
+    let expected: Vec<Out> = asked.into_iter().map(|cid| get(cid, D)).collect();
     assert_eq!(step(&mut download, ms(3), In::PeerLost(B)), expected);
 }
 

@@ -9,6 +9,7 @@ use protocol_base::{Cid, Fault, Instant, Kind, PeerId, Prng};
 
 use super::candidate::{Candidate, distinct};
 use super::latency::LatencyTracker;
+use super::requests::OpenRequests;
 
 /// When no assigned replica is left, this many leading candidates are compared by latency.
 const FALLBACK_CHOICES: usize = 4;
@@ -81,6 +82,8 @@ pub(super) struct Fetch {
     pub bytes_reserved: u64,
     /// Occurrences in the object that are waiting for the block.
     pub occurrences: usize,
+    /// Whether [`Fetch::step`] is due, after an event or until a replica has room.
+    pub needs_step: bool,
     is_root: bool,
     stage: FetchStage,
     rounds: u8,
@@ -98,6 +101,7 @@ impl Fetch {
             bytes_expected,
             bytes_reserved: bytes_expected,
             occurrences: 1,
+            needs_step: false,
             is_root,
             stage: FetchStage::Locating,
             rounds: 0,
@@ -158,6 +162,12 @@ impl Fetch {
     /// Returns the peers with an open request.
     pub(super) fn open(&self) -> impl Iterator<Item = PeerId> + '_ {
         self.slots.iter().filter(|slot| slot.open_since().is_some()).map(|slot| slot.candidate.peer)
+    }
+
+    /// Returns the peers with an open request that has not timed out.
+    pub(super) fn pending(&self) -> impl Iterator<Item = PeerId> + '_ {
+        let is_pending = |slot: &&ReadSlot| matches!(slot.state, ReadState::Asked { .. });
+        self.slots.iter().filter(is_pending).map(|slot| slot.candidate.peer)
     }
 
     /// Returns the peers whose replica is corrupt.
@@ -226,7 +236,8 @@ impl Fetch {
         if self.hedge_at(pace)? > now {
             return None;
         }
-        let peer = self.choose(now, local, pace, prng, Eligibility::Preferred)?;
+        let peers = self.choices(now, local, pace, Eligibility::Preferred);
+        let peer = pace.better_of_two(now, &peers, prng)?;
         self.hedges += 1;
         self.answer(peer, ReadState::Asked { since: now });
         Some(peer)
@@ -256,8 +267,10 @@ impl Fetch {
         cid: Cid,
         local: Option<PeerId>,
         pace: &LatencyTracker,
+        requests: &OpenRequests,
         prng: &mut Prng,
     ) -> FetchStep {
+        self.needs_step = false;
         match self.stage {
             FetchStage::Locating | FetchStage::LocatingStray => return FetchStep::Wait,
             FetchStage::Pausing { until } if until > now => return FetchStep::Wait,
@@ -278,10 +291,17 @@ impl Fetch {
             {
                 return FetchStep::Wait;
             }
-            if let Some(peer) = self.choose(now, local, pace, prng, eligibility) {
-                self.answer(peer, ReadState::Asked { since: now });
-                return FetchStep::Ask(peer);
+            let mut peers = self.choices(now, local, pace, eligibility);
+            if peers.is_empty() {
+                continue;
             }
+            pace.keep_with_room(now, &mut peers, |peer| requests.is_full(peer));
+            let Some(peer) = pace.better_of_two(now, &peers, prng) else {
+                self.needs_step = true;
+                return FetchStep::Wait;
+            };
+            self.answer(peer, ReadState::Asked { since: now });
+            return FetchStep::Ask(peer);
         }
         // A full candidate list may have omitted a holder.
         if self.stage == FetchStage::Asking && self.slots.len() == CANDIDATES_MAX {
@@ -313,6 +333,7 @@ impl Fetch {
                 Some(since) => {
                     Some(since.after(timeout)).into_iter().chain(self.hedge_at(pace)).min()
                 }
+                None if self.needs_step => None,
                 None => self.return_at(pace),
             },
         }
@@ -336,14 +357,14 @@ impl Fetch {
         })
     }
 
-    fn choose(
+    /// Returns the peers that the next request may go to.
+    fn choices(
         &self,
         now: Instant,
         local: Option<PeerId>,
         pace: &LatencyTracker,
-        prng: &mut Prng,
         eligibility: Eligibility,
-    ) -> Option<PeerId> {
+    ) -> Vec<PeerId> {
         let fits = |slot: &&ReadSlot| {
             let peer = slot.candidate.peer;
             let usable = slot.candidate.usable;
@@ -364,7 +385,7 @@ impl Fetch {
         if let Some(local) = local.filter(|local| fitting().any(|fit| fit.peer == *local))
             && !pace.is_much_slower(now, local, others())
         {
-            return Some(local);
+            return vec![local];
         }
         let mut peers: Vec<PeerId> =
             fitting().filter(|fit| fit.belongs).map(|fit| fit.peer).collect();
@@ -377,7 +398,7 @@ impl Fetch {
         if peers.is_empty() {
             peers = fitting().map(|fit| fit.peer).take(FALLBACK_CHOICES).collect();
         }
-        pace.better_of_two(now, &peers, prng)
+        peers
     }
 
     fn all_missing(&self) -> bool {

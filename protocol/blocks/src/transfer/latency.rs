@@ -33,9 +33,8 @@ const OTHER_ZONE_MICROS_UNKNOWN: u64 = 250_000;
 /// Each read-ahead window in flight, up to this many, raises the latency that counts as slow.
 const QUEUED_WINDOWS_MAX: u64 = 4;
 
-/// The link counts as idle once no block has arrived for this fraction of the congestion delay,
-/// which is about the time of one block.
-const IDLE_GAP_DIVISOR: u32 = 4;
+/// A block waits for a replica without room if those with room are this many times slower.
+const WAIT_SLOWDOWN_MIN: u32 = 4;
 
 /// A local disk that sustains this rate is busy rather than slow. A remote read would cost more CPU
 /// for encryption and hashing than a local one, and would share the link with the clients.
@@ -92,8 +91,8 @@ pub struct LatencyTracker {
     hedge_credit: u32,
     /// The latency that this peer's own link can explain, which says nothing about a replica.
     congestion: Duration,
-    /// When a remote peer last delivered a block.
-    answered_at: Instant,
+    /// When the link was last measured, and for how long no block had then been arriving.
+    link_idle: (Instant, Duration),
 }
 
 impl Default for LatencyTracker {
@@ -106,17 +105,18 @@ impl Default for LatencyTracker {
             // Start with one hedge, because the first reads can be slow too.
             hedge_credit: HEDGE_PRICE,
             congestion: Duration::ZERO,
-            answered_at: Instant::ZERO,
+            link_idle: (Instant::ZERO, Duration::MAX),
         }
     }
 }
 
 impl LatencyTracker {
-    /// Sets the latency that this peer's own link can explain. Replicas that respond within it count
-    /// as equally fast, and a request is hedged within it only if blocks stop arriving.
+    /// Sets the latency that this peer's own link can explain, and the time since part of a block last
+    /// arrived. A request is hedged within that latency only if the link becomes idle.
     #[doc(hidden)]
-    pub const fn set_congestion(&mut self, congestion: Duration) {
+    pub const fn set_link(&mut self, now: Instant, congestion: Duration, idle: Duration) {
         self.congestion = congestion;
+        self.link_idle = (now, idle);
     }
 
     /// Records a request to `peer` for about `bytes`.
@@ -171,7 +171,6 @@ impl LatencyTracker {
     /// Records that a remote peer delivered a block after `latency`.
     pub(super) fn answered(&mut self, now: Instant, peer: PeerId, latency: Duration) {
         let micros = self.read(now, peer, latency);
-        self.answered_at = now;
         if self.samples.len() == SAMPLES_MAX {
             self.samples.pop_front();
         }
@@ -258,6 +257,21 @@ impl LatencyTracker {
         peers.retain(|peer| is_near(*peer) || is_much_faster(peer));
     }
 
+    /// Removes the `peers` that are full, and those so slow that waiting for a full one is faster.
+    pub(super) fn keep_with_room(
+        &self,
+        now: Instant,
+        peers: &mut Vec<PeerId>,
+        is_full: impl Fn(PeerId) -> bool,
+    ) {
+        let latency = |peer: &PeerId| self.expected_latency(now, *peer);
+        let wait = peers.iter().filter(|peer| is_full(**peer)).filter_map(latency).min();
+        let is_slow = |peer: &PeerId| {
+            latency(peer).zip(wait).is_some_and(|(own, wait)| own / WAIT_SLOWDOWN_MIN > wait)
+        };
+        peers.retain(|peer| !is_full(*peer) && !is_slow(peer));
+    }
+
     /// Returns the response time to expect from `peer`, or `None` while its first request is open.
     /// The estimate decays only for a peer without open requests, so that a slow peer is probed with
     /// one request instead of a whole window.
@@ -292,15 +306,15 @@ impl LatencyTracker {
     fn expected_cost(&self, now: Instant, peer: PeerId) -> u64 {
         let holder = self.holders.get(&peer).copied().unwrap_or_default();
         let queue = holder.bytes_in_flight.saturating_add(u64::from(CHUNK_BYTES));
-        let explained = u64::try_from(self.congestion.as_micros()).unwrap_or(u64::MAX);
-        holder.latency_at(now).max(explained).saturating_mul(queue)
+        holder.latency_at(now).saturating_mul(queue)
     }
 
     /// Returns when to hedge a request that was sent to `peer` at `since`.
     pub(super) fn hedge_at(&self, peer: PeerId, since: Instant) -> Instant {
         let queued_until = self.streaming_until(peer).min(since.after(STREAMING_WAIT_MAX));
         // A hedge would only queue behind the blocks that fill this peer's link.
-        let link_idle_at = self.answered_at.after(self.congestion / IDLE_GAP_DIVISOR);
+        let (measured_at, idle) = self.link_idle;
+        let link_idle_at = measured_at.after(self.hedge_after.saturating_sub(idle));
         let link_busy_until = link_idle_at.min(since.after(self.congestion));
         since.after(self.hedge_after).max(queued_until).max(link_busy_until)
     }

@@ -212,22 +212,21 @@ fn asking_a_peer_without_the_block_earns_no_hedge() {
 #[test]
 fn a_full_link_delays_a_hedge_only_while_blocks_arrive() {
     let mut pace = LatencyTracker::default();
-    pace.set_congestion(Duration::from_secs(8));
-    for (arrival, hedge) in [(9_000, 12_000), (14_000, 16_000), (17_500, 18_000)] {
-        pace.answered(ms(arrival), C, Duration::from_secs(2));
+    for (now, idle_s, hedge) in [(11_000, 2, 12_000), (15_000, 1, 16_000), (17_500, 0, 18_000)] {
+        pace.set_link(ms(now), Duration::from_secs(8), Duration::from_secs(idle_s));
         assert_eq!(pace.hedge_at(B, ms(10_000)), ms(hedge));
     }
 }
 
 #[test]
-fn on_a_full_link_the_shorter_queue_wins_unless_its_replica_is_slower_than_the_link() {
-    for (latency_ms, chosen) in [(3_000, B), (20_000, C)] {
+fn a_block_waits_for_a_full_replica_only_if_the_others_are_much_slower() {
+    for (latency_ms, kept) in [(2_000, vec![B]), (2_100, vec![])] {
         let mut pace = LatencyTracker::default();
-        pace.set_congestion(Duration::from_secs(4));
         pace.answered(ms(0), B, Duration::from_millis(latency_ms));
         pace.answered(ms(0), C, Duration::from_millis(500));
-        pace.asked(C, 1 << 20, false);
-        assert_eq!(pace.better_of_two(ms(0), &[B, C], &mut Prng::new(1)), Some(chosen));
+        let mut peers = vec![B, C];
+        pace.keep_with_room(ms(0), &mut peers, |peer| peer == C);
+        assert_eq!(peers, kept);
     }
 }
 
@@ -290,7 +289,7 @@ fn prefers_the_local_replica_unless_its_disk_is_slow() {
 fn a_slow_local_disk_is_still_preferred_to_a_slower_link() {
     for (congestion_ms, is_slow) in [(100, true), (4_000, false)] {
         let mut pace = LatencyTracker::default();
-        pace.set_congestion(Duration::from_millis(congestion_ms));
+        pace.set_link(ms(0), Duration::from_millis(congestion_ms), Duration::ZERO);
         pace.read(ms(0), A, Duration::from_millis(400));
         assert_eq!(pace.is_much_slower(ms(0), A, [B].into_iter()), is_slow);
     }

@@ -17,6 +17,7 @@ mod margin;
 mod planted;
 mod recent;
 mod replicas;
+mod requests;
 mod route;
 mod timeout;
 mod uplink;

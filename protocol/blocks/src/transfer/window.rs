@@ -1,9 +1,11 @@
 //! Sizes a download's read-ahead window from the memory that all transfers share.
 
-use protocol_base::limits::{CHUNK_BYTES, DOWNLOAD_WINDOW_BYTES, TRANSFER_BYTES_MAX};
+use protocol_base::limits::{
+    CHUNK_BYTES, DOWNLOAD_BLOCKS_MAX, DOWNLOAD_WINDOW_BYTES, TRANSFER_BYTES_MAX,
+};
 
-/// The read-ahead that each consumed byte earns. More fills the links sooner, but wastes more when a
-/// player seeks.
+/// The read-ahead that each consumed byte earns while the budget allows a wide window. More fills the
+/// links sooner, but wastes more when a player seeks.
 const GROWTH: u32 = 3;
 
 /// In a larger cluster, the window has room for this many chunks from each member. Blocks are
@@ -12,6 +14,7 @@ const CHUNKS_PER_MEMBER: u32 = 3;
 
 /// The largest window in a cluster of any size.
 const WINDOW_BYTES_MAX: u32 = 2 * DOWNLOAD_WINDOW_BYTES;
+const _: () = assert!((WINDOW_BYTES_MAX / CHUNK_BYTES) as usize <= DOWNLOAD_BLOCKS_MAX);
 
 /// Returns the read-ahead window for a download whose consumer has read `taken` bytes.
 ///
@@ -40,8 +43,9 @@ pub fn window_bytes_in_cluster(
     let largest = members.saturating_mul(CHUNKS_PER_MEMBER * CHUNK_BYTES);
     let largest = largest.clamp(DOWNLOAD_WINDOW_BYTES, WINDOW_BYTES_MAX);
     let share = budget_bytes / transfers.max(1);
+    let growth = if share.min(largest) > DOWNLOAD_WINDOW_BYTES { GROWTH } else { 1 };
     let earned =
-        u32::try_from(taken).unwrap_or(u32::MAX).saturating_mul(GROWTH).saturating_add(CHUNK_BYTES);
+        u32::try_from(taken).unwrap_or(u32::MAX).saturating_mul(growth).saturating_add(CHUNK_BYTES);
     share.min(earned).clamp(CHUNK_BYTES, largest)
 }
 
@@ -54,7 +58,9 @@ mod tests {
     #[test]
     fn window_grows_with_consumed_bytes() {
         assert_eq!(window_bytes(1, 0), CHUNK_BYTES);
-        assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (9 << 20));
+        assert_eq!(window_bytes(1, 3 << 20), CHUNK_BYTES + (3 << 20));
+        assert_eq!(window_bytes_in_cluster(12, 64 << 20, 1, 3 << 20), CHUNK_BYTES + (9 << 20));
+        assert_eq!(window_bytes_in_cluster(12, 64 << 20, 4, 3 << 20), CHUNK_BYTES + (3 << 20));
         assert_eq!(window_bytes(0, u64::MAX), DOWNLOAD_WINDOW_BYTES);
     }
 

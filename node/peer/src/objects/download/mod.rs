@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use node_runtime::env::Env;
+use node_runtime::env::{Env, Net};
 use node_services::meta::Freshness;
 use protocol_base::dag::ByteRange;
 use protocol_base::erasure::Coding;
@@ -332,7 +332,10 @@ impl<E: Env> DownloadTask<E> {
 
     fn step(&mut self, input: DownloadInput) {
         self.machine.set_window(self.context.download_window(self.taken));
-        self.context.pace().set_congestion(self.context.rpc.congestion());
+        let env = &self.context.env;
+        let (congestion, idle) =
+            (self.context.rpc.inbound_congestion(), env.net().block_receive_idle());
+        self.context.pace().set_link(env.now(), congestion, idle);
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             if let DownloadInput::Got { cid, .. } = &input {
