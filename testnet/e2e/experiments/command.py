@@ -1,7 +1,8 @@
-"""Runs experiments on real daemons, and writes their graphs and data to one HTML page.
+"""Runs experiments on real daemons, and writes their results to one HTML page.
 
-It uses the optimised build if that is current, and otherwise the demo's. Ctrl-C stops the daemons and keeps the
-finished results. The exit status is 1 if an experiment failed, or else 77 if this system cannot run one.
+It uses the optimised build if that is current, and otherwise the demo's.
+Ctrl-C stops the daemons and keeps the finished results. The exit status is 1
+if an experiment failed, or else 77 if this system cannot run one.
 E2E_TIMEOUT_S limits each wait (default: 600).
 """
 
@@ -130,8 +131,11 @@ def run_all(options: argparse.Namespace) -> int:
             if options.svg and options.svg[0] in outcome.graphs:
                 Path(options.svg[1]).write_text(draw(outcome.graphs[options.svg[0]], build), "utf-8")
     finally:
-        options.output.write_text(render(outcomes, build, introduction), "utf-8")
-        print(f"\nThe results are in {options.output.as_uri()}")
+        if options.output.exists() and all(it is stopped for it in outcomes.values()):
+            print(f"\nNo experiment ended, so {options.output} is unchanged.")
+        else:
+            options.output.write_text(render(outcomes, build, introduction), "utf-8")
+            print(f"\nThe results are in {options.output.as_uri()}")
     if any(it.failure if isinstance(it, Result) else not it.is_skipped for it in outcomes.values()):
         return 1
     return SKIPPED if any(isinstance(it, NoResult) for it in outcomes.values()) else 0

@@ -45,7 +45,7 @@ def test_no_stealing(scope: Scope, binaries: Path) -> None:
     assert "other peers took 0 of" in answer and "Stealing on" not in "".join(sections(scope)[0].itertext()), answer
 
 
-def test_interrupt(scope: Scope, binaries: Path) -> None:
+def interrupt(scope: Scope, binaries: Path) -> None:
     arguments = command(scope, binaries, "idle", "--idle-seconds=1000")
     experiments = scope.start("experiments", *arguments, TMPDIR=str(scope.directory))
     scope.stack.callback(experiments.wait)
@@ -55,7 +55,14 @@ def test_interrupt(scope: Scope, binaries: Path) -> None:
     assert experiments.wait() == INTERRUPTED
     assert f"--data-dir={scope.directory}" not in run("ps", "-eww", "-o", "args").stdout, "a daemon is still running"
     assert not list(scope.directory.glob("shoal-*")), "the daemons' data is left"
+
+
+def test_interrupt(scope: Scope, binaries: Path) -> None:
+    interrupt(scope, binaries)
     assert "interrupted" in "".join(sections(scope)[0].itertext())
+    (page := scope.directory / "page.html").write_text("earlier results")
+    interrupt(scope, binaries)
+    assert page.read_text() == "earlier results"
 
 
 def test_local(scope: Scope, binaries: Path) -> None:

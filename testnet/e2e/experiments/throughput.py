@@ -22,7 +22,7 @@ from experiments.results import Lines, Result, by_size, column, number, ratio, s
 QUESTION = "Does each further peer add throughput?"
 PHASES = {"upload": "All upload", "download": "All download different files", "one-file": "All download one file"}
 GRAPHS = list(PHASES)
-COUNTERS = ["shoal_download_hedges_total", "shoal_rpc_reads_served_total"]
+COUNTERS = ["shoal_download_hedges_total", "shoal_rpc_reads_served_total", "shoal_repair_bytes_total"]
 # After a phase, the links count as idle below this share of the rate of plain TCP.
 IDLE_SHARE = 0.05
 
@@ -116,7 +116,10 @@ class LinkedCluster(MeasuredCluster):
             self.wait_for_uploads()
         seconds, used_cpu_ms = time.monotonic() - start, sum(map(cpu_ms, self.peers)) - first_cpu_ms
         sent = self.drain() - first_sent
-        hedges, reads = (self.total(it) - first for it, first in zip(COUNTERS, first_counts, strict=True))
+        hedges, reads, repaired = (self.total(it) - first for it, first in zip(COUNTERS, first_counts, strict=True))
+        if not is_upload:
+            # Repair moves the replicas that earlier uploads left on other peers, at a time of its own.
+            sent -= repaired
         # Each block must reach all its replicas or the one reader, but a copy on the client's own peer is free.
         copies, minimum = REPLICAS if is_upload else 1, 0
         for peer in succeeded:
@@ -133,6 +136,7 @@ class LinkedCluster(MeasuredCluster):
             "Hedges": hedges,
             "Remote reads": reads,
             "Hedges over reads": ratio(hedges, reads),
+            "Repair, MB": repaired / 1e6,
             "Seconds": seconds,
             "Last response, s": answered_s,
             "Plain TCP, MB/s": self.tcp_rate / 1e6,
@@ -162,7 +166,8 @@ def measure(options: Namespace) -> Result:
     for phase, rows in tables.items():
         keys = {"Shoal": "MB/s", "The links' limit, from plain TCP": "Limit, MB/s"}
         series = {label: column(rows, "Peers", key) for label, key in keys.items()}
-        graphs[phase] = Lines(f"Throughput: {PHASES[phase].lower()}", conditions, "Peers", "Total MB/s", series)
+        note = conditions if phase == "upload" else f"{conditions} Blocks on the reader's own disk need no link."
+        graphs[phase] = Lines(f"Throughput: {PHASES[phase].lower()}", note, "Peers", "Total MB/s", series)
     every_row = [row for rows in tables.values() for row in rows]
     shares, excess = ([y for _, y in column(every_row, "Peers", it)] for it in ("Share of limit", "Bytes over minimum"))
     failures = round(sum(count for _, count in column(every_row, "Peers", "Failures")))
@@ -174,8 +179,9 @@ def measure(options: Namespace) -> Result:
         f"{conditions} Its client runs on the same host. An upload ends when every replica is on disk. The minimum is "
         "the bytes that must enter a peer, given where the blocks are. The limit is the throughput if only those were "
         "sent, at the rate that plain TCP reached from every host to all others. Bytes sent include headers, and are "
-        "counted until the links are idle again. If the daemons keep nearly every core busy, the processor is the "
-        "limit instead.",
+        "counted until the links are idle again. Those of a download leave out the blocks that repair copied "
+        "meanwhile. If the daemons keep nearly every core busy, the processor is the limit instead. Small files "
+        "understate the share of the limit, because chance gives one peer more blocks than the others.",
         (
             f"When {PHASES[phase].lower()}, the total was {by_size(graph.series['Shoal'], 'MB/s')}.",
             f"{efficiency}, and {failures} of {sum(options.peers) * len(tables)} transfers failed.",
