@@ -287,7 +287,7 @@ fn prefers_the_local_replica_unless_its_disk_is_slow() {
 
 #[test]
 fn a_slow_local_disk_is_still_preferred_to_a_slower_link() {
-    for (congestion_ms, is_slow) in [(100, true), (4_000, false)] {
+    for (congestion_ms, is_slow) in [(2_000, true), (2_001, false)] {
         let mut pace = LatencyTracker::default();
         pace.set_link(ms(0), Duration::from_millis(congestion_ms), Duration::ZERO);
         pace.read(ms(0), A, Duration::from_millis(400));
