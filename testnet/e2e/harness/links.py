@@ -60,7 +60,7 @@ class Switch(Namespace):
     def bytes_sent(self) -> int:
         """Returns the bytes that all hosts have sent, with their headers."""
         # Unlike a device, a queue counts the headers of each segment.
-        queues = (run("tc", "-n", it.name, *"-json -statistics qdisc show dev eth0".split()) for it in self.hosts)
+        queues = (run(*f"tc -n {it.name} -json -statistics qdisc show dev eth0".split()) for it in self.hosts)
         return sum(json.loads(it.stdout)[0]["bytes"] for it in queues)
 
     def tcp_rate(self) -> float:
