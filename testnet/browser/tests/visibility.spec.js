@@ -141,10 +141,15 @@ test("lifecycle rules, retention and legal holds are visible", async ({ ui, clus
 test("the Buckets table fits a long owner name at every width", async ({ ui, page, cluster }) => {
   const owner = "m".repeat(64);
   await cluster.api("POST", "users", { name: owner });
-  await cluster.put("wide-row", "a", "a");
-  await cluster.api("PATCH", "buckets/wide-row", { owner, quota_bytes: 5e11, quota_objects: 1e6 });
+  // The name sorts first, because the other tests' buckets can fill a page.
+  await cluster.put("0-wide-row", "a", "a");
+  await cluster.api("PATCH", "buckets/0-wide-row", {
+    owner,
+    quota_bytes: 5e11,
+    quota_objects: 1e6,
+  });
   await ui.signIn("buckets");
-  await expect(ui.row("wide-row")).toContainText(owner);
+  await expect(ui.row("0-wide-row")).toContainText(owner);
   // The content is narrowest where the columns begin, and where the sidebar appears.
   for (const width of [760, 1000]) {
     await page.setViewportSize({ width, height: 900 });
