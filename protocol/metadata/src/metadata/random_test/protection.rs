@@ -14,8 +14,8 @@ use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionCha
 use crate::metadata::testing::{World, bucket, user};
 use crate::metadata::thinning::BucketHistory;
 use crate::metadata::{
-    Access, AccessOp, Actor, BucketName, FeatureLevel, Op, Principal, Role, UserName, friends,
-    https, query, trash,
+    Access, AccessOp, Actor, BucketName, BucketSetting, FeatureLevel, Op, Principal, Role,
+    SettingOp, UserName, friends, home, https, query, trash,
 };
 
 const STEPS: usize = 400;
@@ -25,6 +25,7 @@ const STEPS: usize = 400;
 struct Permissions {
     grants: BTreeMap<(BucketName, UserName), Access>,
     restricted: BTreeSet<UserName>,
+    private: BTreeSet<BucketName>,
     groups: GroupModel,
 }
 
@@ -51,7 +52,13 @@ impl Permissions {
                 self.restricted.remove(&name);
                 self.grants.retain(|(_, user), _| *user != name);
             }
-            Op::RemoveBucket { name } => self.grants.retain(|(bucket, _), _| *bucket != name),
+            Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::Private }) => {
+                self.private.insert(name);
+            }
+            Op::RemoveBucket { name } => {
+                self.private.remove(&name);
+                self.grants.retain(|(bucket, _), _| *bucket != name);
+            }
             _ => {}
         }
     }
@@ -72,7 +79,8 @@ impl Permissions {
     fn check_reads(&self, world: &World) {
         for (user, name) in USERS.map(user).iter().flat_map(|it| BUCKETS.map(|b| (it, bucket(b)))) {
             let Some(principal) = Principal::named(&world.map, user).unwrap() else { continue };
-            let reads_all = !self.restricted.contains(user) && exists(world, &name);
+            let is_open = exists(world, &name) && !self.private.contains(&name);
+            let reads_all = is_open && !self.restricted.contains(user);
             let granted = self.granted(world, &Actor::User(user.clone()), &name);
             let actual = principal.bucket(&world.map, &name).unwrap().map(|(_, access)| access);
             assert_eq!(actual, granted.or(reads_all.then_some(Access::Read)), "{user} on {name}");
@@ -144,6 +152,7 @@ impl Change<'_> {
                     query::grants_on(map, &name),
                     group_grants(map, &name),
                     query::is_bucket_public(map, &name),
+                    home::is_private(map, &name),
                 );
                 let policy = (access_settings(map, &name), s3::query::website(map, &name));
                 let period = trash::own_period(map, &name);
