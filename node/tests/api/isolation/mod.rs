@@ -16,6 +16,7 @@ use protocol_base::{Cid, Codec};
 use serde_json::{Value, json};
 
 use super::daemon::{Daemon, Expect, User, eventually};
+use super::people::set_list_people;
 use probes::{Probe, probes};
 
 const MARKER: &str = "xylophone";
@@ -187,6 +188,8 @@ async fn wait_for_index(admin: &User<'_>, objects: u64) {
 #[ignore = "long"]
 async fn a_restricted_user_learns_nothing_about_another_bucket_on_any_route() {
     let daemon = Daemon::start(&[]).await;
+    // The setting exists to reveal the names of other users.
+    set_list_people(&daemon, false).await;
     let admin = User { daemon: &daemon, token: daemon.token.clone() };
     let (owner, user) = (daemon.restricted("vault-owner").await, daemon.restricted("eve").await);
     let mut real = hide(&owner, &admin).await;

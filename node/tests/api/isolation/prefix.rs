@@ -207,7 +207,7 @@ async fn check(allowed_by: AllowedBy) {
     let (id, upload) =
         (fill("$version", &real), start_upload(&owner_s3, &fill("$bucket/$key", &real)).await);
     real.extend([("$id", id), ("$multipart", upload)]);
-    absent.extend([("$id", "999999".to_owned()), ("$multipart", "999999".to_owned())]);
+    absent.extend([("$id", "999999".to_owned()), ("$multipart", "u999999".to_owned())]);
     // The user may know the bucket and its owner.
     for at in [0, 7] {
         absent[at] = real[at].clone();
