@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_peer::Root;
+use node_services::meta::Freshness;
 use protocol_base::Cid;
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::{ReplicaCount, Zone};
+use protocol_metadata::metadata::attendance;
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::cluster::{Cluster, Host};
 use testnet_sim::scenario::plan::Plan;
@@ -82,6 +84,11 @@ fn nights_and_weekends_copy_only_new_writes() {
             desktops.iter().for_each(Host::boot);
             wait_until(cluster, "the desktops run", || hosts.iter().all(|it| it.node().is_some()))
                 .await;
+            // Hours that pass before the leader records the return would count as an absence.
+            clock.sleep(Duration::from_secs(15)).await;
+            let server = node(cluster, 0);
+            let records = server.meta().read(Freshness::Latest, attendance::all).await.unwrap();
+            assert!(records.values().all(|record| !record.is_offline), "{records:?}");
         }
 
         // The allowance outlasts a restart of every server, and then ends.
