@@ -252,8 +252,11 @@ impl Served {
             OverlayRequest::Reconcile { cluster, .. }
             | OverlayRequest::Entries { cluster, .. }
             | OverlayRequest::Changes { cluster, .. } => {
-                let catalog = self.catalogs.get(&cluster);
-                catalog.and_then(|catalog| catalog.answer(request).ok())
+                match self.catalogs.get(&cluster) {
+                    Some(catalog) => catalog.answer(request).ok(),
+                    // A daemon asks for a digest this way. A peer without one says so, as releases do.
+                    None => OverlayResponse::NotFound.encode().map(RawResponse::Bytes).ok(),
+                }
             }
         };
         given.unwrap_or(RawResponse::Nothing)
