@@ -378,7 +378,8 @@ def test_every_disk_of_three_machines(suite):
 def test_every_disk_of_one_machine(suite):
     home = HomeWithSmallSystemDisk(suite, 1, 30)
     eventually(home.assert_healthy)
-    assert [it["check"] for it in home.findings()] == ["copies"]
+    # The views may differ while the first check of the copies ends.
+    assert [it["check"] for it in eventually(home.findings)] == ["copies"]
     check_faults(home, system_disk_fills_up, disk_drops_out)
     # An unencrypted rescue copy has no receivers, so no alert reports the end.
     steps = metadata_rots(home)
