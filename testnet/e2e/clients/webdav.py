@@ -20,7 +20,7 @@ from pathlib import Path
 
 from harness.cluster import QUIC, Cluster
 from harness.files import AWKWARD_NAMES, MIB, REPOSITORY, assert_same, digest
-from harness.processes import run, wait_until
+from harness.processes import enter_private_mounts, run, wait_until
 from harness.suite import Suite
 
 from clients.editors import LIBREOFFICE, VIM
@@ -185,6 +185,9 @@ test_libreoffice = partial(check_saves, editor=libreoffice, name="letter.odt")
 
 
 def main(suite: Suite) -> None:
+    # A suite that starts beside this one would copy a visible mount, and so keep mount.davfs running.
+    if suite.tests.keys() - {"litmus", "rclone"}:
+        enter_private_mounts()
     source, large_mib = ("node", 256) if suite.options.full else ("docs", 5)
     make_tree(REPOSITORY / source, TREE, large_mib)
     cluster = Cluster(suite, QUIC, size=3)

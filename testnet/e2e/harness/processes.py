@@ -24,6 +24,11 @@ def unshare(namespace: int) -> bool:
     return bool(ctypes.CDLL(None).unshare(namespace) == 0)
 
 
+def enter_private_mounts() -> bool:
+    """Hides this process's later mounts from the rest of the system, and returns whether it could."""
+    return unshare(CLONE_NEWNS) and run("mount", "--make-rprivate", "/", status=None).returncode == 0
+
+
 def run(
     *command: str | Path, status: int | None = 0, stdin: str = "", cwd: Path | None = None, **variables: str
 ) -> Result:

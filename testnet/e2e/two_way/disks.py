@@ -9,16 +9,14 @@ from pathlib import Path
 from unittest import SkipTest
 
 from harness.files import MIB
-from harness.processes import CLONE_NEWNS, Background, run, unshare, wait_until
+from harness.processes import Background, enter_private_mounts, run, wait_until
 
 from two_way.fixture import Fixture
 
 
 def enter_mount_namespace() -> bool:
     """Returns whether this process can now mount images that the rest of the system does not see."""
-    if not os.access("/dev/loop-control", os.W_OK) or not unshare(CLONE_NEWNS):
-        return False
-    return run("mount", "--make-rprivate", "/", status=None).returncode == 0
+    return os.access("/dev/loop-control", os.W_OK) and enter_private_mounts()
 
 
 class Disk:
