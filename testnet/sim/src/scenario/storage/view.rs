@@ -23,7 +23,7 @@ use protocol_metadata::metadata::{
     SourceError, UploadForm, UserName, UserQuota, home, query, trash,
 };
 
-use super::checks::recipients::{Seen, editable};
+use super::checks::recipients::{Seen, record_editable};
 use super::checks::token_file;
 use super::policy::{Rule, rules_of};
 use super::timeline::Timeline;
@@ -297,6 +297,8 @@ pub(super) struct Times {
     pub(super) timeline: Timeline,
     /// Each version with the grants that let someone edit it while it was current.
     pub(super) editable: BTreeSet<(u64, u64)>,
+    /// The pairs of grants that have let their recipients edit one item at the same time.
+    pub(super) same_item: BTreeSet<(u64, u64)>,
     /// When each upload was last in use. Parts of multipart uploads never are.
     pub(super) used: BTreeMap<OwnerId, Duration>,
     /// The uploads that a conversion replaced or created. They share a grace period by content.
@@ -318,7 +320,9 @@ impl Times {
         let mut next =
             Self { used: self.used.clone(), timeline: self.timeline.clone(), ..Self::default() };
         next.used.extend(before.uploads_in_use().into_iter().map(|upload| (upload, now)));
-        next.editable.extend(self.editable.iter().copied().chain(editable(after)));
+        next.editable.clone_from(&self.editable);
+        next.same_item.clone_from(&self.same_item);
+        record_editable(after, &mut next);
         next.converted.clone_from(&self.converted);
         for (from, to) in conversions(before, after) {
             next.converted.extend([from, to]);

@@ -13,7 +13,7 @@ use protocol_metadata::metadata::{
 
 use super::Change;
 use crate::scenario::storage::policy::{Sender, covers};
-use crate::scenario::storage::view::View;
+use crate::scenario::storage::view::{Times, View};
 
 /// The answers of the production queries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,12 +56,22 @@ impl Seen {
     }
 }
 
-/// Returns each current version with the id of each grant that lets someone edit it.
-pub(in crate::scenario::storage) fn editable(view: &View) -> impl Iterator<Item = (u64, u64)> {
-    view.path_grants.values().filter(|it| it.access == Access::Write).flat_map(|grant| {
-        let files = view.objects.iter().filter(|(name, _)| covers(grant, name));
-        files.map(|(_, versions)| (versions[0].object.version, grant.id))
-    })
+/// Records each current version with the grants that let someone edit its item.
+///
+/// A restore returns an item's grants to its former name one by one, and can leave some behind.
+/// They still belong to the same item.
+pub(in crate::scenario::storage) fn record_editable(view: &View, times: &mut Times) {
+    let editing = || view.path_grants.values().filter(|it| it.access == Access::Write);
+    for grant in editing() {
+        let beside = editing().filter(|it| (&it.bucket, &it.key) == (&grant.bucket, &grant.key));
+        times.same_item.extend(beside.map(|it| (grant.id, it.id)));
+        for other in editing().filter(|it| times.same_item.contains(&(grant.id, it.id))) {
+            let files = view.objects.iter().filter(|(name, _)| covers(grant, name));
+            times
+                .editable
+                .extend(files.map(|(_, versions)| (versions[0].object.version, other.id)));
+        }
+    }
 }
 
 pub(super) fn check(change: &Change<'_>) -> Result<(), String> {
