@@ -74,14 +74,19 @@ async fn add(
 
     let theirs = AddressKind::of(&ticket.addresses);
     let meetings = &services.meetings;
+    // This is read before the link exists. The new friend may then become a relay, which would not
+    // outlast a change of that friend's address.
+    let own;
     if is_reply {
         let hash = friend_replies::invitation_of(&api, &ticket).await?;
         set_address(&api, &caller, body.address).await?;
+        own = own_kind(&api).await?;
         friend_replies::accept(&api, meetings, &caller, ticket, hash, name).await?;
     } else {
         let unnamed = "the friend needs a name; add `--as NAME`";
         let name = name.ok_or_else(|| Failure::invalid(unnamed))?;
         set_address(&api, &caller, body.address).await?;
+        own = own_kind(&api).await?;
         let Some((key, roster)) = Box::pin(api.node.redeem_friend_ticket(&ticket)).await? else {
             let offer = friend_replies::offer(&api, meetings, &caller, ticket, name);
             return Err(Box::pin(offer).await?.into());
@@ -97,7 +102,6 @@ async fn add(
     let friend = describe(&api, cluster).await?;
     let link = &friend.connectivity;
     let about_names = link.advice.clone().filter(|_| link.state == api::Reach::Direct);
-    let own = own_kind(&api).await?;
     let warning = about_names.or_else(|| connectivity::link_warning(own, theirs, is_reply));
     Ok((StatusCode::CREATED, Json(api::AddedFriend { friend, warning })))
 }
