@@ -142,7 +142,8 @@ def run_all(options: argparse.Namespace) -> int:
 
 
 def main() -> int:
-    for stop in (signal.SIGTERM, signal.SIGHUP):
+    # A shell starts its background jobs with SIGINT ignored.
+    for stop in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(stop, signal.default_int_handler)
     try:
         return run_all(parse_options())
