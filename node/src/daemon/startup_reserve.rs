@@ -115,6 +115,10 @@ fn grow(dir: &Path, name: &str, wanted_bytes: u64) -> io::Result<bool> {
         if file.metadata()?.blocks() * 512 < bytes / 2 {
             return Err(io::ErrorKind::Unsupported.into());
         }
+        // btrfs reports the space as free until its next commit, so the store would count on it.
+        if space_at(dir)?.free_bytes == space.free_bytes {
+            syncfs(&file)?;
+        }
     }
     Ok(bytes == wanted_bytes)
 }

@@ -28,6 +28,7 @@ use super::handle::Shared;
 use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
 use super::skipped::SKIPPED_RANGES;
+use super::space::ReportedSpace;
 use super::task::{ActiveSegment, Writer, segments_range};
 use super::update::IndexUpdate;
 
@@ -57,6 +58,7 @@ impl<E: Env> Writer<E> {
             table: SegmentTable::new(Arc::clone(&shared.volumes), shared.header_bytes()),
             target: None,
             avoid_until: vec![Instant::ZERO; shared.volumes.list.len()],
+            reported: vec![ReportedSpace::default(); shared.volumes.list.len()],
             gaps_changed_at: shared.env.now(),
             shared,
             active: None,

@@ -18,6 +18,10 @@ const SPACE_BYTES_MAX: u64 = 64 << 20;
 const LOW_SPACE_BYTES_MAX: u64 = 4 << 20;
 const LOW_ROOM_BYTES: i128 = 512 << 20;
 
+/// How long a file system may leave writes out of its free space. btrfs counts them at its next
+/// commit, by default within 30 seconds.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(60);
+
 /// How long other volumes are preferred after a write found one full. A quota does not show in the
 /// free space.
 const AVOID_FOR: Duration = Duration::from_secs(10);
@@ -53,6 +57,29 @@ impl Reading {
     /// Returns the bytes that blocks may use. It is negative once the reserve is in use.
     fn room(self) -> i128 {
         i128::from(self.free_bytes) - i128::from(self.reserve_bytes + self.uncopied_bytes)
+    }
+}
+
+/// The free space that a file system reported, and the writes that it has not counted yet.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReportedSpace {
+    free_bytes: u64,
+    /// The bytes written since the figure last changed, and the time of the first of those writes.
+    uncounted: Option<(u64, Instant)>,
+}
+
+impl ReportedSpace {
+    /// Records a new figure and returns the free space. An unchanged figure does not include the
+    /// writes since the previous one.
+    fn update(&mut self, free_bytes: u64, now: Instant) -> u64 {
+        let has_changed = free_bytes != self.free_bytes;
+        self.free_bytes = free_bytes;
+        self.uncounted.take_if(|(_, since)| has_changed || now.since(*since) >= REPORT_DELAY_MAX);
+        free_bytes.saturating_sub(self.uncounted.map_or(0, |(bytes, _)| bytes))
+    }
+
+    fn count_written(&mut self, bytes: u64, now: Instant) {
+        self.uncounted.get_or_insert((0, now)).0 += bytes;
     }
 }
 
@@ -157,11 +184,8 @@ impl<E: Env> Writer<E> {
             readings.push(space.map(|space| {
                 let reserve_bytes = self.settings.reserve_on(space);
                 let usable_bytes = if is_database_full { reserve_bytes } else { u64::MAX };
-                Reading {
-                    free_bytes: space.free_bytes.min(usable_bytes),
-                    reserve_bytes,
-                    uncopied_bytes,
-                }
+                let free_bytes = self.reported[volume].update(space.free_bytes, now);
+                Reading { free_bytes: free_bytes.min(usable_bytes), reserve_bytes, uncopied_bytes }
             }));
         }
         self.room = Some(FreeSpace { read_at: now, readings, written_bytes: 0 });
@@ -170,7 +194,9 @@ impl<E: Env> Writer<E> {
 
     /// Charges written bytes to the last reading of the chosen volume.
     pub(super) fn count_written(&mut self, bytes: u64) {
-        let (Some(room), Some(target)) = (&mut self.room, self.target) else { return };
+        let Some(target) = self.target.filter(|_| bytes > 0) else { return };
+        self.reported[target].count_written(bytes, self.shared.env.now());
+        let Some(room) = &mut self.room else { return };
         room.written_bytes += bytes;
         if let Some(reading) = &mut room.readings[target] {
             reading.free_bytes = reading.free_bytes.saturating_sub(bytes);

@@ -1,6 +1,7 @@
 //! Tests the store on an in-memory disk: full disks, corruption, failed syncs and crashes.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use bytes::Bytes;
 use node_runtime::env::{Disk, DiskError};
@@ -131,6 +132,22 @@ async fn a_full_device_refuses_puts_and_loses_nothing() {
     put(&store, &refused, A).await.unwrap();
     let store = fixture.cut_power().await;
     assert_all_intact(&store, &[kept, refused]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reserve_stays_free_while_the_device_reports_stale_free_space() {
+    let mut fixture = Fixture::new();
+    fixture.settings.reserve_bytes = Some((10 << 20) - 22_000);
+    let store = fixture.start().await;
+    fixture.disk.freeze_free_space();
+    for seed in 0..10 {
+        let stored = put(&store, &block(seed, 4000), A).await;
+        assert_eq!(matches!(stored, Err(StoreError::Full { .. })), seed >= 5, "block {seed}");
+        fixture.env.advance(Duration::from_secs(2));
+    }
+    // A figure that never changes must not keep the store full.
+    fixture.env.advance(Duration::from_secs(60));
+    put(&store, &block(10, 4000), A).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ use super::group::GroupWrite;
 use super::handle::Shared;
 use super::segment::{self, SegmentTable};
 use super::settings::StoreSettings;
-use super::space::FreeSpace;
+use super::space::{FreeSpace, ReportedSpace};
 use super::update::{Changes, IndexUpdate};
 
 /// The segment that is being appended to.
@@ -57,6 +57,8 @@ pub(super) struct Writer<E: Env> {
     /// References that releases have removed since the last of them that was synced.
     pub(super) unsynced_releases: usize,
     pub(super) room: Option<FreeSpace>,
+    /// For each volume, what its file system last reported.
+    pub(super) reported: Vec<ReportedSpace>,
     /// The volume for the next records. `None` if no volume takes any.
     pub(super) target: Option<usize>,
     /// For each volume, the time until which the writer prefers other volumes because this one was full.

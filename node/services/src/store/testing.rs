@@ -169,6 +169,8 @@ struct DiskState {
     files: BTreeMap<String, u64>,
     contents: BTreeMap<u64, FileContent>,
     device_bytes: u64,
+    /// The free space that the disk reports instead of the true one.
+    stale_free_bytes: Option<u64>,
     sync_fails: bool,
     settled: usize,
     index_syncs: usize,
@@ -314,6 +316,12 @@ impl MemoryDisk {
 
     pub(crate) fn set_device_bytes(&self, bytes: u64) {
         self.lock().device_bytes = bytes;
+    }
+
+    /// Keeps the reported free space at its present value, as btrfs does until its next commit.
+    pub(crate) fn freeze_free_space(&self) {
+        let mut state = self.lock();
+        state.stale_free_bytes = Some(state.free_bytes());
     }
 
     /// Makes all later file syncs fail.
@@ -471,7 +479,8 @@ impl Disk for MemoryDisk {
             return Ok(Space { free_bytes, total_bytes });
         }
         let state = self.lock();
-        Ok(Space { free_bytes: state.free_bytes(), total_bytes: state.device_bytes })
+        let free_bytes = state.stale_free_bytes.unwrap_or_else(|| state.free_bytes());
+        Ok(Space { free_bytes, total_bytes: state.device_bytes })
     }
 }
 
