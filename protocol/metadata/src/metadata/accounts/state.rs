@@ -58,7 +58,7 @@ pub enum AccountOp {
     Enable { user: UserName },
     /// Sets a display name, or removes it if `name` is empty. For the user and administrators.
     SetDisplayName { user: UserName, name: Label },
-    /// Like [`Op::CreateToken`], for a token whose revocation also ends the credentials that were
+    /// Like `Op::CreateToken`, for a token whose revocation also ends the credentials that were
     /// made with it.
     CreateDevicePassword { user: UserName, hash: [u8; 32], label: Label, ttl_ms: Option<u64> },
     /// Passes a part of what `user` has to the user `to`. For administrators.

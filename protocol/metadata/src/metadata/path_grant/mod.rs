@@ -156,7 +156,7 @@ pub enum PathGrantOp {
     /// Removes a grant. For its giver, the user who received it, the bucket's owner and
     /// administrators.
     Revoke { id: u64 },
-    /// Like [`ShareOp::Follow`], for all grants on the folder `from`.
+    /// Like `ShareOp::Follow`, for all grants on the folder `from`.
     Follow { bucket: BucketName, from: ObjectKey, to: Option<String> },
     /// Hides a received file or folder from the actor's lists and searches, or shows it again. It
     /// changes no access. From feature level 5.
