@@ -10,14 +10,19 @@ const PATIENCE_MS = 5000;
 const owner = new Console(await browser.newPage());
 const visitor = new Console(await browser.newPage());
 
-/** Loads a URL until it shows `content`, and returns the address that served it. */
+/** Loads a URL until it shows `content`, and returns the address of the peer in use. */
 async function load(page, url, content) {
   let address;
   await expect(async () => {
     // Going to the current URL would only scroll to its fragment.
     await page.goto("about:blank");
-    const response = await page.goto(url, { timeout: PATIENCE_MS });
+    await page.goto(url, { timeout: PATIENCE_MS });
     await content.waitFor({ timeout: PATIENCE_MS });
+    // The page may be a revalidated copy, which can carry the address that first served it.
+    const [response] = await Promise.all([
+      page.waitForResponse("**/readyz", { timeout: PATIENCE_MS }),
+      page.evaluate(() => void fetch("/readyz", { cache: "no-store" })),
+    ]);
     address = (await response.serverAddr()).ipAddress;
   }).toPass({ timeout: config.timeout, intervals: [500] });
   return address;
