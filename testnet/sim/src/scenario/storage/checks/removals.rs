@@ -99,16 +99,18 @@ fn fill_history<'a>(
 fn moved_history(change: &Change<'_>) -> Result<(), String> {
     let Op::Move { from, to, .. } = &change.command.op else { return Ok(()) };
     let sender = Sender::of(&change.command.actor, change.context);
-    let leaves_share = from.bucket != to.bucket
-        && !change.before.has(sender, &from.bucket, Access::Write)
+    let is_recipient = !change.before.has(sender, &from.bucket, Access::Write)
         && change.before.path_grants.values().any(|grant| covers(grant, from));
+    // A policy can let a recipient write outside the share in the same bucket.
+    let leaves_share = is_recipient
+        && (from.bucket != to.bucket || !change.before.is_shared(sender, to, Access::Write));
     for (rank, old) in change.before.versions(from).iter().enumerate() {
         let number = old.object.version;
         // A version that replaces a marker with its own number does not count as added.
         let mut candidates = change.added(to).chain(change.after.version(to, number));
         let has_moved = candidates.any(|new| upload_of(new) == upload_of(old));
         // A save leaves the document's history, or a temporary file's drafts, under a delete marker.
-        // So does a recipient who moves a file to another bucket.
+        // So does a recipient who moves a file out of the share.
         let may_stay = change.context.is_from_drive() || leaves_share;
         let stays = match change.after.version(from, number) {
             Some(_) => may_stay || !change.after.is_deleted(from),
