@@ -16,10 +16,13 @@ use crate::federation::RegistrySnapshot;
 use crate::federation::copies::failed;
 use crate::federation::pull::clusters_of;
 
+/// Follows the cluster id in the key of a former friend's last head.
+const FORMER_SUFFIX: &[u8] = b"former";
+
 impl<E: Env> RegistryTask<E> {
     /// Loads the persisted registry and schedules the removal of entries from unknown clusters.
     pub(super) async fn open(&mut self) -> Result<(), Fault> {
-        let now = self.context.env.now();
+        let (now, wall) = (self.context.env.now(), self.context.env.wall());
         self.catalogs.links.load(&self.context).await?;
         self.catalog_registry.prefer(now, self.catalogs.links.preferred());
         let found = clusters_of(&self.context, &self.index).await?;
@@ -33,6 +36,10 @@ impl<E: Env> RegistryTask<E> {
             from = [&last[..], &[0]].concat().into();
             for (key, row) in page {
                 let cluster = key[..].try_into().ok().map(ClusterId::from_bytes);
+                let is_former = cluster.is_none() && key.ends_with(FORMER_SUFFIX);
+                if is_former && self.catalog_registry.restore_former_head(wall, row.clone()) {
+                    continue;
+                }
                 let record = ClusterRecord::decode(&row).ok();
                 // The catalog was evicted, but the peer stopped before removing its entries.
                 let was_evicted = record.as_ref().is_some_and(|record| record.held == 0);
@@ -114,6 +121,10 @@ impl<E: Env> RegistryTask<E> {
                     batch.put(Map::Catalogs, key, row);
                 }
                 None => {
+                    if let Some(head) = self.catalog_registry.former_head(cluster) {
+                        let key = Bytes::from([&key, FORMER_SUFFIX].concat());
+                        batch.put(Map::Catalogs, key, head.clone());
+                    }
                     batch.delete(Map::Catalogs, key);
                     info!(%cluster, "cluster evicted from the catalog registry");
                     self.to_evict.push(cluster);

@@ -5,6 +5,7 @@
 //! replaced by a summary, and an unused catalog is evicted when space runs out. A cluster that
 //! violates the protocol is banned for a while, and one that stays silent expires.
 
+mod former;
 mod holding;
 mod preferred;
 mod pulls;
@@ -80,6 +81,8 @@ pub struct CatalogRegistry {
     /// Rate limit on admitting unknown clusters.
     new: TokenBucket,
     states: BTreeMap<ClusterId, ClusterState>,
+    /// The last heads of former friends, decoded and signed.
+    former: BTreeMap<ClusterId, (Head, Bytes)>,
     relay: Relay,
     preferred: BTreeMap<ClusterId, Preference>,
     /// The limit on pulls from all clusters that are not preferred.
@@ -96,6 +99,7 @@ impl CatalogRegistry {
             own_issued: None,
             new: TokenBucket::new(CATALOG_NEW_BURST, CATALOG_NEW_PAUSE),
             states: BTreeMap::new(),
+            former: BTreeMap::new(),
             relay: Relay::new(limits.clusters),
             preferred: BTreeMap::new(),
             strangers: Allowance::new(preferred::STRANGER_BURST),
@@ -183,7 +187,7 @@ impl CatalogRegistry {
             self.own_forwarded = if is_new { Some(head.order()) } else { self.own_forwarded };
             return if is_new { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
         }
-        if !self.limits.want(cluster) {
+        if !self.limits.want(cluster) || self.predates_former_head(&head) {
             // Forward the heads of untracked clusters, unless they are blocked.
             let clusters = self.clusters();
             let is_blocked = self.limits.blocked.contains(&cluster);
@@ -291,9 +295,11 @@ impl CatalogRegistry {
             let is_kept = state.is_pulling || state.is_preferred();
             !is_kept && (state.head.has_expired(wall) || state.is_private)
         };
-        let gone = self.states.iter().filter(|(_, state)| has_gone(state));
-        self.changed.extend(gone.map(|(cluster, _)| *cluster));
-        self.states.retain(|_, state| !has_gone(state));
+        for (cluster, state) in self.states.extract_if(.., |_, state| has_gone(state)) {
+            self.changed.insert(cluster);
+            self.former.insert(cluster, (state.head, state.signed));
+        }
+        self.former.retain(|_, (head, _)| !head.has_expired(wall));
         self.relay.expire(|issued| is_expired(issued, wall));
     }
 

@@ -36,6 +36,25 @@ fn a_friend_enters_a_full_registry_and_stays_until_it_is_removed() {
 }
 
 #[test]
+fn a_former_friends_earlier_catalog_does_not_return() {
+    let mut registry = with_private_friend(9);
+    let version = |sequence| Head { issued: at(1).1, entries: 60, ..head(9, sequence) };
+    hear(&mut registry, 1, &version(5), 9);
+    registry.prefer(at(2).0, [].into());
+    registry.expire(at(2).1);
+    let saved = registry.former_head(id(9)).unwrap().clone();
+    let mut restarted = CheckedRegistry::new(limits());
+    assert!(!restarted.restore_former_head(at(365 * 86_400).1, saved.clone()));
+    assert!(restarted.restore_former_head(at(3).1, saved));
+    for mut registry in [registry, restarted] {
+        hear(&mut registry, 3, &version(4), 9);
+        assert_eq!((registry.known(at(3).0), registry.heads(9)), (vec![], vec![]));
+        hear(&mut registry, 4, &version(5), 9);
+        assert_eq!(pull(&mut registry, 4, whole(5, 60)), Some(id(9)));
+    }
+}
+
+#[test]
 fn strangers_share_one_allowance_that_does_not_delay_friends() {
     let mut registry = with_private_friend(9);
     for seed in [1, 2, 9] {
