@@ -103,12 +103,14 @@ impl<E: Env> Follows<E> {
         }
     }
 
-    /// Starts the missing tasks whenever this peer coordinates, until nothing is followed.
+    /// Starts the missing tasks whenever this peer coordinates, until nothing is followed and every
+    /// task has ended.
     async fn start_tasks(&self, work: &Work) {
         let FederationContext { env, meta, .. } = &self.context;
         loop {
             match meta.read(Freshness::Local, query::follows).await {
-                Ok(follows) if follows.is_empty() => return,
+                // A task must not outlive the queue: its follow may resume before it sees the removal.
+                Ok(follows) if follows.is_empty() && self.state().reports.is_empty() => return,
                 Ok(follows) if self.context.is_coordinator() => {
                     for follow in follows {
                         if let Entry::Vacant(report) = self.state().reports.entry(follow.id) {
