@@ -13,10 +13,14 @@ from swarm.test_overlay import bootstrap_at, finds, publish
 
 def copies_on_disk(cluster, names):
     """Searches the segment files, because a release cannot list holders. This also finds a copy that was dropped."""
+
+    def segments_of(peer):
+        """Fails if compaction removes a segment meanwhile."""
+        return [path.read_bytes() for path in sorted(peer.data.rglob("segments/*"))]
+
     copies = {name: set() for name in names}
     for peer in cluster.peers:
-        for path in peer.data.rglob("segments/*"):
-            segment = path.read_bytes()
+        for segment in eventually(partial(segments_of, peer)):
             for name in names:
                 if cluster.files[name][:64] in segment:
                     copies[name].add(peer.name)
