@@ -7,7 +7,7 @@ declare -A initial_sources initial_times
 # Prints which sources a step depends on. A `compiled` step reads neither the manual nor the tests in other languages.
 scope_of() { # STEP
     case ${1%%:*} in
-        *scenarios | *simulation | bugs | sha_lanes | clippy | api | rustdoc | fuzz) echo compiled ;;
+        *scenarios | *simulation | bugs | sha_lanes | clippy | rustdoc | fuzz) echo compiled ;;
         *) echo all ;;
     esac
 }

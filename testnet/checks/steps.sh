@@ -3,11 +3,11 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 
 basic_steps=(build tests scenarios simulation)
-ci_steps=(format shellcheck ruff mypy eslint alerts links clippy api surfaces)
+ci_steps=(format shellcheck ruff mypy eslint alerts links clippy surfaces)
 extended_steps=(long_tests sha_lanes more_scenarios more_simulation bugs manual browser s3 webdav davfs2 mount two_way acme https findings friends swarm experiments)
 full_steps=(releases upgrade deny rustdoc models fuzz ipfs install home applications oidc hundred)
 
-steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy api sha_lanes releases deny rustdoc fuzz)
+steps_without_binaries=(format shellcheck ruff mypy eslint alerts links clippy sha_lanes releases deny rustdoc fuzz)
 
 # These lanes run at once. Their steps mostly wait for daemons. More lanes would starve healthy peers until they appear dead.
 lanes=(
@@ -18,10 +18,10 @@ lanes=(
 # These steps only compute and have no timeouts of their own. They run at the lowest priority, so that they cannot starve the others.
 computing_steps=(
     long_tests:{cli_sync,sim-tests,protocol-tests,protocol_{metadata,blocks,federation,base}} tests:sim-tests
-    clippy api fuzz simulation more_simulation bugs sha_lanes models rustdoc deny eslint mypy ruff shellcheck format links alerts
+    clippy fuzz simulation more_simulation bugs sha_lanes models rustdoc deny eslint mypy ruff shellcheck format links alerts
 )
 # These steps may have to compile every dependency, so they have the longest deadline.
-compiling_steps=(build releases clippy api sha_lanes rustdoc deny fuzz)
+compiling_steps=(build releases clippy sha_lanes rustdoc deny fuzz)
 # These steps need an idle machine, so they run last.
 lone_steps=(more_scenarios:backlog experiments hundred)
 
@@ -40,7 +40,7 @@ step_format() { cargo fmt --all --check; }
 step_shellcheck() {
     shellcheck --external-sources .ci/run testnet/{lib.sh,build,build-book,demo,edit,local,test,checks/*.sh,check-{docs,install,links}}
     shellcheck --external-sources testnet/{browser/run,e2e/ipfs/run,fuzz/run}
-    shellcheck --external-sources testnet/{arm64,build-release,source-times,without-sha,api/regenerate,guides/{run,context.sh,inline.sh}}
+    shellcheck --external-sources testnet/{arm64,build-release,source-times,without-sha,guides/{run,context.sh,inline.sh}}
     shellcheck --external-sources node/deploy/{package,docker/entrypoint,debian/{postinst,prerm,postrm}}
 }
 
@@ -49,7 +49,7 @@ step_ruff() { "$ruff" check --no-cache --line-length 120 testnet testnet/experim
 # The other Python files are tests.
 step_mypy() {
     "$mypy" --strict --cache-dir /dev/null --follow-imports=silent --untyped-calls-exclude=machines \
-        testnet/api/generator testnet/e2e/{run.py,experiments,harness,measure} testnet/{experiments,guides}
+        testnet/e2e/{run.py,experiments,harness,measure} testnet/{experiments,guides}
 }
 
 # Runs Prettier, ESLint and TypeScript.
@@ -64,11 +64,7 @@ step_alerts() {
 step_links() { testnet/check-links; }
 
 # Clippy also checks the code that the build leaves out, except the lines that select jemalloc, which only --full checks.
-clippy() { run_cargo clippy --all-targets "${features[@]}" --features shoal-testnet/suites,protocol-base/sha-lanes "$@" -- -D warnings; }
-step_clippy() { clippy; }
-
-# Compiles uses of every released item. Clippy does it, because it has already checked the other crates.
-step_api() { clippy --features shoal-api-check/released; }
+step_clippy() { run_cargo clippy --all-targets "${features[@]}" --features shoal-testnet/suites,protocol-base/sha-lanes -- -D warnings; }
 
 step_rustdoc() { RUSTDOCFLAGS="-D warnings" run_cargo doc --no-deps --quiet; }
 
