@@ -2,5 +2,4 @@
 #![cfg(test)]
 
 mod api;
-mod compat;
 mod daemon;

@@ -3,6 +3,7 @@
 
 mod access;
 mod accounts;
+mod api_vectors;
 mod bounds;
 mod class;
 mod cluster;
@@ -14,8 +15,6 @@ mod notification;
 mod options;
 mod policy;
 mod quota;
-mod released_json;
-mod released_scrub;
 mod s3;
 mod share;
 mod trash;

@@ -164,9 +164,9 @@ long_tests=(--ignored --skip bench_test --skip full_only_)
 parts_long_tests() { binaries_with "${long_tests[@]}"; }
 step_long_tests() { run_rust_tests "$1" "${long_tests[@]}"; }
 
-# Tests the vector hashing without rebuilding the crates that use it. The first two packages select the dependencies' features.
+# Tests the vector hashing without rebuilding the crates that use it. The first three packages select the dependencies' features.
 step_sha_lanes() {
-    cargo test --profile "$profile" --locked -p shoal-workspace -p cli -p protocol-base "${features[@]}" \
+    cargo test --profile "$profile" --locked -p shoal-workspace -p node -p cli -p protocol-base "${features[@]}" \
         --features protocol-base/sha-lanes --lib sha256 | tee "$logs/lanes"
     grep -q '^test sha256::.* ok$' "$logs/lanes"
 }

@@ -1,4 +1,4 @@
-//! The daemon's HTTP interfaces and settings. This crate is internal; programs depend on `node`.
+//! The daemon's HTTP interfaces and settings.
 //!
 //! A handler only parses a request, calls the node and formats the response.
 //!

@@ -1,6 +1,4 @@
 //! The real network, disk and clock, which the simulator replaces.
-//!
-//! This crate is internal; programs depend on `node`.
 
 pub mod disk;
 pub mod env;

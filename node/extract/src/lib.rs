@@ -1,6 +1,4 @@
 //! Extracts the text of documents and makes thumbnails, in a sandboxed child process.
-//!
-//! This crate is internal; programs depend on `node`.
 
 mod child;
 pub mod formats;

@@ -1,5 +1,4 @@
 //! The in-memory storage and the TCP proxy that unit tests, the simulator and the scenarios share.
-//! This crate is internal.
 
 pub mod file;
 pub mod lock;

@@ -1,7 +1,5 @@
 //! The daemon's parsers of settings, local files, media headers, search terms and router responses. They are
 //! apart from their callers so that the fuzz targets build without the storage engine or the network stack.
-//!
-//! This crate is internal; programs depend on `node`.
 
 pub mod alert_url;
 pub mod disk_list;

@@ -2,10 +2,8 @@
 //!
 //! Fields are never renamed or removed, because clients of other versions read them. A new
 //! field needs a default, and a request omits it while it has that value, so that older peers accept
-//! the request. Before a type that `protocol` exports gains a field, copy it to `released` there.
+//! the request.
 //! `#[schema(as = ..)]` keeps the name that a type has in `/openapi.json`.
-//!
-//! This crate is internal; programs depend on `protocol`.
 
 mod access;
 mod accounts;

@@ -1,6 +1,4 @@
 //! Identifiers, limits, block formats and placement, which all of Shoal's layers share.
-//!
-//! This crate is internal; programs depend on `protocol`.
 
 pub mod address;
 pub mod byte_count;

@@ -1,4 +1,4 @@
-//! What the tests of `protocol` share with the fuzz targets and the benchmarks. This crate is internal.
+//! What the tests of `protocol` share with the fuzz targets and the benchmarks.
 //!
 //! Each `check_` function gives its input to a decoder and returns whether it was accepted. It panics if
 //! the result breaks an invariant, such as surviving a round trip.

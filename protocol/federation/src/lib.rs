@@ -1,6 +1,4 @@
 //! The catalogs that clusters exchange, search queries, the text of documents and the dates of photos.
-//!
-//! This crate is internal; programs depend on `protocol`.
 
 pub mod catalog;
 pub mod follow;

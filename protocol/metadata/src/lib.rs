@@ -1,6 +1,4 @@
 //! The replicated metadata state machine, its Raft messages and its backups.
-//!
-//! This crate is internal; programs depend on `protocol`.
 
 pub mod backup;
 pub mod metadata;

@@ -1,4 +1,4 @@
-//! Generated content for the simulator, the scenarios and the benchmarks. This crate is internal.
+//! Generated content for the simulator, the scenarios and the benchmarks.
 
 pub mod content;
 pub mod corpus;

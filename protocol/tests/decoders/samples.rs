@@ -498,8 +498,8 @@ pub(super) fn scrub_positions() -> Vec<Vec<u8>> {
     let settings = repair::ScrubSettings::default();
     let (now, wall) = (protocol_base::Instant::ZERO, WallTime::default());
     let current = repair::ScrubSchedule::resume(now, wall, settings, &[]).checkpoint(now);
-    let mut released = protocol::repair::Scrub::new(now, settings);
-    let later = now.after(Duration::from_secs(1));
-    released.read(later, Cid::of(Codec::Raw, b"block"), 5, true, 10);
-    vec![released.encode().to_vec(), current.unwrap().to_vec()]
+    // A position in digest order, which stored data may still hold.
+    let numbers = [1_000u64, 1, 5, 1].map(u64::to_be_bytes).concat();
+    let in_digest_order = [&[1, 1][..], &[0x80; 32], &[0x55], &numbers].concat();
+    vec![in_digest_order, current.unwrap().to_vec()]
 }

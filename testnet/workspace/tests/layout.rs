@@ -1,5 +1,5 @@
-//! Checks the rules that cargo cannot: the layers inside a crate, and that production code neither
-//! uses the compatibility paths nor injects bugs.
+//! Checks the rules that cargo cannot: the layers inside a crate, and that production code injects
+//! no bugs.
 #![cfg(test)]
 
 use std::fs;
@@ -23,15 +23,15 @@ const PEER_CRATES: [&str; 5] =
 
 /// The modules of `node/peer`, each with the modules that may import it.
 const IMPORTERS: &[(&str, &[&str])] = &[
-    ("node", &["compat"]),
+    ("node", &[]),
     ("serve", &["node"]),
     ("follow", &["node", "serve"]),
-    ("search", &["compat", "node"]),
+    ("search", &["node"]),
     ("texts", &["node", "search", "serve"]),
-    ("repair", &["compat", "follow", "node", "serve", "texts"]),
-    ("federation", &["compat", "follow", "node", "search", "serve"]),
-    ("cluster", &["compat", "node", "repair"]),
-    ("objects", &["compat", "node", "federation", "follow", "repair", "serve", "texts"]),
+    ("repair", &["follow", "node", "serve", "texts"]),
+    ("federation", &["follow", "node", "search", "serve"]),
+    ("cluster", &["node", "repair"]),
+    ("objects", &["node", "federation", "follow", "repair", "serve", "texts"]),
 ];
 
 /// Returns the relative path and the code of each source file, without comments and tests.
@@ -119,23 +119,10 @@ fn only_the_crate_roots_are_outside_a_subsystem() {
 }
 
 #[test]
-fn compat_is_used_only_to_export_released_paths() {
-    for (file, code) in production_sources() {
-        let exports = file.starts_with("exports/");
-        let uses = code.contains("node_peer::compat");
-        let uses = uses
-            || root_imports(&file, &code).contains(&"compat")
-            || code.contains("node.context()");
-        assert!(exports || !uses, "{file} must not use the compatibility adapters");
-    }
-}
-
-#[test]
 fn production_code_injects_no_bugs() {
     for (file, code) in production_sources() {
-        let is_adapter = file.starts_with("compat") || file.ends_with("/planted.rs");
-        if file != "fault_injection.rs" && !is_adapter {
-            for enabler in ["inject(", ".with(Bug::", "Planted {", ".planted"] {
+        if file != "fault_injection.rs" {
+            for enabler in ["inject(", ".with(Bug::"] {
                 assert!(!code.contains(enabler), "{file} must not contain `{enabler}`");
             }
         }
@@ -177,16 +164,6 @@ fn the_simulator_builds_without_drivers_or_document_parsers() {
     let libraries = ["librocksdb-sys", "clang-sys", "libp2p", "lopdf", "mail-parser", "zune-jpeg"];
     for prefix in libraries.into_iter().chain(["node-drivers", "node-extract"]) {
         assert!(!has(prefix), "the simulator must not depend on {prefix}");
-    }
-}
-
-#[test]
-fn facades_list_their_exports() {
-    for (file, code) in ["protocol", "node"].into_iter().flat_map(sources) {
-        assert!(
-            !file.starts_with("exports/") || !code.contains("::*"),
-            "{file} must not export a glob"
-        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! The stored and transmitted forms of Raft's state, and the policies that Shoal adds to Raft.
 //!
 //! The policies cover rollback detection, quorum contact, log retention and message sizing.
-//! Consensus itself is implemented by `openraft` in `node::meta`, and the state machine by
+//! Consensus itself is implemented by `openraft` in `node_services::meta`, and the state machine by
 //! [`crate::metadata`].
 //!
 //! Source: D. Ongaro, Consensus: Bridging Theory and Practice, 2014.

@@ -1,3 +1,0 @@
-//! Released types that the internal crates have outgrown. They never change.
-
-pub(crate) mod gossip;
