@@ -14,7 +14,6 @@ pub const NOT_HOME_HEADER: &str = "x-shoal-not-home";
 
 /// What a person should know about a new bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CreatedBucket {
     /// Bucket name.
     pub name: String,

@@ -21,7 +21,6 @@ const BALANCED_PERCENT: u128 = 90;
 /// Whether new data fits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum CapacityState {
     /// New data gets all its replicas.
     #[default]
@@ -34,7 +33,6 @@ pub enum CapacityState {
 
 /// An estimate of the cluster's space. Except for `raw_bytes`, sizes count each block once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Capacity {
     /// Whether new data fits.
     pub state: CapacityState,
@@ -59,7 +57,6 @@ pub struct Capacity {
 
 /// How much data would fit if all of it were large files in one coded class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct CodedCapacity {
     /// `K+M`.
     pub class: String,
@@ -78,7 +75,6 @@ impl Capacity {
     }
 
     /// Like [`Self::assess`], and leaves on the always-on members what placement assigns to them.
-    #[doc(hidden)]
     #[must_use]
     pub fn assess_with(
         attendance: &Attendance,
@@ -138,7 +134,6 @@ impl Capacity {
     }
 
     /// Like [`Self::with_codings`], with the limit of [`Self::assess_with`].
-    #[doc(hidden)]
     #[must_use]
     pub fn with_codings_under(
         mut self,
@@ -168,7 +163,6 @@ impl Capacity {
     /// blocks. Returns `None` if it would fit, or if that peer is draining already.
     ///
     /// Peers do not report their bytes by class, so the data must fit in each class that is in use.
-    #[doc(hidden)]
     #[must_use]
     pub fn shortage_without(status: &Status, leaving: &str) -> Option<String> {
         let holders = || status.peers.iter().filter(|member| stores(&member.peer));

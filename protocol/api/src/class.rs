@@ -31,7 +31,6 @@ pub struct ClassList {
 
 /// What a storage class costs and tolerates with the cluster's current peers and zones.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ClassPreview {
     /// `replicated` or `K+M`.
     pub class: String,
@@ -82,7 +81,6 @@ impl ClassPreview {
     }
 
     /// Adds to the summary what stops while the part-time members are off.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_nights(mut self, coding: Coding, topology: Option<&Topology>) -> Self {
         let off = topology.map_or(0, |it| it.most_on_part_time(Width::of_coding(coding)));

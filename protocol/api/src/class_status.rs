@@ -123,7 +123,6 @@ impl ClassStatus {
     }
 
     /// Like [`Self::losses_tolerated`], and knows how little of a block part-time members can hold.
-    #[doc(hidden)]
     #[must_use]
     pub fn losses_tolerated_with(
         &self,

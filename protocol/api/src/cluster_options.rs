@@ -8,7 +8,6 @@ use super::Audience;
 /// Response to `GET cluster/options`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ClusterOptions {
     /// The base URL of share links and invitations; null if clients use the one they connect to.
     pub url: Option<String>,
@@ -28,7 +27,6 @@ pub struct ClusterOptions {
 /// Body of `PATCH cluster/options`. Absent fields are unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct SetClusterOptions {
     /// A URL without a path, or the empty string to remove it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -9,7 +9,6 @@ use utoipa::ToSchema;
 /// What the reachable members hold of the content that the metadata lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CopyCount {
     /// The losses that every file survives. It is a lower bound while copying is in progress.
     pub margin: Margin,

@@ -6,7 +6,6 @@ use utoipa::ToSchema;
 /// The state of one blocks directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum DiskState {
     /// It serves reads and accepts new blocks.
     Online,
@@ -54,7 +53,6 @@ impl DiskState {
 /// Why a file system can lose acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Weakness {
     Memory,
     Fuse,
@@ -84,7 +82,6 @@ impl Weakness {
 /// One of the directories that hold a peer's segment files, or its data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct DiskStatus {
     /// The directory.
     pub path: String,
@@ -120,7 +117,6 @@ impl DiskStatus {
 /// The errors of a disk since it was added or its counts were acknowledged. Each bad block is in one count, once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct DiskErrors {
     /// Blocks whose read failed.
     pub read_errors: u64,

@@ -10,7 +10,6 @@ const LOCAL_LABEL_CHARS_MAX: usize = 56;
 /// Response to `GET endpoints`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Endpoints {
     /// Cluster id.
     pub cluster_id: String,
@@ -27,7 +26,6 @@ pub struct Endpoints {
 /// Where one member serves the HTTP API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PeerEndpoint {
     /// Peer id.
     pub peer_id: String,
@@ -39,7 +37,6 @@ pub struct PeerEndpoint {
 
 /// Response to `POST cluster/ca`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RootCertificate {
     /// The certificate, in PEM.
     pub pem: String,
@@ -53,7 +50,6 @@ pub struct RootCertificate {
 /// A certificate that a peer uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CertificateStatus {
     /// `file` (from `tls-cert`), `root` (the cluster's CA), `peer` (from that CA) or `acme`.
     pub kind: String,

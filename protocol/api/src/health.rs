@@ -54,7 +54,6 @@ pub struct Health {
 
 impl Health {
     /// How the summary of a removed peer begins.
-    #[doc(hidden)]
     pub const REMOVED: &str = "This machine was removed from the cluster";
 
     /// Assesses a cluster that keeps `copies` replicas of each block. `has_leader` says whether a
@@ -85,7 +84,6 @@ impl Health {
     }
 
     /// Like [`Self::assess_with_classes`], and takes degraded writes into account.
-    #[doc(hidden)]
     #[must_use]
     pub fn assess_with_facts(
         peers: &[Peer],

@@ -6,7 +6,6 @@ use utoipa::ToSchema;
 /// Where the blocks of a file are. Response to `GET holders/{bucket}/{key}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FileHolders {
     /// The blocks that were looked up.
     pub blocks: u64,

@@ -7,7 +7,6 @@ use utoipa::ToSchema;
 
 /// Where the responding peer listens. Response to `GET listeners`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Listeners {
     /// The S3 API; null if it is off.
     pub s3: Option<Listener>,
@@ -17,7 +16,6 @@ pub struct Listeners {
 
 /// One listener. A proxy or a port mapping may give clients another address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Listener {
     /// `http` or `https`.
     pub scheme: String,

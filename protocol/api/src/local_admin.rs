@@ -8,7 +8,6 @@ pub const ADMIN_SOCKET: &str = "admin.sock";
 
 /// Response to `GET cluster/admin-token`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct AdminTokenFile {
     /// The token's id. Null if it is revoked, or if the cluster has never known who holds it.
     pub id: Option<String>,

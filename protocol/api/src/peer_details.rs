@@ -11,7 +11,6 @@ use super::{CertificateStatus, CopyReport, PeerStats};
 // `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PeerDetails {
     /// The highest feature level that the member's build supports.
     pub supported_level: Option<u32>,
@@ -57,7 +56,6 @@ pub struct PeerDetails {
     /// Why it cannot send alerts, by the id of the receiver.
     pub alert_problems: BTreeMap<String, String>,
     /// Its record of alerts, which members exchange. Clients never get it.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alert_ledger: Option<String>,
 }

@@ -15,7 +15,6 @@ pub struct Space {
 
 /// A user's limits and usage. Response to `GET users/{name}/quota`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct QuotaReport {
     /// User name.
     pub user: String,

@@ -25,7 +25,6 @@ const CHECKING: &str = "Shoal is checking that every file has all its copies";
 /// Whether the cluster's files are safe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Safety {
     /// `safe`, `repairing`, `at_risk`, `unavailable` or `data_lost`.
     pub state: String,
@@ -49,7 +48,6 @@ pub struct Safety {
 
 /// What an assessment needs besides a status report.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct SafetyFacts {
     /// The replicas in force.
     pub copies: ReplicaCount,

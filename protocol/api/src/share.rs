@@ -40,7 +40,6 @@ impl fmt::Debug for CreateShare {
 /// Body of `POST shares/follow`: a folder whose files have all been moved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct MovedFolder {
     /// The bucket that held the folder.
     pub bucket: String,
@@ -53,7 +52,6 @@ pub struct MovedFolder {
 /// Body of `POST shares/end`: a name that another file or folder is about to take.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct ReplacedItem {
     /// Bucket.
     pub bucket: String,
@@ -64,7 +62,6 @@ pub struct ReplacedItem {
 /// Body of `POST shares/restore`: what has been returned to an earlier time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RestoredPrefix {
     /// Bucket.
     pub bucket: String,
@@ -76,7 +73,6 @@ pub struct RestoredPrefix {
 
 /// What happened to shares, links and publications.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ShareNotices {
     /// Sentences for the user. Empty for a caller who may write only to a part of the bucket.
     #[serde(default)]
@@ -85,7 +81,6 @@ pub struct ShareNotices {
 
 /// Response to `GET renamed/{bucket}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RenamedFolder {
     /// The folder's probable new prefix; null if it still exists or none is known.
     pub to: Option<String>,
@@ -96,7 +91,6 @@ pub struct RenamedFolder {
 
 /// Response to `GET reach/{bucket}/{key}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct WriterReach {
     /// The object's current version.
     pub version: String,

@@ -65,7 +65,6 @@ pub struct RestoreStep {
 /// Body of `POST trash/{bucket}`. A request fails with status 412 if the object has changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
-#[non_exhaustive]
 pub enum TrashRequest {
     /// Brings back a deleted object.
     Restore {
@@ -95,7 +94,6 @@ pub enum TrashRequest {
 /// Body of `POST restore-check/{bucket}`. A long restore is checked in parts, in the order of its keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct RestoreCheck {
     /// Up to 100 restores or reverts.
     pub changes: Vec<TrashRequest>,
@@ -114,7 +112,6 @@ impl RestoreCheck {
 
 /// Response to `POST restore-check/{bucket}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RestoreForecast {
     /// One entry for each change.
     pub steps: Vec<StepForecast>,
@@ -126,7 +123,6 @@ pub struct RestoreForecast {
 
 /// What one change of a restore would do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct StepForecast {
     /// Why it would fail or restore unreadable content; null if it would work.
     pub refusal: Option<Problem>,

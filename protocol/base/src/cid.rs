@@ -156,7 +156,6 @@ impl Cid {
     }
 
     /// Returns the byte that follows the digest in the store and in inventories.
-    #[doc(hidden)]
     pub const fn form_byte(&self) -> u8 {
         match self.class().coding() {
             None => codec_byte(self.codec()),
@@ -165,7 +164,6 @@ impl Cid {
     }
 
     /// The inverse of [`Self::form_byte`].
-    #[doc(hidden)]
     pub fn from_form_byte(byte: u8, digest: [u8; 32]) -> Option<Self> {
         let form = codec_of(byte).map(Form::of).or(Coding::from_byte(byte).map(Form::Fragment))?;
         Some(Self { digest, form })
@@ -182,7 +180,6 @@ impl Cid {
     }
 
     /// Like [`Deserialize::deserialize`], but also accepts a fragment key.
-    #[doc(hidden)]
     pub fn deserialize_any_form<'de, D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         Deserialize::deserialize(from).map(|(digest, form)| Self { digest, form })
     }

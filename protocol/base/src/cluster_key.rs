@@ -73,7 +73,6 @@ impl ClusterKey {
     }
 
     /// Signs deterministically, so every member produces the same signature. Cost: about 20 µs.
-    #[doc(hidden)]
     pub fn sign(&self, what: Signed, bytes: &[u8]) -> [u8; SIGNATURE_BYTES] {
         self.0.sign(&what.message(bytes)).to_bytes()
     }
@@ -97,7 +96,6 @@ impl PublicKey {
 
     /// Returns whether `signature` is valid for `bytes`. Cost: about 50 µs.
     #[must_use]
-    #[doc(hidden)]
     pub fn verify(&self, what: Signed, bytes: &[u8], signature: &[u8]) -> bool {
         let Ok(signature) = <[u8; SIGNATURE_BYTES]>::try_from(signature) else { return false };
         let Ok(key) = VerifyingKey::from_bytes(&self.0) else { return false };

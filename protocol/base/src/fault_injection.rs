@@ -15,7 +15,6 @@ pub(crate) const COMPILED_IN: bool = cfg!(any(debug_assertions, feature = "fault
 
 /// A bug that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Bug {
     /// The store acknowledges a block before syncing it.
     AckBeforeSync,

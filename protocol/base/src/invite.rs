@@ -26,7 +26,6 @@ const TICKET_PREFIX: &str = "shoal1";
 const FRIEND_PREFIX: &str = "shoalfriend1";
 
 /// The prefix of the reply to a friend's ticket that could not be redeemed.
-#[doc(hidden)]
 pub const REPLY_PREFIX: &str = "shoalreply1";
 
 /// Size of the ticket's checksum. It detects copying mistakes, not tampering.
@@ -79,21 +78,18 @@ impl Ticket {
     }
 
     /// Returns the text of a friend's ticket.
-    #[doc(hidden)]
     #[must_use]
     pub fn to_friend_text(&self) -> String {
         self.with_prefix(FRIEND_PREFIX)
     }
 
     /// Returns the text of a reply.
-    #[doc(hidden)]
     #[must_use]
     pub fn to_reply_text(&self) -> String {
         self.with_prefix(REPLY_PREFIX)
     }
 
     /// Parses a reply, ignoring all whitespace. Returns `None` if the text lacks its prefix.
-    #[doc(hidden)]
     pub fn from_reply_text(text: &str) -> Result<Option<Self>, Fault> {
         let text: String = text.split_whitespace().collect();
         let detail = "the reply is damaged or incomplete; copy the whole command from your friend";
@@ -103,7 +99,6 @@ impl Ticket {
 
     /// Returns what a reply holds in place of a secret: a hash that binds its other fields to one
     /// invitation, which only the inviter and the ticket's holder can compute.
-    #[doc(hidden)]
     #[must_use]
     pub fn reply_proof(&self, invitation_hash: &[u8; 32]) -> [u8; 32] {
         let fields = Self { secret: [0; 32], ..self.clone() }.to_reply_text();
@@ -129,7 +124,6 @@ impl Ticket {
     }
 
     /// Parses a friend's ticket. All whitespace is ignored, because mail programs wrap long lines.
-    #[doc(hidden)]
     pub fn from_friend_text(text: &str) -> Result<Self, Fault> {
         let text: String = text.split_whitespace().collect();
         let problem = match text.strip_prefix(FRIEND_PREFIX).map(Self::from_digits) {

@@ -162,7 +162,6 @@ impl RecordHeader {
 
 /// The header of any record. Compressed and encrypted records need feature level 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StoredHeader {
     /// The fields that all records have. The length and checksum describe the payload as it is stored.
     pub record: RecordHeader,

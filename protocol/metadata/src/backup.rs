@@ -116,7 +116,6 @@ impl BackupEncoder {
     ///
     /// # Errors
     /// [`FormatError::TooLong`] if the page is too large.
-    #[doc(hidden)]
     pub fn compressed_rows(&mut self, rows: Rows) -> Result<Bytes, FormatError> {
         self.frame(&Frame::Compressed(Box::new(CompressedPage::encode(rows)?)))
     }

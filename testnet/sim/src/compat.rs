@@ -80,7 +80,6 @@ macro_rules! method_aliases {
     ($type:ty { $($old:ident => $new:ident($($arg:ident: $arg_type:ty),*) $(-> $output:ty)?;)* }) => {
         impl $type {
             $(
-                #[doc(hidden)]
                 pub fn $old(&self, $($arg: $arg_type),*) $(-> $output)? {
                     self.$new($($arg),*)
                 }
@@ -124,7 +123,6 @@ method_aliases!(Request {
 });
 
 impl super::consensus::InjectedBug {
-    #[doc(hidden)]
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
         self.violated_properties()
@@ -132,7 +130,6 @@ impl super::consensus::InjectedBug {
 }
 
 impl super::scenario::InjectedBug {
-    #[doc(hidden)]
     #[must_use]
     pub const fn breaks(self) -> &'static [Property] {
         self.violated_properties()

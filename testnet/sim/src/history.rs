@@ -8,7 +8,6 @@ use std::fmt;
 
 use protocol_base::{Cid, Kind};
 
-#[doc(hidden)]
 pub use super::compat::history::*;
 
 /// An object version that a client observed.

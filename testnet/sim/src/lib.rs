@@ -33,10 +33,8 @@ use node_fakes::{lock, rng};
 
 pub use clock::Clock;
 pub use command::{BugName, SimArgs, main};
-#[doc(hidden)]
 pub use compat::root::*;
 pub use disk::{Device, DiskProfile, MetadataBackup, SimDisk, SimFile, SimView};
-#[doc(hidden)]
 pub use extractor::{FakeDecoder, FakeExtractor};
 pub use machine::{CrashKind, Machine, SimEnv};
 pub use net::{LinkProfile, Network, SimNet};

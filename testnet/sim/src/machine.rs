@@ -119,19 +119,16 @@ impl Machine {
     }
 
     /// Sets the document parser of the processes that start from now on.
-    #[doc(hidden)]
     pub fn set_extractor(&self, extractor: FakeExtractor) {
         *lock(&self.extractor) = Some(extractor);
     }
 
-    #[doc(hidden)]
     pub fn extractor(&self) -> Option<FakeExtractor> {
         lock(&self.extractor).clone()
     }
 
     /// Models a slow processor until the process ends. Each computation takes `time`, and so does
     /// each write to the disk, for its copies and checksums.
-    #[doc(hidden)]
     pub fn slow_down(&self, time: Duration) {
         if let Some(process) = lock(&self.process).as_ref() {
             process.compute_nanos.store(nanos(time), Ordering::Relaxed);

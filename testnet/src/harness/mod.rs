@@ -20,7 +20,6 @@ pub(crate) use daemon::use_daemon;
 #[cfg(feature = "fault-tests")]
 pub(crate) use daemon::{clear_settings, output_of};
 pub use daemon::{log_tail, program};
-#[doc(hidden)]
 pub use net::Setup;
 pub use net::{Testnet, UpOptions};
 #[cfg(feature = "benchmarks")]
@@ -28,6 +27,5 @@ pub(crate) use observe::find_on_path;
 #[cfg(feature = "fault-tests")]
 pub(crate) use ports::free_ports;
 pub use state::{ClusterState, NodeState, State};
-#[doc(hidden)]
 pub use wan::Line;
 pub use wan::WanLink;

@@ -81,7 +81,6 @@ impl Default for UpOptions {
 
 /// The options of a new network that the released [`UpOptions`] cannot hold.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct Setup {
     pub uses_tls: bool,
     /// Whether the clusters start without each other's addresses.
@@ -130,7 +129,6 @@ impl Testnet {
         Self::up_with(dir, options, Setup { uses_tls: true, ..Setup::default() }).await
     }
 
-    #[doc(hidden)]
     pub async fn up_with(dir: &Path, options: &UpOptions, setup: Setup) -> anyhow::Result<Self> {
         Self::create(dir, options, setup, None).await?.complete().await
     }

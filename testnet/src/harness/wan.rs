@@ -40,9 +40,7 @@ pub struct WanLink {
 }
 
 /// One host's connection to the internet. Rates include IP headers.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, clap::Args)]
-#[non_exhaustive]
 pub struct Line {
     /// Rate of the downlink.
     #[arg(long)]

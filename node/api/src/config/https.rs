@@ -23,7 +23,6 @@ const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
 /// How a peer gets its certificates, and how clients find it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HttpsSettings {
     /// Whether `tls` is `auto`.
     pub is_automatic: bool,
@@ -45,7 +44,6 @@ pub struct HttpsSettings {
 
 /// How to order a certificate from an ACME server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AcmeSettings {
     /// `acme-domain`, in lower case.
     pub domain: String,

@@ -36,7 +36,6 @@ impl S3Address {
 
 /// The settings of the S3 listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct S3Settings {
     /// `s3`
     pub address: S3Address,

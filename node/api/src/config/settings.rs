@@ -29,7 +29,6 @@ use super::{extraction, website};
 
 /// The complete configuration of the daemon.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Config {
     /// Storage, cluster, network and log settings.
     pub settings: Settings,

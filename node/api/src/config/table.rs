@@ -2,7 +2,6 @@
 
 /// The name and documentation of a setting.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct SettingInfo {
     /// The key in the configuration file, and the name of the flag.
     pub name: &'static str,

@@ -118,7 +118,6 @@ const PAGE_MAX: usize = 1000;
 
 /// Options of [`router_with`].
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct RouterOptions {
     /// Bytes per second that public links share.
     pub guest_rate: u64,
@@ -171,7 +170,6 @@ pub fn routers_with_s3(
 
 /// The routers of all listeners.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Routers {
     pub native: Router,
     pub s3: Router,

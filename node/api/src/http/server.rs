@@ -67,7 +67,6 @@ pub enum ErrorFormat {
 
 /// Options for [`serve_with`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ServerOptions {
     /// Connections served at once. Further connections get a 503 response.
     pub connections_max: usize,

@@ -222,14 +222,12 @@ impl RealDisk {
         registry.register_collector(Box::new(memory));
     }
 
-    #[doc(hidden)]
     pub fn data_dir(&self) -> PathBuf {
         let only_volume = || self.opened.inner.attached(0).volume.path.clone().into();
         self.opened.inner.separate_data_dir.clone().unwrap_or_else(only_volume)
     }
 
     /// Returns why the block index needs a rebuild, once a read or write has found it corrupt.
-    #[doc(hidden)]
     pub fn index_corruption(&self) -> Option<String> {
         self.opened.index(Database::Blocks).ok()?.corruption().cloned()
     }

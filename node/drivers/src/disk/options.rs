@@ -10,7 +10,6 @@ use super::index::TABLE_FILES_MAX;
 
 /// Options of [`RealDisk::open_with`](super::RealDisk::open_with).
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct DiskOptions {
     /// An existing directory for segment files, instead of `segments/` in the data directory.
     pub segments_dir: Option<PathBuf>,
@@ -38,7 +37,6 @@ impl Default for DiskOptions {
 
 /// A directory for segment files that can fail and return while the databases keep working.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct VolumeOptions {
     /// What [`Disk::volumes`](node_runtime::env::Disk::volumes) reports.
     pub volume: Volume,

@@ -70,7 +70,6 @@ impl RealEnv {
     ///
     /// # Panics
     /// If it already has an extractor.
-    #[doc(hidden)]
     pub fn set_extractor(&self, extractor: Arc<dyn Extractor>) {
         self.shared.extractor.set(extractor).expect("the extractor is set once");
     }

@@ -109,7 +109,6 @@ impl NetMetrics {
     }
 
     /// Returns the bytes of all frames read and written.
-    #[doc(hidden)]
     pub fn bytes_received_and_sent(&self) -> (u64, u64) {
         let received = Class::ALL.map(|class| self.received(class).bytes.get());
         let sent = Class::ALL.map(|class| self.sent(class).bytes.get());

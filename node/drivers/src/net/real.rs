@@ -215,7 +215,6 @@ impl RealNet {
     }
 
     /// Returns the links to connected members: relayed ones first, then the slowest.
-    #[doc(hidden)]
     pub fn member_links(&self) -> Vec<Link> {
         self.0.connections.links(&self.0.members)
     }

@@ -34,7 +34,6 @@ pub struct NetSettings {
 
 /// Optional network settings.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct NetOptions {
     /// Multiaddresses or bare hosts to advertise ahead of the listening addresses.
     pub announce: Vec<String>,

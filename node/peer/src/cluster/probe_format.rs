@@ -14,7 +14,6 @@ const BYTES_MAX: usize = 64;
 
 /// What the sender knows about the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Probe {
     /// The Raft id of a current or former member.
     Member(u64),
@@ -24,7 +23,6 @@ pub enum Probe {
 
 /// A member's local view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ProbeResponse {
     /// Whether the member has recently reached a quorum.
     pub has_quorum: bool,

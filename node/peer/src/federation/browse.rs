@@ -13,7 +13,6 @@ use super::{Catalogs, FederationContext};
 
 /// A page of a remote folder.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct RemoteListing {
     pub cluster: ClusterId,
     /// The cluster's local name if it is a friend, and otherwise its id.

@@ -178,7 +178,6 @@ impl Catalogs {
     }
 
     /// Returns when a remote cluster issued its latest known head, by its own clock.
-    #[doc(hidden)]
     #[must_use]
     pub fn heard_at(&self, cluster: ClusterId) -> Option<WallTime> {
         self.holding(cluster).map(|holding| holding.heard_at)

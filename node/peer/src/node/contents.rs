@@ -17,7 +17,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// As for [`Self::search`].
-    #[doc(hidden)]
     pub async fn search_contents(
         &self,
         visible: Option<Visible>,
@@ -27,7 +26,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Like [`Self::search_contents`], as one ranked list that includes approximate matches.
-    #[doc(hidden)]
     pub async fn search_best(
         &self,
         visible: Option<Visible>,
@@ -40,7 +38,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// This peer has no content index, cannot read it, or is running too many searches.
-    #[doc(hidden)]
     pub async fn indexing_status(
         &self,
         visible: Option<Visible>,
@@ -50,7 +47,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns one page of the files whose text could not be read.
-    #[doc(hidden)]
     pub async fn unreadable(&self, query: UnreadableQuery) -> Result<UnreadablePage, Fault> {
         self.search.unreadable(&self.subsystems.search, query).await
     }
@@ -59,7 +55,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// This peer has no content index, or cannot read its disk.
-    #[doc(hidden)]
     pub async fn text_status(
         &self,
         name: &ObjectName,
@@ -73,7 +68,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// As for [`Self::text_status`].
-    #[doc(hidden)]
     pub async fn text(
         &self,
         name: &ObjectName,

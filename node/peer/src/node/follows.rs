@@ -17,7 +17,6 @@ use crate::objects::propose;
 impl<E: Env> Node<E> {
     /// Lists a bucket of the cluster with a friend's name or an id. Without a bucket, lists the
     /// buckets as prefixes.
-    #[doc(hidden)]
     pub async fn browse(
         &self,
         name: &str,
@@ -28,7 +27,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Starts to follow a folder, and returns the follow's id.
-    #[doc(hidden)]
     pub async fn add_follow(
         &self,
         actor: Actor,
@@ -51,7 +49,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Consents to the rewrites that a follow currently reports.
-    #[doc(hidden)]
     pub async fn confirm_follow(
         &self,
         actor: Actor,
@@ -66,7 +63,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the follows of one user or of all, with their state.
-    #[doc(hidden)]
     pub async fn follows(&self, user: Option<&UserName>) -> Result<Vec<api::FollowInfo>, Fault> {
         let read = |state: &dyn Source| {
             let mut follows = Vec::new();
@@ -112,7 +108,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns what friends have told this peer about their copies of this cluster's folders.
-    #[doc(hidden)]
     #[must_use]
     pub fn stalled_followers(&self) -> Vec<api::StalledFollower> {
         self.catalogs.stalled_followers(self.env().now())

@@ -12,14 +12,12 @@ use crate::federation::{self, FriendStatus};
 
 impl<E: Env> Node<E> {
     /// Creates a friend's ticket, which is valid once the hash of its secret is committed.
-    #[doc(hidden)]
     pub async fn new_friend_ticket(&self, expires: WallTime) -> Result<Ticket, Fault> {
         federation::new_ticket(&self.subsystems.federation, &self.catalogs, expires).await
     }
 
     /// Makes this cluster a friend of the ticket's. The caller commits the result here, which is
     /// `None` if that cluster cannot be reached.
-    #[doc(hidden)]
     pub async fn redeem_friend_ticket(
         &self,
         ticket: &Ticket,
@@ -28,13 +26,11 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the addresses that friends get for this cluster, led by those of this peer.
-    #[doc(hidden)]
     pub async fn own_contacts(&self, freshness: Freshness) -> Result<Vec<String>, Fault> {
         federation::own_contacts(&self.subsystems.federation, freshness).await
     }
 
     /// Contacts a friend now, so that [`Self::friend_status`] is current.
-    #[doc(hidden)]
     pub async fn contact_friend(&self, friend: &Friend) -> Result<(), Fault> {
         let context = &self.subsystems.federation;
         self.catalogs.links.load(context).await?;
@@ -42,7 +38,6 @@ impl<E: Env> Node<E> {
         Ok(())
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn friend_status(&self, friend: &Friend) -> FriendStatus {
         self.catalogs.links.status(self.env().net(), friend)

@@ -88,13 +88,11 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the services needed to change the cluster's membership.
-    #[doc(hidden)]
     pub fn membership(&self) -> &ClusterContext<E> {
         &self.subsystems.cluster
     }
 
     /// Returns the cached texts of documents.
-    #[doc(hidden)]
     pub fn texts(&self) -> &Texts<E> {
         &self.subsystems.search.texts
     }
@@ -229,7 +227,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns a count that grows whenever a scrub pass ends.
-    #[doc(hidden)]
     pub fn scrub_passes(&self) -> u64 {
         self.scrub.metrics().passes.get()
     }
@@ -248,7 +245,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns those of `roots` that have a lost or unavailable block, each with the reason.
-    #[doc(hidden)]
     pub async fn unreadable_roots(
         &self,
         roots: &[protocol_blocks::repair::ContentRoots],
@@ -257,7 +253,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns the space that a conversion lacks, in words that complete "waiting for".
-    #[doc(hidden)]
     pub async fn conversion_shortage(&self) -> Option<String> {
         repair::conversion_shortage(&self.subsystems.repair).await
     }
@@ -345,7 +340,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// The cluster refuses the upload or has no quorum.
-    #[doc(hidden)]
     pub async fn begin_upload_with_ttl(
         &self,
         actor: Actor,

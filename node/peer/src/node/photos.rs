@@ -8,7 +8,6 @@ use super::Node;
 
 impl<E: Env> Node<E> {
     /// Returns whether the timeline may lack files because this peer is building its index.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_timeline_building(&self) -> bool {
         !self.search.is_built()
@@ -18,7 +17,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// This peer has no search index, cannot read it, or is running too many searches.
-    #[doc(hidden)]
     pub async fn timeline_counts(&self, filter: TimelineFilter) -> Result<TimelineCounts, Fault> {
         self.search.timeline_counts(&self.subsystems.search, filter).await
     }
@@ -27,7 +25,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// As for [`Self::timeline_counts`].
-    #[doc(hidden)]
     pub async fn timeline_page(
         &self,
         filter: TimelineFilter,

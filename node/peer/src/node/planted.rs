@@ -8,7 +8,6 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use super::NodeSettings;
 
 /// The bugs that a test injects into a peer.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Planted {
     pub ack_before_sync: bool,

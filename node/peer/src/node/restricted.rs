@@ -18,7 +18,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// As for [`Self::search`].
-    #[doc(hidden)]
     pub async fn search_within(
         &self,
         visible: Option<Visible>,
@@ -34,7 +33,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// No other cluster supplies the content.
-    #[doc(hidden)]
     pub async fn download_remote(&self, root: Cid, range: ByteRange) -> Result<Download, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));
@@ -44,7 +42,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Like [`Self::import`], but reuses the blocks of `basis`, which `actor` must be allowed to read.
-    #[doc(hidden)]
     pub async fn import_over(
         &self,
         basis: Option<Cid>,
@@ -62,7 +59,6 @@ impl<E: Env> Node<E> {
     ///
     /// # Errors
     /// No other cluster supplies the block.
-    #[doc(hidden)]
     pub async fn remote_block(&self, root: Cid, path: &[Cid]) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             return Err(not_readable(root));

@@ -12,7 +12,6 @@ use crate::repair;
 impl<E: Env> Node<E> {
     /// Returns the stamp of the current view, if repair has found under that view that the
     /// partitions which this peer coordinates lack nothing.
-    #[doc(hidden)]
     #[must_use]
     pub fn verified_stamp(&self) -> Option<u64> {
         let view = self.peers().view();
@@ -23,7 +22,6 @@ impl<E: Env> Node<E> {
     }
 
     /// Returns this peer's input to [`Self::count_copies`] on any member.
-    #[doc(hidden)]
     #[must_use]
     pub fn copy_report(&self) -> CopyReport {
         repair::copy_report(&self.subsystems.repair)
@@ -31,13 +29,11 @@ impl<E: Env> Node<E> {
 
     /// Returns the copies that the members hold, or `None` while they are being counted. `reports`
     /// must be fresh.
-    #[doc(hidden)]
     pub async fn count_copies(&self, reports: &BTreeMap<PeerId, CopyReport>) -> Option<CopyCount> {
         repair::count_copies(&self.subsystems.repair, reports).await
     }
 
     /// Returns the members that hold the blocks of the file `root`.
-    #[doc(hidden)]
     pub async fn holders_of(&self, root: Cid) -> Result<FileHolders, Fault> {
         Box::pin(repair::holders_of(self.objects(), root)).await
     }

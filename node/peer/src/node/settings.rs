@@ -48,16 +48,13 @@ pub struct NodeSettings {
     /// The placement cache, which peers in one process may share.
     pub placements: Placements,
     /// Injected bugs, for tests.
-    #[doc(hidden)]
     pub planted: Planted,
     /// Injected Raft bugs and an observer, for tests.
-    #[doc(hidden)]
     pub meta: MetaProbe,
 }
 
 /// The options that a peer starts with, in addition to its settings.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct StartOptions {
     /// Whether a joining peer replaces the member that has its key.
     pub rejoin: bool,
@@ -68,16 +65,12 @@ pub struct StartOptions {
     /// The timeout preset of a cluster that this peer founds.
     pub timeouts: TimeoutPreset,
     /// Whether the peer is a witness. Its settings must then have no capacity and no index.
-    #[doc(hidden)]
     pub witness: bool,
     /// Whether the peer marks itself as part-time when it founds or joins a cluster.
-    #[doc(hidden)]
     pub part_time: bool,
     /// The bytes per day with which the peer serves other clusters' catalogs.
-    #[doc(hidden)]
     pub catalog_budget: u64,
     /// The number of volumes with a rescue copy. The store starts with a hold for each.
-    #[doc(hidden)]
     pub rescue_copies: usize,
 }
 
@@ -121,7 +114,6 @@ pub struct CatalogQuota {
 }
 
 /// Test hooks for a peer's Raft node.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct MetaProbe {
     /// Injected bugs.

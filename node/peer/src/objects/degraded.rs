@@ -35,14 +35,12 @@ pub(super) struct DegradedCount(AtomicU64);
 
 impl<E: Env> ObjectContext<E> {
     /// Returns how many uploads this gateway has accepted with one copy since it started.
-    #[doc(hidden)]
     #[must_use]
     pub fn degraded_writes(&self) -> u64 {
         self.state.degraded.0.load(Ordering::Relaxed)
     }
 
     /// Returns whether a write that starts now may get only one copy.
-    #[doc(hidden)]
     pub async fn writes_one_copy(&self) -> bool {
         offline_storage_peer(&self.peers.view()).is_some() && is_allowed(self).await
     }

@@ -27,7 +27,6 @@ mod release;
 pub(crate) mod replica;
 mod root;
 // Public for the simulator.
-#[doc(hidden)]
 pub mod s3;
 mod staged;
 mod thumbnails;

@@ -31,7 +31,6 @@ pub(super) struct HistoryCache {
 
 impl<E: Env> ObjectContext<E> {
     /// Returns a recent count, or else the part that is known so far.
-    #[doc(hidden)]
     pub async fn reclaimable(&self) -> Result<Reclaimable, Fault> {
         let measure = async {
             let count = self.count_history().await?;

@@ -46,7 +46,6 @@ pub(crate) async fn follow_zone_setting<E: Env>(context: Arc<ObjectContext<E>>) 
 
 impl<E: Env> ObjectContext<E> {
     /// Returns how many uploads this gateway has acknowledged with a block in only one of several zones.
-    #[doc(hidden)]
     #[must_use]
     pub fn one_zone_writes(&self) -> u64 {
         self.state.redundancy.one_zone_writes.load(Ordering::Relaxed)

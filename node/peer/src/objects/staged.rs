@@ -89,7 +89,6 @@ impl Staged {
     /// Frees the blocks on reachable peers. Garbage collection frees the rest when the session
     /// ends. Referenced content is kept, because a write can be applied even though its retry is
     /// rejected.
-    #[doc(hidden)]
     pub async fn roll_back<E: Env>(&self, context: &ObjectContext<E>) {
         // A write in flight could add a reference after the release.
         self.remaining.wait().await;

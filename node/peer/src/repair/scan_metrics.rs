@@ -5,7 +5,6 @@ use prometheus_client::registry::Registry;
 
 /// Counters that increase on an idle peer only during the daily scans. Clones share the values.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ScanMetrics {
     /// References read to compute inventory summaries.
     pub summary_rows: Counter,

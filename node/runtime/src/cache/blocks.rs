@@ -109,7 +109,6 @@ impl BlockCache {
     }
 
     /// Like [`Self::put`], but rebuilds the table where that does not block other tasks.
-    #[doc(hidden)]
     pub async fn offer(&self, env: &impl Env, block: &VerifiedBlock) {
         if self.insert(block) {
             let cache = self.clone();

@@ -22,13 +22,11 @@ impl VerifiedBlock {
     }
 
     /// Like [`Self::check`], without blocking the async thread.
-    #[doc(hidden)]
     pub async fn verify<E: Env>(env: &E, cid: Cid, bytes: Bytes) -> Option<Self> {
         env.matches(cid, bytes.clone()).await.then_some(Self { cid, bytes })
     }
 
     /// Wraps bytes returned by `Store::get_verified`.
-    #[doc(hidden)]
     pub const fn from_store(cid: Cid, bytes: Bytes) -> Self {
         Self { cid, bytes }
     }

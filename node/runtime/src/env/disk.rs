@@ -205,7 +205,6 @@ pub struct Space {
 
 /// A directory for files, usually on a device of its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Volume {
     /// The path by which operators know the volume.
     pub path: String,
@@ -365,7 +364,6 @@ pub trait Disk: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`DiskError`] if the volume does not work.
-    #[doc(hidden)]
     fn reattach(&self) -> impl Future<Output = Result<Option<String>, DiskError>> + Send {
         async { self.space().await.map(|_| None) }
     }
@@ -444,7 +442,6 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     }
 
     /// Frees the space of a range, whose contents become undefined. Returns `false` if the file system cannot.
-    #[doc(hidden)]
     fn punch_hole(
         &self,
         _range: Range<u64>,

@@ -28,7 +28,6 @@ const IMAGE_BYTES_MAX: u32 = 128 << 20;
 
 /// The size of each cache and buffer, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemoryBudget {
     /// The `memory` setting.
     pub total_bytes: u64,
@@ -43,10 +42,8 @@ pub struct MemoryBudget {
     /// Blocks in flight for uploads. Downloads size their read-ahead by the same amount.
     pub transfer_bytes: u32,
     /// Decoding images in the daemon. It is not part of the total.
-    #[doc(hidden)]
     pub image_bytes: u32,
     /// Child processes, and the files that the daemon holds for them. It is not part of the total.
-    #[doc(hidden)]
     pub sandbox_bytes: u64,
 }
 
@@ -61,14 +58,12 @@ impl MemoryBudget {
     }
 
     /// Returns the smallest budget, which is the default of a witness.
-    #[doc(hidden)]
     #[must_use]
     pub fn smallest() -> Self {
         Self::divide(Self::TOTAL_BYTES_MIN)
     }
 
     /// Fits decoding into what the total leaves of `machine_bytes`, and into half of the machine.
-    #[doc(hidden)]
     #[must_use]
     pub fn on_machine(self, machine_bytes: u64) -> Self {
         let spare = machine_bytes.saturating_sub(self.total_bytes.saturating_add(RESERVED_BYTES));

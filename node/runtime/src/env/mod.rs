@@ -123,17 +123,14 @@ pub trait Env: Clone + Send + Sync + 'static {
     }
 
     /// Returns the SHA-256 of a block. Concurrent calls may share the processor's vector lanes.
-    #[doc(hidden)]
     fn sha256(&self, bytes: Bytes) -> impl Future<Output = Digest> + Send {
         self.hash(bytes.len(), move || sha256::digest(&bytes))
     }
 
     /// Announces that a large block of `upload` is on its way to [`Self::sha256_of_upload`].
-    #[doc(hidden)]
     fn announce_block(&self, _upload: OwnerId) {}
 
     /// Like [`Self::sha256`], but may wait briefly to share lanes with the announced blocks of several uploads.
-    #[doc(hidden)]
     fn sha256_of_upload(
         &self,
         _upload: OwnerId,
@@ -143,7 +140,6 @@ pub trait Env: Clone + Send + Sync + 'static {
     }
 
     /// Like [`Cid::matches`], through [`Self::sha256`].
-    #[doc(hidden)]
     fn matches(&self, cid: Cid, bytes: Bytes) -> impl Future<Output = bool> + Send {
         async move {
             if cid.is_fragment() {
@@ -163,7 +159,6 @@ pub trait Env: Clone + Send + Sync + 'static {
     }
 
     /// Returns the parser of documents. Without one, this peer takes no extraction jobs.
-    #[doc(hidden)]
     fn extractor(&self) -> Option<Arc<dyn Extractor>> {
         None
     }

@@ -74,7 +74,6 @@ pub struct Membership {
 
 /// The peers of one friend, which is another cluster that an invitation has linked to this one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FriendPeers {
     pub peers: BTreeSet<PeerId>,
     /// Addresses that end in `/p2p/<id>`, best first. Those of peers outside `peers` are ignored.
@@ -90,7 +89,6 @@ impl FriendPeers {
 
 /// How this peer is connected to another. The default is a direct connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Route {
     /// The peer that relays the connection.
     pub relay: Option<PeerId>,
@@ -98,7 +96,6 @@ pub struct Route {
 
 /// How peers on other networks can reach this one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reach {
     /// Whether a member or friend on another network could connect directly. `None` until one tries.
     pub direct: Option<bool>,
@@ -109,18 +106,15 @@ pub struct Reach {
     /// Whether an interface has a public IPv4 address, as on a rented server.
     pub has_public_interface: bool,
     /// The relays that the `relay` setting names.
-    #[doc(hidden)]
     pub named_relays: Vec<NamedRelay>,
     /// Peers that were recently reached through a relay with small limits, but not through a hole.
     pub unpunched: Vec<PeerId>,
     /// How many peers the `relay-for` setting admits.
-    #[doc(hidden)]
     pub relay_clients: usize,
 }
 
 /// A relay that the `relay` setting names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NamedRelay {
     /// The address, which ends in `/p2p/<id>`.
     pub address: String,
@@ -182,7 +176,6 @@ pub enum GossipVerdict {
 
 /// Gossipsub's names for the verdicts, which internal code uses. The variants cannot be renamed,
 /// because the released [`Net`] trait exposes them.
-#[doc(hidden)]
 impl GossipVerdict {
     pub const ACCEPT: Self = Self::Pass;
     pub const IGNORE: Self = Self::Keep;
@@ -296,31 +289,26 @@ pub trait Net: Clone + Send + Sync + 'static {
 
     /// Returns how long a block now takes to arrive over this peer's own link, beside the other blocks
     /// on it. It is zero if the link is idle, or if that is not measured.
-    #[doc(hidden)]
     fn block_receive_time(&self) -> Duration {
         Duration::ZERO
     }
 
     /// Returns the time since part of a large block last arrived, or the maximum if that is unknown.
-    #[doc(hidden)]
     fn block_receive_idle(&self) -> Duration {
         Duration::MAX
     }
 
     /// Like [`Net::block_receive_time`], for the blocks that this peer sends.
-    #[doc(hidden)]
     fn block_send_time(&self) -> Duration {
         Duration::ZERO
     }
 
     /// Returns the IP address of the newest direct connection to `peer`.
-    #[doc(hidden)]
     fn remote_ip(&self, _peer: PeerId) -> Option<IpAddr> {
         None
     }
 
     /// Looks up a host name with the resolver that dials use.
-    #[doc(hidden)]
     fn look_up(&self, _name: &str) -> impl Future<Output = Lookup> + Send {
         std::future::ready(Lookup::Failed)
     }

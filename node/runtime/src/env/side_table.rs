@@ -10,7 +10,6 @@ use super::Map;
 /// Values are encrypted at rest, and keys are not. An index rebuild empties every table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-#[non_exhaustive]
 pub enum SideTable {
     /// One row with the ledger of alerts, and one with the failed deliveries.
     Alerts = b'a',

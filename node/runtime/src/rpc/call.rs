@@ -150,13 +150,11 @@ impl<E: Env> Rpc<E> {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    #[doc(hidden)]
     pub fn set_timeouts(&self, preset: TimeoutPreset) {
         *self.shared.timeouts.lock().unwrap_or_else(PoisonError::into_inner) = preset;
     }
 
     /// Returns how long a transfer now waits for one block before it turns to another replica.
-    #[doc(hidden)]
     #[must_use]
     pub fn block_timeout(&self) -> Duration {
         let longest = self.shared.backlogs().values().map(|it| it.at(self.env.now())).max();
@@ -165,14 +163,12 @@ impl<E: Env> Rpc<E> {
 
     /// Returns the delay that this peer's own link can explain. Transfers add it to their timeouts,
     /// because repeating a block that is only queued would fill the link further.
-    #[doc(hidden)]
     #[must_use]
     pub fn congestion(&self) -> Duration {
         congestion_of(self.env.net().block_send_time()).max(self.inbound_congestion())
     }
 
     /// Like [`Rpc::congestion`], for the blocks that this peer receives.
-    #[doc(hidden)]
     #[must_use]
     pub fn inbound_congestion(&self) -> Duration {
         congestion_of(self.env.net().block_receive_time())
@@ -215,7 +211,6 @@ impl<E: Env> Rpc<E> {
 
     /// Like [`Self::call`]. On a slow link, an urgent request overtakes the block transfers that have
     /// not been sent yet.
-    #[doc(hidden)]
     pub async fn call_with(
         &self,
         to: PeerId,
@@ -254,7 +249,6 @@ impl<E: Env> Rpc<E> {
 
     /// Like [`Self::call`], for a link that may be slow under any preset. The timeout restarts
     /// whenever the peer responds to another request of the class.
-    #[doc(hidden)]
     pub async fn call_queued(
         &self,
         to: PeerId,

@@ -148,7 +148,6 @@ pub(super) fn outdated_in(segment: &SegmentReader) -> tantivy::Result<impl Fn(Do
 
 impl Index {
     /// Returns whether any photo or video must be indexed again because an older build wrote it.
-    #[doc(hidden)]
     pub fn has_outdated_media(&self) -> Result<bool, Fault> {
         let found = self.find_in_segments(|segment| {
             Ok(segment.doc_ids_alive().any(outdated_in(segment)?).then_some(()))
@@ -158,7 +157,6 @@ impl Index {
 
     /// Returns the first date that the last commit knows for an origin. Only versions up to `version`
     /// count, so that a copy does not affect its original.
-    #[doc(hidden)]
     pub fn first_date(&self, origin: DateOrigin, version: u64) -> Result<Option<FirstDate>, Fault> {
         let first = self.recorded(&origin.prefix())?.and_then(|text| {
             let (first, digits) = text.split_once(' ')?;
@@ -168,7 +166,6 @@ impl Index {
     }
 
     /// Adds or replaces a photo or video, like [`Self::change`].
-    #[doc(hidden)]
     pub fn put_media(&self, document: &Document, date: MediaDate) -> Result<(), Fault> {
         let fields = &self.0.fields;
         self.write(|writer| {
@@ -181,7 +178,6 @@ impl Index {
     }
 
     /// Returns what the last commit knows about the date inside the content with this CID.
-    #[doc(hidden)]
     pub fn embedded_date(&self, cid: &str) -> Result<EmbeddedDate, Fault> {
         Ok(match self.recorded(&format!("{cid} "))?.map(|digits| digits.parse()) {
             Some(Ok(digits)) => EmbeddedDate::Found(Taken(digits)),
@@ -206,7 +202,6 @@ impl Index {
     }
 
     /// Returns the date under which an object is indexed, if it is a photo or video.
-    #[doc(hidden)]
     pub fn date_taken(&self, id: &Id) -> Result<Option<Taken>, Fault> {
         let term = Term::from_field_text(self.0.fields.id, id.as_str());
         self.find_in_segments(|segment| {
@@ -226,7 +221,6 @@ impl Index {
     }
 
     /// Returns the first `limit` pending files after `after`, in order.
-    #[doc(hidden)]
     pub fn pending_dates(&self, after: Option<&Id>, limit: usize) -> Result<Vec<Id>, Fault> {
         let field = self.0.fields.dates.pending_id;
         let mut found = BTreeSet::new();

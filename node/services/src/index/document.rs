@@ -327,7 +327,6 @@ impl Words {
 
     /// Returns the terms that a catalog summary lists for an entry. Whole words come first, so the
     /// limit on terms per name drops parts before it drops words.
-    #[doc(hidden)]
     pub fn summary_terms(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {
         map_texts(entry, |texts| {
             let mut terms: Vec<String> = texts.iter().flat_map(|text| self.of(text)).collect();

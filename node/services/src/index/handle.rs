@@ -126,7 +126,6 @@ impl Index {
     }
 
     /// Returns the state given to [`Self::seal`], unless there has been a commit since.
-    #[doc(hidden)]
     pub fn sealed_state(&self) -> Result<Option<String>, Fault> {
         Ok(self.payload()?.split_once(' ').map(|(_, state)| state.to_owned()))
     }
@@ -155,7 +154,6 @@ impl Index {
 
     /// Like [`Self::change`], for a caller that knows that no added document is in the index. This
     /// saves a lookup of each in every segment.
-    #[doc(hidden)]
     pub fn change_without_replacing(&self, changes: Vec<IndexChange>) -> Result<(), Fault> {
         self.apply(changes, false)
     }
@@ -191,7 +189,6 @@ impl Index {
     }
 
     /// Like [`Self::commit`], and records that the index holds exactly the objects of `state`.
-    #[doc(hidden)]
     pub fn seal(&self, position: u64, state: &str) -> Result<(), Fault> {
         self.commit_with(&format!("{position} {state}"))
     }
@@ -263,7 +260,6 @@ impl Index {
     }
 
     /// Like [`Self::ids`], and also returns whether each document is indexed as public.
-    #[doc(hidden)]
     pub fn ids_with_visibility(
         &self,
         after: Option<&Id>,

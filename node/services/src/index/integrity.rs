@@ -42,7 +42,6 @@ pub(super) struct Health {
 
 impl Index {
     /// Starts the task that verifies an on-disk index.
-    #[doc(hidden)]
     pub fn monitor<E: Env>(&self, env: &E) {
         if self.0.folder.is_none() {
             return;
@@ -78,13 +77,11 @@ impl Index {
         }
     }
 
-    #[doc(hidden)]
     pub fn is_corrupt(&self) -> bool {
         *self.0.health.is_corrupt.borrow()
     }
 
     /// Waits until the index is found to be corrupt.
-    #[doc(hidden)]
     pub async fn corrupted(&self) {
         let mut is_corrupt = self.0.health.is_corrupt.subscribe();
         // `self` holds the sender, so the channel stays open.
@@ -93,7 +90,6 @@ impl Index {
 
     /// Rebuilds a corrupt index, retrying until that succeeds. The result may be empty, so the
     /// caller must then compare it with its source.
-    #[doc(hidden)]
     pub async fn repair<E: Env>(&self, env: &E) {
         loop {
             let index = self.clone();

@@ -69,7 +69,6 @@ impl CatalogSnapshot {
     /// Returns the bucket and key of each entry that only one of two snapshots has, or `None` if that
     /// would take too long. It reads the segments that were written or merged in between, and the
     /// deletion marks of the others.
-    #[doc(hidden)]
     pub fn changes_since(&self, earlier: &Self) -> Result<Option<Vec<(String, String)>>, Fault> {
         self.index.checked(|| {
             let Some(new) = self.unshared(earlier)? else { return Ok(None) };

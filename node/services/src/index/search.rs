@@ -97,7 +97,6 @@ impl Index {
 
     /// Like [`Self::search_both`], for the `visible` local objects. Scores ignore how rare a
     /// word is, because that would reveal the words of other buckets.
-    #[doc(hidden)]
     pub fn search_within(
         &self,
         visible: &Visible,
@@ -147,7 +146,6 @@ impl Index {
     }
 
     /// Returns the best match among the `visible` local objects that have the root `cid`.
-    #[doc(hidden)]
     pub fn search_root(
         &self,
         visible: Option<&Visible>,

@@ -109,7 +109,6 @@ struct TimelineMatch {
 
 impl Index {
     /// Counts the files of each month.
-    #[doc(hidden)]
     pub fn timeline_counts(&self, filter: &TimelineFilter) -> Result<TimelineCounts, Fault> {
         self.checked(|| {
             let mut counts = TimelineCounts::default();
@@ -122,7 +121,6 @@ impl Index {
     }
 
     /// Returns the newest `limit` files that are older than `after`.
-    #[doc(hidden)]
     pub fn timeline_page(
         &self,
         filter: &TimelineFilter,

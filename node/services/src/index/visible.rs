@@ -31,7 +31,6 @@ impl Visible {
     }
 
     /// Returns the objects that these rights let their user find.
-    #[doc(hidden)]
     #[must_use]
     pub fn of(buckets: Vec<Rights>) -> Self {
         let (whole, by_key): (Vec<_>, _) = buckets.into_iter().partition(Rights::may_find_all);
@@ -44,21 +43,18 @@ impl Visible {
     }
 
     /// Returns whether the user may list an object and read its current version, whatever its tags.
-    #[doc(hidden)]
     #[must_use]
     pub fn allows(&self, bucket: &str, key: &str) -> bool {
         self.has_whole(bucket) || self.rights(bucket).is_some_and(|rights| is_found(rights, key))
     }
 
     /// Returns whether a bucket is in the user's list of buckets, or holds a share of theirs.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_bucket(&self, bucket: &str) -> bool {
         self.has_whole(bucket) || self.rights(bucket).is_some()
     }
 
     /// Returns the number of buckets for which [`Self::has_bucket`] holds.
-    #[doc(hidden)]
     #[must_use]
     pub fn bucket_count(&self) -> usize {
         self.whole.len() + self.by_key.len()

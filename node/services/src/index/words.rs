@@ -51,7 +51,6 @@ impl Words {
     }
 
     /// Returns the words of a query, each with its parts.
-    #[doc(hidden)]
     pub fn split(&mut self, text: &str) -> Vec<SplitWord> {
         let words = self.tokens(text).into_iter();
         let split = |word: Token| SplitWord {

@@ -103,7 +103,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Like [`Meta::backup`], but with compressed pages if the feature level allows them.
-    #[doc(hidden)]
     pub async fn compressed_backup(&self) -> Result<Backup<E>, Fault> {
         self.backup_for(FeatureLevel::LATEST).await
     }
@@ -112,7 +111,6 @@ impl<E: Env> Meta<E> {
     ///
     /// A client refuses a header above its level, although it never interprets the rows. The header
     /// therefore states at most that level. A restore checks the level that the rows record.
-    #[doc(hidden)]
     pub async fn backup_for(&self, client: FeatureLevel) -> Result<Backup<E>, Fault> {
         self.backup_with(client >= FeatureLevel::FILES, client).await
     }
@@ -162,13 +160,11 @@ impl<E: Env> Meta<E> {
 
 impl<E: Env> Backup<E> {
     /// Returns the last log entry that the rows reflect.
-    #[doc(hidden)]
     pub const fn index(&self) -> u64 {
         self.index
     }
 
     /// Leaves the secrets out of the rows that have not been returned yet.
-    #[doc(hidden)]
     pub const fn omit_secrets(&mut self) {
         self.has_secrets = false;
     }

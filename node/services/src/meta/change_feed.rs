@@ -26,7 +26,6 @@ impl ChangeFeed {
 impl<E: Env> Meta<E> {
     /// Calls `read` with the ring, which blocks the state machine meanwhile. The ring covers
     /// every entry that [`Meta::applied`] counts, and none that a read cannot see yet.
-    #[doc(hidden)]
     pub fn with_change_feed<T>(&self, read: impl FnOnce(&Ring) -> T) -> T {
         read(&self.machine().feed().lock())
     }

@@ -43,7 +43,6 @@ impl ChangedContents {
 }
 
 impl<E: Env> Meta<E> {
-    #[doc(hidden)]
     pub fn changed_contents(&self) -> &ChangedContents {
         &self.machine().publisher().changed_contents
     }

@@ -81,7 +81,6 @@ impl ChangedObjects {
 }
 
 impl<E: Env> Meta<E> {
-    #[doc(hidden)]
     pub fn changed_objects(&self) -> &ChangedObjects {
         &self.machine().publisher().changed_objects
     }

@@ -76,7 +76,6 @@ impl RowCollectors {
 impl ChangedRows {
     /// Returns the last log entry that the changes reflect, and the changes. A local read may already see a later
     /// write. Returns `None` once a change has been missed.
-    #[doc(hidden)]
     #[must_use]
     pub fn take(&self) -> Option<(u64, Changes)> {
         let mut collected = lock(&self.0);
@@ -87,14 +86,12 @@ impl ChangedRows {
 
 impl<E: Env> Meta<E> {
     /// Starts to collect every change that a backup which starts after this call may lack.
-    #[doc(hidden)]
     #[must_use]
     pub fn collect_changed_rows(&self, bytes_max: usize) -> ChangedRows {
         self.collect_some_rows(bytes_max, |_| true)
     }
 
     /// Like [`Self::collect_changed_rows`], for the keys that pass `wants`.
-    #[doc(hidden)]
     #[must_use]
     pub fn collect_some_rows(&self, bytes_max: usize, wants: fn(&[u8]) -> bool) -> ChangedRows {
         self.machine().collectors().register(bytes_max, wants)
@@ -103,7 +100,6 @@ impl<E: Env> Meta<E> {
     /// Returns the collected changes, and the header of the state that they lead to. That state includes entry
     /// `index`, which a local read must have seen. Returns `None` once the changes have exceeded their bound, or
     /// a snapshot has been installed.
-    #[doc(hidden)]
     pub async fn take_changed_rows(
         &self,
         rows: &ChangedRows,

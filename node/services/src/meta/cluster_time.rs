@@ -29,7 +29,6 @@ impl<E: Env> Meta<E> {
 
     /// Returns the cluster time that a command would get now. Only a leader that has committed a
     /// command in its term knows it.
-    #[doc(hidden)]
     pub async fn cluster_time(&self) -> Result<Option<WallTime>, Fault> {
         let clock = self.read(Freshness::Local, query::cluster_clock).await?;
         let advanced = |(clock, reading): (ClusterClock, ClockReading)| {

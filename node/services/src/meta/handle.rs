@@ -117,13 +117,11 @@ impl<E: Env> Meta<E> {
         Self { inner: self.inner.clone(), client: Some(Arc::clone(client)) }
     }
 
-    #[doc(hidden)]
     pub const fn client(&self) -> Option<&Arc<RequestContext>> {
         self.client.as_ref()
     }
 
     /// Returns the pacer for a walk that begins now. All walks of this peer share their time.
-    #[doc(hidden)]
     pub fn walk_pacer(&self) -> WalkPacer<E> {
         WalkPacer::new(self.env().clone(), self.inner.walk_rests.clone())
     }
@@ -325,7 +323,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Returns a log position from which the applied entries have only renewed leases and recorded the time.
-    #[doc(hidden)]
     #[must_use]
     pub fn idle_from(&self) -> u64 {
         self.inner.machine.idle_from()
@@ -470,12 +467,10 @@ impl<E: Env> Meta<E> {
     }
 
     /// Sets the level that this peer claims to support. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn limit_level(&self, level: FeatureLevel) {
         self.inner.level_limit.get_or_init(|| level.min(FeatureLevel::LATEST));
     }
 
-    #[doc(hidden)]
     pub fn supported_level(&self) -> FeatureLevel {
         self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
     }

@@ -5,7 +5,6 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use super::MetaSettings;
 
 /// The bugs that a test injects into the metadata service.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MetaPlanted {
     pub vote_not_synced: bool,
@@ -17,7 +16,6 @@ pub struct MetaPlanted {
 
 impl MetaSettings {
     /// Returns the bugs injected on this thread plus those set through the fields.
-    #[doc(hidden)]
     pub fn bugs(&self) -> Bugs {
         Bugs::injected()
             .with(Bug::VoteNotSynced, self.planted.vote_not_synced)

@@ -64,7 +64,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Like [`Meta::submit`], but returns the state machine's rejection as a value.
-    #[doc(hidden)]
     pub async fn decide(
         &self,
         command: Command,

@@ -69,7 +69,6 @@ impl<E: Env> Meta<E> {
     ///
     /// # Errors
     /// [`NoQuorum`]
-    #[doc(hidden)]
     pub fn check_quorum_if_silent(&self) -> Result<(), NoQuorum> {
         let silence = self.status().quorum_silence().or_else(|| self.leader_silence());
         let silence_max = self.timeouts().scale(self.settings().election.1) * 3 / 2;
@@ -81,12 +80,10 @@ impl<E: Env> Meta<E> {
     }
 
     /// Records that this peer lacks a quorum because it was removed from the cluster.
-    #[doc(hidden)]
     pub fn note_removal(&self) {
         self.quorum_probe().lock().is_removed = true;
     }
 
-    #[doc(hidden)]
     pub fn is_removed(&self) -> bool {
         self.quorum_probe().lock().is_removed
     }

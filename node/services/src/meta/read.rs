@@ -98,7 +98,6 @@ impl<E: Env> Meta<E> {
     ///
     /// # Errors
     /// No leader responds in time, or the local state does not catch up.
-    #[doc(hidden)]
     pub async fn reach(&self, freshness: Freshness) -> Result<(), Fault> {
         if freshness != Freshness::Local {
             // Boxed, because most reads are local and their futures are moved several times.

@@ -49,7 +49,6 @@ impl<E: Env> Meta<E> {
     }
 
     /// Returns whether this peer started without metadata, as a joining one does.
-    #[doc(hidden)]
     pub fn started_empty(&self) -> bool {
         self.machine().started_empty()
     }

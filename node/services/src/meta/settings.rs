@@ -110,10 +110,8 @@ pub struct MetaSettings {
     /// purging. Tests of single steps disable them.
     pub controller: bool,
     /// Injected bugs, for tests.
-    #[doc(hidden)]
     pub planted: super::Planted,
     /// The simulator's observer.
-    #[doc(hidden)]
     pub observer: Observer,
 }
 

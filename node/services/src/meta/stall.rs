@@ -76,7 +76,6 @@ impl<E: Env> Meta<E> {
     ///
     /// # Errors
     /// [`Kind::Unavailable`] while a metadata write is stuck.
-    #[doc(hidden)]
     pub fn check_disk_progress(&self) -> Result<(), Fault> {
         match self.stuck_disk_reason() {
             Some(reason) if !self.has_only_state() => Err(Fault::new(Kind::Unavailable, reason)),

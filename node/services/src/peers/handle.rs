@@ -76,12 +76,10 @@ impl Peers {
     }
 
     /// Attaches the source from which the RPC handler serves this peer's statistics.
-    #[doc(hidden)]
     pub fn with_stats(self, stats: StatsSource) -> Self {
         Self { stats, ..self }
     }
 
-    #[doc(hidden)]
     pub fn stats(&self) -> &StatsSource {
         &self.stats
     }
@@ -106,13 +104,11 @@ impl Peers {
 
     /// Sets the part-time members that may be off now, and whether the cluster's feature level
     /// allows gossip to send counters. The released [`Roster`] has no fields for either.
-    #[doc(hidden)]
     pub async fn set_committed(&self, excused: BTreeSet<PeerId>, allows_counters: bool) {
         drop(self.commands.send(Command::Committed { excused, allows_counters }).await);
     }
 
     /// Passes on the counters that a member has gossiped.
-    #[doc(hidden)]
     pub fn deliver_counters(&self, from: PeerId, bytes: &[u8]) {
         match Counters::decode(bytes) {
             Ok(counters) => drop(self.counters.try_send((from, counters))),
@@ -133,7 +129,6 @@ impl Peers {
     }
 
     /// Makes all members discard what they know about this peer's blocks, as they do after its restart.
-    #[doc(hidden)]
     pub async fn renew_incarnation(&self) {
         drop(self.commands.send(Command::Renew).await);
     }

@@ -46,7 +46,6 @@ impl View {
     }
 
     /// Returns whether a peer is part-time, and has not been off for too long.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_excused(&self, peer: PeerId) -> bool {
         self.excused.contains(&peer)
@@ -167,7 +166,6 @@ impl View {
     }
 
     /// Returns the two storage peers, if the topology has exactly two and both hold every block.
-    #[doc(hidden)]
     #[must_use]
     pub fn storage_pair(&self) -> Option<[PeerId; 2]> {
         let topology = self.placement.topology();
@@ -178,7 +176,6 @@ impl View {
 
     /// Returns a number that changes with the topology and whenever a peer restarts, or `None` while
     /// a peer is offline. Peers with the same view compute the same number.
-    #[doc(hidden)]
     #[must_use]
     pub fn stamp(&self) -> Option<u64> {
         let topology = self.placement.topology();
@@ -189,7 +186,6 @@ impl View {
     }
 
     /// Returns whether two peers are in the same zone.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_same_zone(&self, one: PeerId, other: PeerId) -> bool {
         let zone = |peer: PeerId| self.peers.get(&peer).map(|info| &info.zone);
@@ -197,7 +193,6 @@ impl View {
     }
 
     /// Describes a peer for a transfer. `belongs` means that the block is expected there.
-    #[doc(hidden)]
     #[must_use]
     pub fn candidate(&self, peer: PeerId, belongs: bool) -> Candidate {
         let info = self.peers.get(&peer);

@@ -37,7 +37,6 @@ impl Upload {
 
     /// Hands the upload over to its own committed lease, so that dropping this value does not end
     /// it.
-    #[doc(hidden)]
     pub fn leave_to_lease(mut self) {
         self.is_leased = true;
     }

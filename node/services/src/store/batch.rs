@@ -20,7 +20,6 @@ use super::handle::Store;
 
 impl<E: Env> Store<E> {
     /// Returns the intact small blocks among `cids`, in order, up to [`REPAIR_BATCH_BYTES_MAX`].
-    #[doc(hidden)]
     pub async fn get_batch(&self, cids: &[Cid]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.shared.check()?;
         let disk = self.shared.env.disk();
@@ -54,7 +53,6 @@ impl<E: Env> Store<E> {
 
     /// Verifies each block against its CID and stores those that match. Returns once they are
     /// durable. They reach the writer together, so they share a sync.
-    #[doc(hidden)]
     pub async fn put_batch(&self, blocks: Vec<OwnedBlock>) -> Vec<Option<BlockOutcome>> {
         let verify = move || -> Vec<Option<OwnedBlock>> {
             // Fragments need the further checks of a single put.
@@ -78,7 +76,6 @@ impl<E: Env> Store<E> {
     ///
     /// # Errors
     /// [`StoreError::TooLarge`] if a block or their sum is too large, or [`StoreError::Stopped`].
-    #[doc(hidden)]
     pub async fn put_in_order(
         &self,
         blocks: Vec<OwnedBlock>,

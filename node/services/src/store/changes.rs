@@ -108,14 +108,12 @@ impl ChangeTracker {
 
 impl<E: Env> Store<E> {
     /// Returns the current change version and the partitions touched after `version`, in order.
-    #[doc(hidden)]
     pub fn partitions_since(&self, version: u64) -> (u64, Vec<Partition>) {
         self.shared.changes.partitions_since(version)
     }
 
     /// Returns the owners that gained a reference since the last call, or `None` if there were more
     /// than [`GC_PENDING_MAX`]. Garbage collection must be the only caller.
-    #[doc(hidden)]
     pub fn take_new_owners(&self) -> Option<BTreeSet<OwnerId>> {
         self.shared.changes.lock().new_owners.replace(BTreeSet::new())
     }

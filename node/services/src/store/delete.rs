@@ -121,7 +121,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Like [`Self::delete_partitions`], for any class.
-    #[doc(hidden)]
     pub async fn delete_partitions_in(
         &self,
         class: StorageClass,

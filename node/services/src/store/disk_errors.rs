@@ -108,14 +108,12 @@ impl<E: Env> Shared<E> {
 impl<E: Env> Store<E> {
     /// Counts a bad record that the caller keeps on a volume, or with `None` in the data directory. `record` is any
     /// name for it, such as its file and offset. Each name counts once.
-    #[doc(hidden)]
     pub fn count_disk_error(&self, volume: Option<usize>, record: &[u8], failure: ReadFailure) {
         let disk = volume.map_or(DATA_DIR, |volume| &self.shared.volumes.list[volume].id);
         self.shared.error_ledger().count(disk, record, failure);
     }
 
     /// Resets the counts of the volume at `path`, or of the data directory if `path` is empty.
-    #[doc(hidden)]
     pub fn reset_disk_errors(&self, path: &str) -> Result<(), Fault> {
         let volumes = &self.shared.volumes.list;
         let is_named = |own: &str| std::path::Path::new(own) == std::path::Path::new(path);
@@ -132,13 +130,11 @@ impl<E: Env> Store<E> {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn disk_errors(&self) -> ErrorLedger {
         self.shared.error_ledger().clone()
     }
 
     /// Adds the counts of an earlier run, except those of disks that the peer no longer has.
-    #[doc(hidden)]
     pub fn restore_disk_errors(&self, saved: ErrorLedger) {
         let volumes = &self.shared.volumes.list;
         let is_kept = |id: &str| id == DATA_DIR || volumes.iter().any(|volume| volume.id == id);

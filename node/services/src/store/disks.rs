@@ -73,20 +73,17 @@ impl<E: Env> Shared<E> {
 }
 
 impl<E: Env> Store<E> {
-    #[doc(hidden)]
     pub fn has_several_disks(&self) -> bool {
         self.shared.volumes.are_several()
     }
 
     /// Records how many bytes of small blocks the caller has copied to a volume. From then on, the store leaves room
     /// there for the rest.
-    #[doc(hidden)]
     pub fn note_small_copies(&self, volume: usize, bytes: u64) {
         self.shared.volumes.set_copied_bytes(volume, bytes);
     }
 
     /// Checks that every volume still responds, and lets the writer account for any that failed.
-    #[doc(hidden)]
     pub async fn check_disks(&self) -> Result<(), StoreError> {
         let volumes = self.shared.volumes.working().into_iter();
         for checked in join_all(volumes.map(|volume| self.shared.space_of(volume))).await {
@@ -100,7 +97,6 @@ impl<E: Env> Store<E> {
 
     /// Reads from the device of each separate volume, which wakes it. The driver fails one that cannot be read at
     /// all, and [`Self::check_disks`] then takes it out of use.
-    #[doc(hidden)]
     pub async fn probe_disks(&self) {
         let volumes = &self.shared.volumes;
         let separate = volumes.working().into_iter().filter(|it| volumes.list[*it].is_separate);
@@ -115,7 +111,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Measures the volumes. Takes at most a second.
-    #[doc(hidden)]
     pub async fn disk_report(&self) -> DiskReport {
         let Shared { env, volumes, settings, .. } = &*self.shared;
         let measure = |volume| env.within(REPORT_TIMEOUT, self.shared.space_of(volume));
@@ -193,7 +188,6 @@ impl<E: Env> Store<E> {
 
     /// Returns the capacity of the volumes that take new records, and what it would be if none had
     /// failed.
-    #[doc(hidden)]
     pub fn disk_capacity(&self) -> (u64, u64) {
         let volumes = &self.shared.volumes;
         let capacity_bytes = self.shared.settings.capacity_bytes;
@@ -212,7 +206,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the placement weight that [`Self::save_weight`] stored.
-    #[doc(hidden)]
     pub async fn saved_weight(&self) -> Result<Option<u64>, StoreError> {
         let saved = self.shared.env.disk().get(Map::Segments, WEIGHT_KEY.into()).await;
         let saved = saved.map_err(|error| self.shared.disk_error(error))?;
@@ -220,7 +213,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Stores this peer's placement weight. It bypasses the writer task, which never uses this key.
-    #[doc(hidden)]
     pub async fn save_weight(&self, weight: Option<u64>) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();
@@ -233,14 +225,12 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns the numbers of the segments on failed or missing volumes.
-    #[doc(hidden)]
     pub fn absent_segments(&self) -> Arc<BTreeSet<u32>> {
         self.shared.volumes.absent().0
     }
 
     /// Like [`Self::has`], for a caller that may conclude that a block is lost, so it first retries the suspect ones.
     /// While a volume is out of use, it also returns the length of each block that is on it, and 0 for the others.
-    #[doc(hidden)]
     pub async fn has_or_awaits(&self, cids: Vec<Cid>) -> Result<(Vec<bool>, Vec<u32>), StoreError> {
         let mut held = self.has(cids.clone()).await?;
         if held.contains(&false) && Box::pin(self.retry_wanted(&cids)).await? {
@@ -258,7 +248,6 @@ impl<E: Env> Store<E> {
 
     /// Returns a page of a segment's blocks from offset `from` on, with their offsets. A block
     /// leaves its segment when it is freed or rewritten.
-    #[doc(hidden)]
     pub async fn records_in(&self, number: u32, from: u64) -> Result<Vec<(u64, Cid)>, StoreError> {
         self.shared.check()?;
         self.shared.records_in(number, from).await

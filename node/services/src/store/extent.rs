@@ -11,7 +11,6 @@ use super::{Store, StoreError};
 impl<E: Env> Store<E> {
     /// Returns the extent that has `cid`. It is empty if that block is missing, unreadable or in the index.
     /// Cost: two index lookups per block.
-    #[doc(hidden)]
     pub async fn extent_of(&self, cid: Cid) -> Result<Extent, StoreError> {
         self.shared.check()?;
         let absent = self.shared.volumes.absent();

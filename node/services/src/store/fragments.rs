@@ -21,7 +21,6 @@ impl<E: Env> Store<E> {
     ///
     /// A repair also replaces an intact fragment that differs. Its sender has decoded the block, and
     /// the checksum cannot show that a fragment was computed wrongly.
-    #[doc(hidden)]
     pub async fn put_fragment(
         &self,
         key: Cid,
@@ -45,7 +44,6 @@ impl<E: Env> Store<E> {
     /// Returns the key and length of every form in which each block is stored: its replica and its
     /// fragments in any coding. That includes suspect forms and those on an absent volume, which need their references
     /// too. Cost: one index seek each.
-    #[doc(hidden)]
     pub async fn forms(&self, cids: Vec<Cid>) -> Result<Vec<Vec<(Cid, u64)>>, StoreError> {
         self.shared.check()?;
         let lookup =

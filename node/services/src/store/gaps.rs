@@ -38,14 +38,12 @@ impl<E: Env> Shared<E> {
 
 impl<E: Env> Store<E> {
     /// Returns whether the segments may hold blocks that the index lacks, because they could not be read.
-    #[doc(hidden)]
     pub async fn has_gaps(&self) -> Result<bool, StoreError> {
         Ok(self.shared.next_gap(GAP_KEYS.into(), None).await?.is_some())
     }
 
     /// Replays the first gap after `after` again. Returns it and whether a part of it remains, or `None` after the
     /// last one.
-    #[doc(hidden)]
     pub async fn retry_gap(&self, after: Option<Gap>) -> Result<Option<(Gap, bool)>, StoreError> {
         if !self.has_gaps().await? {
             return Ok(None);

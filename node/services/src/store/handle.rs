@@ -220,7 +220,6 @@ impl<E: Env> Store<E> {
 
     /// Like [`Self::put`], for a buffer that this peer found to match `cid`. Downloads then compare
     /// its checksum instead of hashing it, so a wrong block passed here would be served.
-    #[doc(hidden)]
     pub async fn put_verified(
         &self,
         cid: Cid,

@@ -14,7 +14,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl<E: Env> Store<E> {
     /// Sets whether [`Store::release`] frees nothing while this volume is in use.
-    #[doc(hidden)]
     pub fn hold_for(&self, volume: usize, is_held: bool) {
         let mut volumes = self.held_volumes();
         if is_held {
@@ -25,19 +24,16 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns whether a volume that is in use keeps the store from freeing blocks.
-    #[doc(hidden)]
     pub fn is_held(&self) -> bool {
         self.held_volumes().iter().any(|volume| self.is_in_use(*volume))
     }
 
     /// Returns whether a volume is neither failed nor missing. This does not touch its disk.
-    #[doc(hidden)]
     pub fn is_in_use(&self, volume: usize) -> bool {
         self.shared.volumes.failure(volume).is_none()
     }
 
     /// Waits until the store frees blocks.
-    #[doc(hidden)]
     pub async fn until_unheld(&self) {
         let env = &self.shared.env;
         while self.is_held() {

@@ -11,7 +11,6 @@ use super::handle::Store;
 
 impl<E: Env> Store<E> {
     /// Returns up to `limit` saved entries.
-    #[doc(hidden)]
     pub async fn lost_content(&self, limit: usize) -> Result<BTreeMap<Cid, Cid>, StoreError> {
         self.shared.check()?;
         let (from, until) = index::range_of(LOST_KEYS);
@@ -21,7 +20,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Replaces the saved entries. The writer never uses these keys, so this bypasses it.
-    #[doc(hidden)]
     pub async fn save_lost_content(&self, entries: &BTreeMap<Cid, Cid>) -> Result<(), StoreError> {
         self.shared.check()?;
         let mut batch = Batch::default();

@@ -48,12 +48,10 @@ impl Payload {
 impl<E: Env> Store<E> {
     /// Compresses new blocks from now until the store stops. Builds below feature level 3 would
     /// discard such records, so they must already be locked out.
-    #[doc(hidden)]
     pub fn enable_compression(&self) {
         self.shared.compresses.store(true, Ordering::Relaxed);
     }
 
-    #[doc(hidden)]
     pub fn compresses(&self) -> bool {
         self.shared.compresses.load(Ordering::Relaxed)
     }

@@ -23,7 +23,6 @@ impl<E: Env> Shared<E> {
 
 impl<E: Env> Store<E> {
     /// Returns whether blocks may lack references because the index was rebuilt.
-    #[doc(hidden)]
     pub fn has_unknown_references(&self) -> bool {
         self.shared.has_unknown_references.load(Ordering::Acquire)
             || self.shared.has_late_placeholder.load(Ordering::Acquire)
@@ -31,7 +30,6 @@ impl<E: Env> Store<E> {
 
     /// Records that a walk begins which will restore the references. If a replay adds the placeholder owner to a block
     /// after this call, releasing that owner has no effect until the next one.
-    #[doc(hidden)]
     pub fn begin_reference_walk(&self) {
         if self.shared.has_late_placeholder.load(Ordering::Acquire) {
             self.shared.has_unknown_references.store(true, Ordering::Release);
@@ -40,14 +38,12 @@ impl<E: Env> Store<E> {
     }
 
     /// Records that the references are complete again. This lasts until the next start.
-    #[doc(hidden)]
     pub fn mark_references_restored(&self) {
         self.shared.has_unknown_references.store(false, Ordering::Release);
     }
 
     /// Durably references those of `cids` that are stored. Unlike a claim, this works during a
     /// drain.
-    #[doc(hidden)]
     pub async fn restore_references(
         &self,
         cids: Vec<Cid>,

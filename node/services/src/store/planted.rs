@@ -5,7 +5,6 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use super::StoreSettings;
 
 /// The bugs that a test injects into the store.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StorePlanted {
     pub ack_before_sync: bool,
@@ -13,7 +12,6 @@ pub struct StorePlanted {
 
 impl StoreSettings {
     /// Returns the bugs injected on this thread plus those set through the fields.
-    #[doc(hidden)]
     pub fn bugs(&self) -> Bugs {
         Bugs::injected().with(Bug::AckBeforeSync, self.planted.ack_before_sync)
     }

@@ -64,7 +64,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Like [`Self::get`], but reads a segment from the device instead of the page cache.
-    #[doc(hidden)]
     pub async fn get_uncached(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         Ok(self.load(cid, PageCache::Bypass).await?.map(|block| block.bytes))
     }

@@ -19,7 +19,6 @@ use super::volumes::AbsentSegments;
 
 impl<E: Env> Store<E> {
     /// Tests a volume that is failed, missing or read-only. Returns whether it now works better.
-    #[doc(hidden)]
     pub async fn reattach_disk(&self, volume: usize) -> Result<bool, StoreError> {
         let volumes = &self.shared.volumes;
         if volumes.is_healthy(volume) {

@@ -7,7 +7,6 @@ use super::{Store, StoreError};
 
 impl<E: Env> Store<E> {
     /// Returns, for each block, whether at least one of `owners` references it.
-    #[doc(hidden)]
     pub async fn referenced(
         &self,
         cids: Vec<Cid>,
@@ -23,7 +22,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns up to `limit` owners that reference a block.
-    #[doc(hidden)]
     pub async fn referrers(&self, cid: Cid, limit: usize) -> Result<Vec<OwnerId>, StoreError> {
         self.shared.check()?;
         let (from, until) = index::range_of(&index::references_of(&cid));

@@ -33,7 +33,6 @@ struct StepPlan {
 impl<E: Env> Store<E> {
     /// Like [`Self::release`] for each of `owners`, but it waits while the store is held, and syncs only once per
     /// [`STORE_RELEASE_STEP`] references. A crash can therefore undo the last steps.
-    #[doc(hidden)]
     pub async fn release_dead(&self, mut owners: &[OwnerId]) -> Result<(u64, u64), StoreError> {
         let (mut blocks, mut bytes) = (0, 0);
         while !owners.is_empty() {

@@ -34,7 +34,6 @@ pub struct UncheckedFragment {
 
 impl<E: Env> Store<E> {
     /// Like [`Self::get_uncached`] for a block of `run`, and also reports a fragment that still needs its check.
-    #[doc(hidden)]
     pub async fn get_for_scrub(
         &self,
         run: &ScrubRun,
@@ -78,7 +77,6 @@ impl<E: Env> Store<E> {
 
     /// Records that a fragment fits its block, unless it has moved since it was read. A crash or a
     /// full write queue can lose the mark, which only repeats the check.
-    #[doc(hidden)]
     pub fn note_checked(&self, fragment: UncheckedFragment) {
         if let UncheckedFragment { key, location, mark: Some(checksum) } = fragment {
             self.commands.try_send(Command::NoteVerified { cid: key, location, checksum }).ok();

@@ -107,14 +107,12 @@ type Rows = (Vec<(Cid, BlockEntry, ScrubPosition)>, Option<ScrubPosition>);
 
 impl<E: Env> Store<E> {
     /// Returns the number of the segment to which records were last appended.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_segment(&self) -> u32 {
         self.shared.volumes.last_segment()
     }
 
     /// Returns the blocks that follow `position`. The pass turns to the index after `last_segment`.
-    #[doc(hidden)]
     pub async fn scrub_page(
         &self,
         position: ScrubPosition,
@@ -140,7 +138,6 @@ impl<E: Env> Store<E> {
     }
 
     /// Reads the records of a run from the device. After an error, [`Self::get_for_scrub`] reads them one by one.
-    #[doc(hidden)]
     pub async fn read_run(&self, run: &mut ScrubRun) {
         let Some((number, offset)) = run.blocks.first().and_then(ScrubBlock::record) else {
             return;

@@ -20,7 +20,6 @@ pub struct StoreSettings {
     /// `None` means 1% of the device, between 32 MiB and 1 GiB.
     pub reserve_bytes: Option<u64>,
     /// Injected bugs, used to check that the tests detect them.
-    #[doc(hidden)]
     pub planted: super::Planted,
 }
 
@@ -55,7 +54,6 @@ impl StoreSettings {
     }
 
     /// Returns the reserve for a device, in bytes.
-    #[doc(hidden)]
     #[must_use]
     pub fn reserve_on(&self, device: Space) -> u64 {
         self.reserve_bytes.unwrap_or_else(|| (device.total_bytes / 100).clamp(32 << 20, 1 << 30))

@@ -47,7 +47,6 @@ impl<E: Env> SummaryCache<E> {
         Self::of_class(store, StorageClass::Replicated, bugs, rows_read)
     }
 
-    #[doc(hidden)]
     pub fn of_class(store: Store<E>, class: StorageClass, bugs: Bugs, rows_read: Counter) -> Self {
         Self {
             store,
@@ -70,7 +69,6 @@ impl<E: Env> SummaryCache<E> {
     }
 
     /// Like [`Self::refresh`], with a pacer for a scan of the whole index.
-    #[doc(hidden)]
     pub async fn refresh_paced(
         &mut self,
         pacer: Option<&mut WalkPacer<E>>,
@@ -106,7 +104,6 @@ impl<E: Env> SummaryCache<E> {
 
 impl<E: Env> Store<E> {
     /// Reads the given sorted partitions, or all, from the index into a summary.
-    #[doc(hidden)]
     pub async fn summarize(
         &self,
         class: StorageClass,

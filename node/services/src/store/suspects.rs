@@ -107,13 +107,11 @@ impl<E: Env> Shared<E> {
 
 impl<E: Env> Store<E> {
     /// Returns whether the store keeps bytes of this block that it cannot read at present.
-    #[doc(hidden)]
     pub async fn is_suspect(&self, cid: Cid) -> Result<bool, StoreError> {
         Ok(self.shared.locate(cid).await?.is_some_and(|found| found.is_suspect))
     }
 
     /// Returns the first suspect block after `after`.
-    #[doc(hidden)]
     pub async fn next_suspect(&self, after: Option<Cid>) -> Result<Option<Cid>, StoreError> {
         self.shared.check()?;
         let (first, until) = index::range_of(SUSPECT_KEYS);
@@ -124,14 +122,12 @@ impl<E: Env> Store<E> {
     }
 
     /// Returns how often unreadable blocks have returned to the inventory since startup.
-    #[doc(hidden)]
     pub fn returns(&self) -> u64 {
         self.shared.returns.load(Ordering::Relaxed)
     }
 
     /// Reads the first suspect block after `after` again. Returns it and whether it is still suspect, or `None` after
     /// the last one.
-    #[doc(hidden)]
     pub async fn retry_suspect(
         &self,
         after: Option<Cid>,

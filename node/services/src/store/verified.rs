@@ -54,7 +54,6 @@ impl IndexEntry {
 impl<E: Env> Store<E> {
     /// Like [`Self::get`], but the bytes are known to match `cid`. A block that does not match is
     /// marked corrupt.
-    #[doc(hidden)]
     pub async fn get_verified(&self, cid: Cid) -> Result<Option<Bytes>, StoreError> {
         self.shared.check()?;
         let query = move |index: &dyn MapReader| IndexEntry::read(index, &cid);

@@ -95,7 +95,6 @@ impl Drop for CancelOnDrop<'_> {
 impl Work {
     /// Returns a handle, the inbox for the queue task, and the receiver for the executor. Commands
     /// are queued until the task starts.
-    #[doc(hidden)]
     pub fn new() -> (Self, Inbox, mpsc::Receiver<Vec<Task>>) {
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         let (tasks, to_do) = mpsc::channel(WORK_SLOTS_MAX);
@@ -115,7 +114,6 @@ impl Work {
 
     /// Like [`Self::submit_and_wait`], but a failed job leaves no dead letter. The caller reports
     /// the failure and decides whether to try again.
-    #[doc(hidden)]
     pub async fn attempt(&self, spec: JobSpec) -> Result<(), Fault> {
         self.wait_for(spec, false).await
     }
@@ -160,32 +158,27 @@ impl Work {
     }
 
     /// Sets the other online members, from which jobs may be stolen.
-    #[doc(hidden)]
     pub async fn set_peers(&self, peers: Vec<PeerId>) {
         self.send_command(Command::Peers(peers)).await.ok();
     }
 
     /// Reports that a peer went offline or restarted, which ends its leases.
-    #[doc(hidden)]
     pub async fn peer_gone(&self, peer: PeerId) {
         self.send_command(Command::Gone(peer)).await.ok();
     }
 
     /// Lets the queue start small copy jobs in batches.
-    #[doc(hidden)]
     pub async fn enable_batches(&self) {
         self.send_command(Command::EnableBatches).await.ok();
     }
 
     /// Changes the number of background slots. Returns false if the command channel is full or
     /// closed.
-    #[doc(hidden)]
     pub fn try_set_background_slots(&self, slots: usize) -> bool {
         self.commands.try_send(Command::BackgroundSlots(slots)).is_ok()
     }
 
     /// Reports the outcome of a job that ran on this peer.
-    #[doc(hidden)]
     pub async fn finished(&self, lease: LeaseId, outcome: Outcome) {
         self.send_command(Command::Finished(lease, outcome)).await.ok();
     }

@@ -29,7 +29,6 @@ struct ConditionList {
 
 /// What conditions are compared with. The default describes a missing resource.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ResourceState {
     /// The entity tag with its quotes.
     pub etag: Option<String>,

@@ -69,14 +69,12 @@ impl DavPath {
 
     /// Gives this path, and those derived from it, a URL that starts with `/dav/` and `alias`. A
     /// folder's alias must end in a slash.
-    #[doc(hidden)]
     #[must_use]
     pub fn shown_as(self, alias: String) -> Self {
         Self { alias: Some(Arc::new(Alias { shown: alias, key: self.key.clone() })), ..self }
     }
 
     /// Returns the alias under which this path is shown, and the rest of its URL.
-    #[doc(hidden)]
     #[must_use]
     pub fn alias(&self) -> Option<(&str, &str)> {
         let alias = self.alias.as_ref()?;
@@ -87,7 +85,6 @@ impl DavPath {
     ///
     /// # Errors
     /// [`Kind::Invalid`] if no object can have the key.
-    #[doc(hidden)]
     pub fn join(&self, relative: &str) -> Result<Self, Fault> {
         self.with_key(format!("{}{relative}", self.key)).checked()
     }

@@ -12,7 +12,6 @@ const PROPERTIES_MAX: usize = 128;
 
 /// What a PROPFIND asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PropertyQuery {
     /// Whether it asks for the usual live properties and all custom ones.
     pub wants_all: bool,
@@ -54,7 +53,6 @@ impl PropertyQuery {
 
 /// One instruction of a PROPPATCH.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PropertyUpdate {
     /// The property.
     pub name: PropertyName,
@@ -93,7 +91,6 @@ impl PropertyUpdate {
 
 /// A request for a new write lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LockRequest {
     /// False for a shared lock.
     pub is_exclusive: bool,

@@ -46,7 +46,6 @@ impl From<PublicAccessBlock> for PublicAccessBlockDocument {
 
 /// Response to `PUT buckets/{name}/policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct PolicySummary {
     /// Whether the policy allows something to everyone, including anonymous clients.
     pub public: bool,

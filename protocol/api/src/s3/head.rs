@@ -111,7 +111,6 @@ impl Head {
 
     /// Returns the URL of the request's bucket, without a final slash, in the style of addressing
     /// that the client used. Without a `Host` header, it is only a path.
-    #[doc(hidden)]
     #[must_use]
     pub fn bucket_url(&self, is_secure: bool) -> String {
         let scheme = if is_secure { "https" } else { "http" };

@@ -39,7 +39,6 @@ pub use protocol_metadata::metadata::s3::encode_path;
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
-#[non_exhaustive]
 pub struct Rejection {
     /// The S3 error code, such as `AccessDenied`.
     pub code: &'static str,

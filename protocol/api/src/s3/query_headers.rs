@@ -100,7 +100,6 @@ impl Head {
     ///
     /// # Errors
     /// If a parameter contradicts its header.
-    #[doc(hidden)]
     pub fn adopt_query_headers(&mut self, signature: Option<&Signature>) -> Result<()> {
         let version_4 = signature.filter(|signature| signature.scope.is_some());
         let found = find(self, version_4.map(|signature| signature.signed_headers.as_slice()))?;

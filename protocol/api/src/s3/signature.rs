@@ -92,7 +92,6 @@ impl Signature {
     }
 
     /// Adds what the conditions of a bucket policy can test about the signature.
-    #[doc(hidden)]
     pub fn describe(&self, head: &Head, now: WallTime, context: &mut RequestContext) {
         let is_presigned = head.param("X-Amz-Signature").or(head.param("Signature")).is_some();
         // As in S3, a version 2 signature has the age 0.

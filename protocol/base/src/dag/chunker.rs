@@ -85,7 +85,6 @@ impl Splitter {
     }
 
     /// Returns how many bytes have arrived since the last chunk.
-    #[doc(hidden)]
     #[must_use]
     pub fn buffered_bytes(&self) -> usize {
         self.buffer.len()

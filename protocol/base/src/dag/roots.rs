@@ -4,7 +4,6 @@ use crate::Cid;
 
 /// The blocks from which all blocks of some stored content are reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ContentRoots {
     /// The root of the content's DAG.
     pub root: Cid,
@@ -15,14 +14,12 @@ pub struct ContentRoots {
 impl ContentRoots {
     /// Returns the roots of a DAG alone, without a part list.
     #[must_use]
-    #[doc(hidden)]
     pub const fn of_dag(root: Cid) -> Self {
         Self::new(root, None)
     }
 
     /// Returns the roots of a DAG and of its optional part list.
     #[must_use]
-    #[doc(hidden)]
     pub const fn new(root: Cid, manifest: Option<Cid>) -> Self {
         Self { root, manifest }
     }

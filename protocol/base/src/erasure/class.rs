@@ -96,7 +96,6 @@ impl fmt::Display for Coding {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-#[non_exhaustive]
 pub enum StorageClass {
     /// Every holder has the whole block.
     #[default]

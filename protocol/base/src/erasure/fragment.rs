@@ -105,14 +105,12 @@ impl Fragment {
     }
 
     /// Returns the length of the whole block.
-    #[doc(hidden)]
     #[must_use]
     pub const fn block_bytes(&self) -> u32 {
         self.header.block_bytes
     }
 
     /// Computes the fragment of `block` again, and returns whether it equals this one.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_derived_from(&self, block: &[u8]) -> bool {
         block.len() == self.header.block_bytes as usize

@@ -15,7 +15,6 @@ pub struct Layout {
 
 /// What can be lost at once without losing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Tolerance {
     /// The number of peers that can be lost, whichever zones they are in.
     pub peers: usize,
@@ -25,7 +24,6 @@ pub struct Tolerance {
 
 /// Why a cluster cannot hold a class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum UnmetClass {
     /// Two fragments would share a peer.
     #[error("class {coding} needs {} peers that store data, and the cluster has {found}", coding.holders())]

@@ -66,13 +66,11 @@ fn stamp(info: &PeerInfo) -> [u8; 8] {
 
 impl Membership {
     /// Makes later rounds send counters. Every member must be able to decode them.
-    #[doc(hidden)]
     pub const fn enable_counters(&mut self) {
         self.sends_counters = true;
     }
 
     /// Returns the counters to send, like [`Output::Send`]. Call it after each input.
-    #[doc(hidden)]
     pub fn take_counters(&mut self) -> Vec<(PeerId, Counters)> {
         core::mem::take(&mut self.counters)
     }
@@ -93,7 +91,6 @@ impl Membership {
     }
 
     /// Handles counters from the authenticated peer `from`. Cost: O(peers · log peers).
-    #[doc(hidden)]
     pub fn on_counters(
         &mut self,
         now: Instant,

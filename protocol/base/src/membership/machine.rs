@@ -228,7 +228,6 @@ impl Membership {
     }
 
     /// Starts a new incarnation, which other peers treat like a restart.
-    #[doc(hidden)]
     pub fn renew_incarnation(&mut self) {
         let Some(record) = self.table.records.get_mut(&self.own) else { return };
         let own = &mut record.info;

@@ -17,7 +17,6 @@ const NOT_COMPUTED: u16 = u16::MAX - 1;
 type Row<'a> = Map<Iter<'a, AtomicU16>, fn(&AtomicU16) -> u16>;
 
 /// Rows of peer indexes. Clones share them.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct LazyRows {
     width: usize,

@@ -46,7 +46,6 @@ mod table;
 mod tuning;
 
 pub use capacity::{Fit, fit};
-#[doc(hidden)]
 pub use lazy_rows::LazyRows;
 pub use movement::{Move, Movement, moved};
 pub use part_time::{Width, most_on_part_time};

@@ -70,7 +70,6 @@ pub fn most_on_part_time(members: &[(&str, bool)], width: Width) -> usize {
 
 impl Topology {
     /// Returns [`most_on_part_time`] for the storage peers.
-    #[doc(hidden)]
     #[must_use]
     pub fn most_on_part_time(&self, width: Width) -> usize {
         let storage = self.peers().iter().filter(|peer| peer.capacity_bytes > 0);

@@ -118,7 +118,6 @@ impl Placement {
     }
 
     /// Like [`Self::widened_topology`], with the class's own limit on part-time members.
-    #[doc(hidden)]
     #[must_use]
     pub fn coded_topology(&self, coding: Coding) -> Topology {
         self.widened_topology(coding.into()).with_coding(coding)
@@ -126,7 +125,6 @@ impl Placement {
 
     /// Returns a partition's replica set in [`Self::coded_topology`], without computing its table.
     /// These are the first peers in rank order, unless some members are part-time.
-    #[doc(hidden)]
     #[must_use]
     pub fn fragment_holders(&self, partition: Partition, coding: Coding) -> Vec<PeerId> {
         if self.topology.part_time().is_empty() {

@@ -25,7 +25,6 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Why a backup cannot be decrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DecryptError {
     /// The header is not that of an encrypted backup.
     #[error("it is not an encrypted Shoal backup")]

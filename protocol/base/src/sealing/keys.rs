@@ -16,7 +16,6 @@ const HEADER_BYTES: usize = MAGIC.len() + 1 + SALT_BYTES;
 
 /// Why a key cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum KeyError {
     /// The secret is too short.
     #[error(

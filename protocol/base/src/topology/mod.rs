@@ -186,7 +186,6 @@ impl Topology {
     }
 
     /// Sets the part-time peers. Those without capacity here are ignored.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_part_time(mut self, peers: &BTreeSet<PeerId>) -> Self {
         let stores = |id: &PeerId| self.peer(*id).is_some_and(|peer| peer.capacity_bytes > 0);
@@ -194,7 +193,6 @@ impl Topology {
         self
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn part_time(&self) -> &BTreeSet<PeerId> {
         &self.part_time

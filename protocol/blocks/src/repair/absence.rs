@@ -88,7 +88,6 @@ impl Absences {
 
     /// Like [`Self::scope`], but never replaces the offline peers in `excused`. The metadata keeps
     /// the longer grace period of part-time peers, because it must survive restarts.
-    #[doc(hidden)]
     #[must_use]
     pub fn scope_excusing(&self, now: Instant, epoch: Epoch, excused: &BTreeSet<PeerId>) -> Scope {
         let absence = |deadline| if now >= deadline { Absence::Replaced } else { Absence::Brief };

@@ -121,7 +121,6 @@ impl Findings {
     }
 
     /// Returns whether `row` and all later rows would be dropped because of the limit.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_beyond_limit(&self, row: &Row) -> bool {
         self.cut.is_some_and(|cut| cut <= row.key())
@@ -192,7 +191,6 @@ impl Findings {
     }
 
     /// Returns the local rows that a compared peer lacks, whichever peer coordinates them.
-    #[doc(hidden)]
     #[must_use]
     pub fn missing_elsewhere(&self) -> Vec<Row> {
         self.rows.values().filter(|finding| finding.is_here).map(|finding| finding.row).collect()

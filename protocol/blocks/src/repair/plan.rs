@@ -111,7 +111,6 @@ impl Plan {
     }
 
     /// Like [`Self::update`], but a new repair that `is_certain` to be needed starts much sooner.
-    #[doc(hidden)]
     pub fn update_with(
         &mut self,
         now: Instant,

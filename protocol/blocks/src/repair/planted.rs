@@ -5,7 +5,6 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use super::Summary;
 
 /// The bugs that a test injects into a [`Summary`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RepairPlanted {
     pub inventory_skips_a_partition: bool,
@@ -14,7 +13,6 @@ pub struct RepairPlanted {
 
 impl Summary {
     /// Returns an empty summary with these bugs.
-    #[doc(hidden)]
     #[must_use]
     pub fn planted(planted: RepairPlanted) -> Self {
         Self::with_bugs(

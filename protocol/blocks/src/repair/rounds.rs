@@ -130,7 +130,6 @@ impl Rounds {
     }
 
     /// Lengthens the pause after a round that found nothing to copy among `peers` peers.
-    #[doc(hidden)]
     pub fn found_nothing(&mut self, now: Instant, peers: usize) {
         let beyond = u32::try_from(peers.saturating_sub(PEERS_WITHOUT_PAUSE)).unwrap_or(u32::MAX);
         self.paused_until = self.paused_until.max(now.after(PAUSE_PER_PEER.saturating_mul(beyond)));

@@ -54,7 +54,6 @@ impl Summary {
     }
 
     /// Returns an empty summary that inherits the injected bugs of its owner.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_bugs(bugs: Bugs) -> Self {
         Self { bugs, ..Self::default() }

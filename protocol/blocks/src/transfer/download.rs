@@ -185,14 +185,12 @@ impl Download {
     }
 
     /// Returns the likely size of a block that is being fetched. An unknown size counts as a chunk.
-    #[doc(hidden)]
     #[must_use]
     pub fn bytes_expected(&self, cid: &Cid) -> Option<u64> {
         self.fetches.get(cid).map(|fetch| fetch.bytes_expected)
     }
 
     /// Changes the request timeout, also for the requests in flight.
-    #[doc(hidden)]
     pub const fn set_request_timeout(&mut self, timeout: Duration) {
         self.config.request_timeout = timeout;
     }

@@ -49,7 +49,6 @@ struct FragmentRequest {
 
 /// What the caller does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum GatherStep {
     /// Request this peer's fragment.
     Request(PeerId),

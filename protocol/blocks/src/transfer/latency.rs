@@ -113,7 +113,6 @@ impl Default for LatencyTracker {
 impl LatencyTracker {
     /// Sets the latency that this peer's own link can explain, and the time since part of a block last
     /// arrived. A request is hedged within that latency only if the link becomes idle.
-    #[doc(hidden)]
     pub fn set_link(&mut self, now: Instant, congestion: Duration, idle: Duration) {
         // Up to its maximum, the hedge delay already follows the link's latency.
         self.congestion = if congestion > HEDGE_AFTER_MAX { congestion } else { Duration::ZERO };

@@ -7,7 +7,6 @@ use utoipa::ToSchema;
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
 )]
-#[non_exhaustive]
 pub struct Margin {
     /// Peers that can be lost.
     pub peers: u64,

@@ -33,7 +33,6 @@ pub struct UploadConfig {
     /// How long replicas beyond the quorum may delay the acknowledgement or keep the window full.
     pub late_copy_grace: Duration,
     /// Kept for compatibility. Use [`protocol_base::fault_injection`] instead.
-    #[doc(hidden)]
     pub counts_duplicates: bool,
 }
 
@@ -171,7 +170,6 @@ impl Upload {
     }
 
     /// Inherits the injected bugs of the component that starts this upload.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_bugs(mut self, bugs: Bugs) -> Self {
         self.rule.bugs = bugs;
@@ -179,14 +177,12 @@ impl Upload {
     }
 
     /// Changes the request timeout, also for the requests in flight.
-    #[doc(hidden)]
     pub const fn set_request_timeout(&mut self, timeout: Duration) {
         self.config.request_timeout = timeout;
         self.rule.request_timeout = timeout;
     }
 
     /// Changes [`UploadConfig::late_copy_grace`], also for the replicas in flight.
-    #[doc(hidden)]
     pub const fn set_late_copy_grace(&mut self, grace: Duration) {
         self.config.late_copy_grace = grace;
     }
@@ -274,7 +270,6 @@ impl Upload {
     }
 
     /// Lets a block that has two candidates become durable without the one that is `offline`.
-    #[doc(hidden)]
     pub fn degrade(
         &mut self,
         now: Instant,
@@ -289,28 +284,24 @@ impl Upload {
     }
 
     /// Returns the losses that every block survives with the replicas stored so far.
-    #[doc(hidden)]
     #[must_use]
     pub fn margin(&self) -> Margin {
         self.blocks.values().map(BlockReplicas::margin).fold(self.finished, Margin::and)
     }
 
     /// Returns whether an unfinished block has its write quorum, across the available zones.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_block_durable(&self, cid: &Cid) -> bool {
         self.blocks.get(cid).is_some_and(|copies| copies.late_since.is_some())
     }
 
     /// Returns the pending write of a block to `peer`, if the block needs it.
-    #[doc(hidden)]
     #[must_use]
     pub fn needed_write(&self, now: Instant, cid: &Cid, peer: PeerId) -> Option<NeededWrite> {
         self.blocks.get(cid)?.needed_write(now, peer, &self.rule)
     }
 
     /// Keeps the next [`UploadInput::Tick`] from failing the needed writes that `waits` accepts.
-    #[doc(hidden)]
     pub fn extend_timeouts(&mut self, now: Instant, waits: impl Fn(NeededWrite) -> bool) {
         for copies in self.blocks.values_mut() {
             copies.extend_timeouts(now, &self.rule, &waits);
@@ -319,7 +310,6 @@ impl Upload {
 
     /// Makes a block durable without its slow peers and their zones, if the others are a write
     /// quorum. Returns whether they are. Deferred replicas become [`UploadOutput::CopiesLack`].
-    #[doc(hidden)]
     pub fn proceed_without(
         &mut self,
         now: Instant,

@@ -9,7 +9,6 @@ use crate::transfer::ForwardJob;
 /// What a job does. [`JobKind`](super::JobKind) is frozen and only selects how a job is scheduled,
 /// so a new sort of job is a variant here, with a payload that no other variant accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum JobAction {
     /// Sends a newly uploaded block to another of its holders.
     Forward(Cid, ForwardJob),

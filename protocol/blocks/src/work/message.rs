@@ -20,7 +20,6 @@ use super::load::Load;
 
 /// Identifies a lease by its job and fencing token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename = "LeaseName")]
 pub struct LeaseId {
     pub job: JobId,
     pub token: u64,
@@ -28,7 +27,6 @@ pub struct LeaseId {
 
 /// A job together with the lease under which another peer may run it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Lent")]
 pub struct LeasedJob {
     pub job: Job,
     /// The lease's fencing token, higher than the token of every earlier lease of this job.

@@ -5,7 +5,6 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use super::Queue;
 
 /// The bugs that a test injects into a [`Queue`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WorkPlanted {
     pub lease_not_checked: bool,
@@ -16,7 +15,6 @@ pub struct WorkPlanted {
 
 impl Queue {
     /// Replaces the bugs of this queue.
-    #[doc(hidden)]
     pub const fn plant(&mut self, planted: WorkPlanted) {
         self.bugs = Bugs::NONE
             .with(Bug::JobLeaseUnchecked, planted.lease_not_checked)

@@ -89,7 +89,6 @@ fn count(tallies: &mut BTreeMap<PeerId, Tally>, peer: PeerId, jobs: &[LeasedJob]
 
 impl Summary {
     /// Adds the jobs of another queue of the same peer, except to the counts by kind.
-    #[doc(hidden)]
     pub fn add_queue(&mut self, other: &Self) {
         self.ready += other.ready;
         self.running += other.running;

@@ -38,7 +38,6 @@ impl Tally {
 
 /// Which of a follower's entries are still published.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Left")]
 pub enum RemainingEntries {
     /// The follower's entries are exactly those published up to its last sequence.
     All,

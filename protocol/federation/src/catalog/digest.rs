@@ -114,7 +114,6 @@ struct SignedStatement {
 
 /// A verified digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Digest {
     pub head: Head,
     pub signed_head: Bytes,

@@ -70,7 +70,6 @@ impl Entry {
     }
 
     /// Decodes the result of [`Self::bytes`].
-    #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         decode("a catalog entry", bytes, CATALOG_ENTRY_BYTES_MAX)
     }

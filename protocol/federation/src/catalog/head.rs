@@ -21,7 +21,6 @@ pub(super) const SEQUENCE_BITS: u32 = 48;
 
 /// A catalog's version. Later versions compare greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename = "Standing")]
 pub struct CatalogVersion {
     /// Incremented whenever the catalog starts over.
     pub epoch: u64,
@@ -76,7 +75,6 @@ impl Head {
 
     /// Returns whether this is a *closing head*, with which a cluster says that it no longer publishes
     /// to everyone. Older builds pass it on like any other head.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_closing(&self) -> bool {
         self.peers == 0 && self.contacts.is_empty()

@@ -23,7 +23,6 @@ const PARTS_MARKER: ClusterId = ClusterId::from_bytes(*b"shoal/parts/0001");
 
 /// A request from a peer of another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Question")]
 pub enum OverlayRequest {
     /// Requests the latest known heads, starting with the responder's own cluster.
     Heads,
@@ -92,7 +91,6 @@ pub enum OverlayRequest {
 
 /// The response to a [`OverlayRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Answer")]
 pub enum OverlayResponse {
     /// Signed heads: at most [`HEADS_PER_RESPONSE_MAX`].
     Heads(Vec<Blob>),

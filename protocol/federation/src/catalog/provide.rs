@@ -25,7 +25,6 @@ impl ProviderKey {
     }
 
     /// Returns the key under which a cluster announces its peers, so that friends can find them.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_cluster(cluster: ClusterId) -> Self {
         let text = [&b"shoal cluster provider 1\0"[..], cluster.as_bytes()].concat();
@@ -33,7 +32,6 @@ impl ProviderKey {
     }
 
     /// Returns the key under which the holders of a cluster's catalog announce themselves.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_catalog(cluster: ClusterId) -> Self {
         let text = [&b"shoal catalog provider 1\0"[..], cluster.as_bytes()].concat();
@@ -51,7 +49,6 @@ impl ProviderKey {
     }
 
     /// Returns a peer's place in the rendezvous order for this key. The lowest comes first.
-    #[doc(hidden)]
     #[must_use]
     pub fn rank(&self, peer: PeerId) -> (u64, PeerId) {
         let number = |bytes: &[u8; 32]| u64::from_be_bytes(core::array::from_fn(|at| bytes[at]));

@@ -18,7 +18,6 @@ const FORMAT_NAME: &str = "a catalog registry record";
 
 /// The stored state of a remote cluster. Its encoding is frozen (see [`protocol_base::format`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Kept")]
 pub struct ClusterRecord {
     /// The latest signed head.
     #[serde(with = "blob")]

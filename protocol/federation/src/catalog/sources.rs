@@ -83,7 +83,6 @@ impl Sources {
 
     /// Returns the sources that have sent no corrupt data. Unless `is_retry`, it omits those that
     /// lacked a block or failed often, if there are others.
-    #[doc(hidden)]
     pub fn usable(&self, is_retry: bool) -> impl Iterator<Item = &String> {
         let has_reliable = self.0.iter().any(|(_, penalty)| *penalty < MISSING_PENALTY);
         let limit = if has_reliable && !is_retry { MISSING_PENALTY } else { CORRUPT_PENALTY };

@@ -15,7 +15,6 @@ use super::{CatalogVersion, ClusterRecord, Head, Preference, PublicKey};
 
 /// The reachability of a remote cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Reach")]
 pub enum Reachability {
     /// The cluster's last pull succeeded, or none was needed.
     Reached,
@@ -50,7 +49,6 @@ pub struct ClusterStatus {
 
 /// The version of a catalog whose stored entries are complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StoredVersion {
     pub version: CatalogVersion,
     /// Whether no later version has been announced.

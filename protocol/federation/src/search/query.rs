@@ -66,7 +66,6 @@ pub enum Condition {
 
 impl Condition {
     /// Returns the dates that a `taken:` filter selects, or `None` for any other condition.
-    #[doc(hidden)]
     #[must_use]
     pub fn taken_range(&self) -> Option<TakenRange> {
         let Self::Tag { name, value: Some(value) } = self else { return None };

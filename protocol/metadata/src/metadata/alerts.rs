@@ -27,7 +27,6 @@ pub struct Receiver {
 
 /// A command for administrators. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum AlertOp {
     /// Adds a receiver, whose id is the command's log index. An equal receiver keeps its id.
     Add(Box<Receiver>),

@@ -15,7 +15,6 @@ use super::query::ContentCursor;
 
 /// A command that changes how content is stored. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ClassOp {
     /// Sets a bucket's class, and starts a scan for the versions to convert. For its owner.
     Set {
@@ -64,7 +63,6 @@ pub enum ClassOp {
 
 /// A bucket's class, and the versions that are not in it yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BucketClass {
     /// The class.
     pub class: StorageClass,
@@ -76,7 +74,6 @@ pub struct BucketClass {
 
 /// The forms in which an upload references its large leaves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum UploadForm {
     /// All are in this class.
     Uniform(StorageClass),
@@ -103,7 +100,6 @@ impl UploadForm {
 
 /// A version that waits for conversion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PendingVersion {
     /// The object.
     pub name: ObjectName,

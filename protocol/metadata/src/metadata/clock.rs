@@ -45,7 +45,6 @@ impl ClockReading {
 
 /// The replicated state of cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ClusterClock {
     /// Cluster time at the last command.
     pub now: WallTime,

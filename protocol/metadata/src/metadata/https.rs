@@ -106,7 +106,6 @@ pub struct AcmePause {
 
 /// A command that changes the CA or the ACME state. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum HttpsOp {
     /// For peers and administrators.
     SetAuthority(Box<Authority>),

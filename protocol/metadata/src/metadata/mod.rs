@@ -35,7 +35,6 @@ mod keys;
 mod lease;
 pub mod lineage;
 mod log_entry;
-#[doc(hidden)]
 pub mod meter;
 mod name;
 pub mod notification;

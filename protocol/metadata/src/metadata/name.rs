@@ -153,7 +153,6 @@ name!(
 
 impl FriendName {
     /// Returns a neutral name that has the first `digits` of a cluster's id.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_cluster(cluster: ClusterId, digits: usize) -> Self {
         Self("friend-".chars().chain(cluster.to_string().chars().take(digits)).collect())
@@ -250,7 +249,6 @@ impl Tags {
 
     /// Keeps the tags whose name and value satisfy the predicate.
     #[must_use]
-    #[doc(hidden)]
     pub fn retained(mut self, mut is_wanted: impl FnMut(&str, &str) -> bool) -> Self {
         self.0.retain(|name, value| is_wanted(name, value));
         self

@@ -127,7 +127,6 @@ impl Outcome {
     }
 
     /// Returns the id of the row that the command created, if any.
-    #[doc(hidden)]
     #[must_use]
     pub fn created_id(&self) -> Option<u64> {
         if let Self::TokenCreated { id } = self { Some(*id) } else { None }

@@ -44,26 +44,22 @@ impl Principal {
     }
 
     /// Loads the user of a credential, unless they are disabled.
-    #[doc(hidden)]
     pub fn active(source: &dyn Source, user: User) -> Result<Option<Self>, SourceError> {
         Ok(Some(Self::of(source, user)?).filter(Self::is_active))
     }
 
     /// Returns whether the user may act. What a disabled user shared with other users keeps
     /// working, so [`Self::rights`] does not depend on this.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_active(&self) -> bool {
         self.profile.is_active()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn disabled_by(&self) -> Option<DisabledBy> {
         self.profile.disabled_by()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn display_name(&self) -> Option<&Label> {
         self.profile.display_name.as_ref()
@@ -76,7 +72,6 @@ impl Principal {
     }
 
     /// Returns the user with only what they own or were given, whatever their role lets them read.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_privileges(mut self) -> Self {
         self.user.role = Role::User;
@@ -121,7 +116,6 @@ impl Principal {
     }
 
     /// Returns whether the user is an administrator, or is unrestricted while nobody else has a home.
-    #[doc(hidden)]
     pub fn sees_all_buckets(&self, source: &dyn Source) -> Result<bool, SourceError> {
         Ok(self.user.role == Role::Admin
             || !(self.is_restricted() || home::has_others(source, &self.user.name)?))
@@ -305,7 +299,6 @@ impl Principal {
     }
 
     /// Returns all listed buckets, and those with a share that the user has not hidden.
-    #[doc(hidden)]
     pub fn searchable_buckets(&self, source: &dyn Source) -> Result<Vec<Rights>, SourceError> {
         let hidden = path_grant::query::hidden(source, &self.user.name)?;
         self.select_buckets(source, None, usize::MAX, |bucket| {
@@ -368,7 +361,6 @@ impl Principal {
 
     /// Like [`Self::objects_of`], with bounded work. If the page is unfinished, it also returns the
     /// name to continue after. That object may be hidden, so the user must not learn its name.
-    #[doc(hidden)]
     pub fn scan_objects_of(
         &self,
         source: &dyn Source,

@@ -57,7 +57,6 @@ impl Usage {
 
 /// A command that sets a quota or records usage. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum QuotaOp {
     /// Changes a user's limits. It removes nothing that exceeds them. For administrators.
     Set {

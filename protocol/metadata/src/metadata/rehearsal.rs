@@ -25,20 +25,17 @@ const GROWTH_MAX: u64 = 1 << 60;
 
 /// What one command would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rehearsed {
     /// Its refusal, or the content that it makes current, if any.
     pub result: Result<Option<ContentRoots>, Refusal>,
     /// The file, or the folder with its final slash, that the restored object would clash with.
     pub obstacle: Option<String>,
     /// Sentences about the shares, links and publications that it ends.
-    #[doc(hidden)]
     pub notices: Vec<String>,
 }
 
 /// The growth of a bucket over the parts that have been rehearsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rehearsal {
     pub added_bytes: u64,
     pub added_objects: u64,

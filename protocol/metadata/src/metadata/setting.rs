@@ -19,7 +19,6 @@ use super::value::Member;
 
 /// A command that changes a bucket or cluster setting. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum SettingOp {
     /// Changes a bucket's setting.
     Bucket { name: BucketName, setting: BucketSetting },
@@ -69,7 +68,6 @@ pub enum SettingOp {
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum BucketSetting {
     /// A policy and the document that it was parsed from.
     Policy(Option<(Policy, String)>),
@@ -133,7 +131,6 @@ impl BucketSetting {
 
 /// Why a setting rejected a command, or was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum SettingRefusal {
     #[error(
         "permission denied for {actor}: the policy of bucket {bucket} {} s3:{} for this request",

@@ -158,7 +158,6 @@ impl<'a, S: Source + ?Sized> Draft<'a, S> {
     }
 
     /// Returns whether a command has added to the audit log.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_audit_entry(&self) -> bool {
         self.changed_under(&[AUDIT]).next().is_some()

@@ -46,7 +46,6 @@ pub const ANY_RAFT_ID: u64 = 0;
 
 /// A Raft request with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Letter")]
 pub struct RaftEnvelope {
     /// The cluster id.
     pub cluster: [u8; 16],
@@ -60,7 +59,6 @@ pub struct RaftEnvelope {
 
 /// The arguments of a vote or pre-vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Candidacy")]
 pub struct VoteRequest {
     /// The vote that the candidate requests.
     pub ballot: Ballot,
@@ -72,7 +70,6 @@ pub struct VoteRequest {
 
 /// A request between Raft members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Ask")]
 pub enum RaftRequest {
     /// Raft's AppendEntries. Without entries, it is a heartbeat.
     Append {
@@ -160,7 +157,6 @@ pub struct Voted {
 
 /// The response to an [`RaftRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Answer")]
 pub enum RaftResponse {
     /// Response to [`RaftRequest::Append`].
     Appended(Appended),

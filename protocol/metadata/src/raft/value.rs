@@ -29,7 +29,6 @@ pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T
 
 /// Identifies a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename = "Place")]
 pub struct LogId {
     /// The term of the leader that created the entry.
     pub term: u64,
@@ -60,7 +59,6 @@ pub struct Configuration {
 
 /// A membership configuration and the log entry that set it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Configured")]
 pub struct StoredConfiguration {
     /// `None` before the first configuration.
     pub at: Option<LogId>,

@@ -4,16 +4,12 @@
 //! through random peers. Peers report each entry that they apply, and the log order determines
 //! which values a read may return. The checks use no other internal state.
 
-#[doc(hidden)]
 pub mod clients;
 mod final_checks;
-#[doc(hidden)]
 pub mod group;
-#[doc(hidden)]
 pub mod history;
 mod locks;
 mod nemesis;
-#[doc(hidden)]
 pub mod plan;
 
 use std::time::Duration;

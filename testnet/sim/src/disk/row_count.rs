@@ -43,7 +43,6 @@ pub(super) fn count_rows<T>(
 
 impl Device {
     /// Returns the number of rows that queries have read so far.
-    #[doc(hidden)]
     #[must_use]
     pub fn rows_read(&self) -> u64 {
         lock(&self.state).rows_read

@@ -17,14 +17,12 @@ pub(super) struct Spindle {
 
 impl Device {
     /// Returns the number of reads and writes of files so far.
-    #[doc(hidden)]
     #[must_use]
     pub fn accesses(&self) -> u64 {
         lock(&self.state).spindle.accesses
     }
 
     /// Puts the device to sleep. The next access, and any that follow meanwhile, wait until `spin_up` has passed.
-    #[doc(hidden)]
     pub fn spin_down(&self, spin_up: Duration) {
         lock(&self.state).spindle.spin_up = Some(spin_up);
     }

@@ -13,6 +13,5 @@ pub mod replication;
 pub mod sync_before_ack;
 mod violation;
 
-#[doc(hidden)]
 pub use super::compat::properties::*;
 pub use violation::{Property, Violation};

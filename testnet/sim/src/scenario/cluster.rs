@@ -129,7 +129,6 @@ impl Cluster {
 
     /// Lets time pass without simulating it. The leader commits an entry at once, which records the
     /// time and reaches the followers before they notice a silence.
-    #[doc(hidden)]
     pub async fn skip(&self, duration: Duration) {
         self.world.skip(duration);
         let leads = |host: &Arc<Host>| host.node().is_some_and(|it| it.meta().status().is_leader);

@@ -124,7 +124,6 @@ impl Host {
     }
 
     /// Makes the peer join as a part-time member.
-    #[doc(hidden)]
     pub fn set_part_time(&self) {
         lock(&self.state).options.part_time = true;
     }

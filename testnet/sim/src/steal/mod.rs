@@ -8,8 +8,6 @@ mod strategy;
 mod table;
 mod world;
 
-#[doc(hidden)]
 pub use strategy::{Distribution, Strategy};
 pub use table::run;
-#[doc(hidden)]
 pub use table::{DELAYS, JOBS_PER_PEER, PEERS, Row, SEEDS, rows};

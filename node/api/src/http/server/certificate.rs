@@ -73,7 +73,6 @@ impl ServerCertificate {
     }
 
     /// Returns the expiry of a certificate that came from files.
-    #[doc(hidden)]
     #[must_use]
     pub fn file_status(&self) -> Option<CertificateStatus> {
         let CertificateSource::Files(loaded) = &self.0 else { return None };

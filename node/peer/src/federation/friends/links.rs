@@ -58,7 +58,6 @@ pub enum FriendLink {
 
 /// A friend's state, as this peer sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FriendStatus {
     pub link: FriendLink,
     /// The last exchange of rosters since this peer started.

@@ -50,7 +50,6 @@ pub struct Download {
 
 impl Download {
     /// Wraps a stream produced by another task.
-    #[doc(hidden)]
     pub fn of(size: u64, pieces: mpsc::Receiver<Bytes>, end: oneshot::Receiver<Fault>) -> Self {
         Self { size, pieces, end }
     }

@@ -22,7 +22,6 @@ const PATH_LINKS_MAX: usize = 512;
 
 /// A block below a public root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BlockPath {
     pub root: Cid,
     /// The chain of links from the root, which is excluded, to the block.
@@ -47,7 +46,6 @@ impl BlockPath {
 /// Requests the bytes of blocks in order. The response has a [`Part`] for the first block, and may
 /// end after any block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PartsRequest {
     pub blocks: Vec<BlockPath>,
     /// Bytes to skip in the first block.
@@ -58,7 +56,6 @@ pub struct PartsRequest {
 
 /// The response for one block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Part {
     Slice {
         /// The length of the whole block.

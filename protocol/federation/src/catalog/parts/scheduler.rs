@@ -49,7 +49,6 @@ pub enum Delivery {
 
 /// A request to send. Its result goes to [`Scheduler::on_response`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Outgoing {
     pub id: u64,
     pub addresses: Vec<String>,

@@ -11,14 +11,12 @@ use crate::catalog::Head;
 
 impl CatalogRegistry {
     /// Returns the signed head to persist for a cluster whose record is deleted, if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn former_head(&self, cluster: ClusterId) -> Option<&Bytes> {
         self.former.get(&cluster).map(|(_, signed)| signed)
     }
 
     /// Restores a head from [`Self::former_head`], and returns whether it is still needed.
-    #[doc(hidden)]
     pub fn restore_former_head(&mut self, wall: WallTime, signed: Bytes) -> bool {
         let head = Head::checked(&signed).ok().filter(|head| !head.has_expired(wall));
         head.map(|head| self.former.insert(head.cluster(), (head, signed))).is_some()

@@ -12,7 +12,6 @@ use crate::catalog::CatalogVersion;
 /// What this peer knows about a remote catalog, as far as serving its copy depends on it. A blocked
 /// cluster is not in the registry, so it has no holding.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Holding {
     /// The version of the latest head.
     pub latest: CatalogVersion,
@@ -43,7 +42,6 @@ impl Holding {
 }
 
 impl CatalogRegistry {
-    #[doc(hidden)]
     #[must_use]
     pub fn holding(&self, cluster: ClusterId) -> Option<Holding> {
         let state = self.states.get(&cluster)?;
@@ -58,7 +56,6 @@ impl CatalogRegistry {
         })
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn holdings(&self) -> BTreeMap<ClusterId, Holding> {
         self.states.keys().filter_map(|it| Some((*it, self.holding(*it)?))).collect()
@@ -66,7 +63,6 @@ impl CatalogRegistry {
 
     /// Schedules one pull of each stored catalog that lacks its signed form, as after an upgrade.
     /// The pull waits until the network is up.
-    #[doc(hidden)]
     pub fn want_copies(&mut self, now: Instant, has_copy: impl Fn(ClusterId) -> bool) {
         for (cluster, state) in &mut self.states {
             if !state.is_behind() && !state.head.is_closing() && !has_copy(*cluster) {

@@ -110,7 +110,6 @@ impl CatalogRegistry {
 
     /// Restores a cluster from its stored record, and returns whether it is still wanted.
     /// `is_indexed` says whether the index has its entries; if not, they are pulled again.
-    #[doc(hidden)]
     pub fn restore(&mut self, now: Instant, record: ClusterRecord, is_indexed: bool) -> bool {
         let Ok(head) = Head::checked(&record.head) else { return false };
         let cluster = head.cluster();
@@ -135,20 +134,17 @@ impl CatalogRegistry {
     }
 
     /// Handles a head received by gossip. Cost: one signature check.
-    #[doc(hidden)]
     pub fn on_gossiped_head(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) -> HeadOutcome {
         self.accept(now, wall, bytes, true)
     }
 
     /// Handles a head received in response to a request. This peer's gossip neighbours have not
     /// seen it, so it is still forwarded if it later arrives by gossip.
-    #[doc(hidden)]
     pub fn on_fetched_head(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
         self.accept(now, wall, bytes, false);
     }
 
     /// Records that `bytes` is still a friend's head, because its open connection brought no newer one.
-    #[doc(hidden)]
     pub fn confirm(&mut self, now: Instant, wall: WallTime, bytes: &Bytes) {
         let Ok(head) = Head::checked(bytes) else { return };
         let Some(state) = self.states.get_mut(&head.cluster()) else { return };

@@ -19,7 +19,6 @@ pub(super) const STRANGER_BURST: Duration = Duration::from_secs((512 << 20) / ST
 
 /// Why a cluster is preferred.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Preference {
     Followed {
         /// Whether the cluster is silent or refuses this peer.
@@ -37,7 +36,6 @@ pub enum Preference {
 
 impl CatalogRegistry {
     /// Replaces the set of preferred clusters.
-    #[doc(hidden)]
     pub fn prefer(&mut self, now: Instant, preferred: BTreeMap<ClusterId, Preference>) {
         for (cluster, state) in &mut self.states {
             if state.preference.as_ref() != preferred.get(cluster) {
@@ -49,7 +47,6 @@ impl CatalogRegistry {
     }
 
     /// Records that a pull processed `bytes`, whatever its result.
-    #[doc(hidden)]
     pub fn charge(&mut self, now: Instant, cluster: ClusterId, bytes: u64) {
         if !self.preferred.contains_key(&cluster) {
             let millis = bytes.saturating_mul(1_000).div_ceil(STRANGER_RATE);
@@ -58,7 +55,6 @@ impl CatalogRegistry {
     }
 
     /// Returns the catalogs whose stored entries are the result of a complete pull.
-    #[doc(hidden)]
     #[must_use]
     pub fn stored_versions(&self) -> BTreeMap<ClusterId, StoredVersion> {
         let stored = self.states.iter().filter_map(|(cluster, state)| {

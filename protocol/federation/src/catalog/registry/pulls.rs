@@ -119,7 +119,6 @@ impl CatalogRegistry {
     /// that was outdated when its origin closed it goes too, because it may list withdrawn names.
     ///
     /// Returns the clusters whose entries must be deleted before the next pull.
-    #[doc(hidden)]
     pub fn evict_for_next_pull(&mut self, now: Instant, wall: WallTime) -> Vec<ClusterId> {
         for (cluster, state) in &mut self.states {
             if state.head.is_closing() && state.is_behind() && state.has_evictable_entries() {
@@ -270,7 +269,6 @@ impl CatalogRegistry {
     }
 
     /// Ends a pull without a result, because another member is still fetching the catalog.
-    #[doc(hidden)]
     pub fn defer(&mut self, now: Instant, cluster: ClusterId, held: Option<u64>) {
         let Some(state) = self.states.get_mut(&cluster).invariant(TRACKED) else { return };
         (state.is_pulling, state.reserved) = (false, 0);
@@ -281,7 +279,6 @@ impl CatalogRegistry {
 
     /// Records that the complete pull that just ended had no response from the origin. Its entries
     /// are then only as recent as the origin's head, which was `issued` at that time.
-    #[doc(hidden)]
     pub fn note_relayed(&mut self, wall: WallTime, cluster: ClusterId, issued: WallTime) {
         let silent = silent_after(self.clusters());
         let Some(state) = self.states.get_mut(&cluster) else { return };

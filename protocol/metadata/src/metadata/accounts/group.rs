@@ -57,7 +57,6 @@ pub struct GroupGrant {
 
 /// A command that changes a group. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum GroupOp {
     /// Creates an empty group. For administrators.
     Create { group: GroupName },

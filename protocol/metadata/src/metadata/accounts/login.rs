@@ -71,7 +71,6 @@ pub struct LoginSession {
 /// The commands that create a password or a session give [`crate::metadata::Outcome::TokenCreated`]
 /// with its id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum LoginOp {
     /// Sets a password, and ends the user's sessions and invitation. For the user and administrators.
     SetPassword {
@@ -97,10 +96,8 @@ pub enum LoginOp {
     /// Ends all sessions of a user, including peer-local ones. For the user and administrators.
     CloseSessions { user: UserName },
     /// Single sign-on, from feature level 4.
-    #[doc(hidden)]
     Oidc(OidcOp),
     /// Account states, display names and device passwords, from feature level 5.
-    #[doc(hidden)]
     Account(AccountOp),
 }
 

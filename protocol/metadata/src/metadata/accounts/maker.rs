@@ -44,7 +44,6 @@ impl Issued<'_> {
 
 /// The user who made something.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Maker {
     pub user: UserName,
     /// The command's log index. A user who was created later only has the same name.

@@ -9,7 +9,6 @@ use crate::metadata::refusal::Refusal;
 
 /// The reason for a rejection. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum AccountRefusal {
     #[error("the session has ended; sign in again")]
     SessionEnded,

@@ -50,7 +50,6 @@ impl Profile {
 
 /// A command on an account. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum AccountOp {
     /// Stops all of a user's access. For administrators.
     Disable { user: UserName },

@@ -175,7 +175,6 @@ impl fmt::Display for Cursor {
 /// Text that no peer has issued as a cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the cursor is damaged; pass the value from an earlier response unchanged")]
-#[non_exhaustive]
 pub struct InvalidCursor;
 
 impl FromStr for Cursor {

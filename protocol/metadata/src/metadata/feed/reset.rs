@@ -2,7 +2,6 @@
 
 /// Why the changes after a cursor cannot be reported completely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Reset {
     #[error("the cursor is older than the changes that this peer keeps")]
     Expired,

@@ -47,7 +47,6 @@ pub struct Position {
 
 /// The keys that changed between two positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Page {
     /// Each key once, in the order of its last change.
     pub keys: Vec<ObjectKey>,

@@ -17,7 +17,6 @@ use crate::metadata::{keys, path_grant, query, table};
 
 /// A way to open a file or folder to others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Sharing {
     Grant,
     Link,
@@ -48,7 +47,6 @@ impl Sharing {
 
 /// A link, drop box, path grant or published folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Shared {
     pub kind: Sharing,
     pub key: String,

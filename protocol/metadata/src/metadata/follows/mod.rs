@@ -144,7 +144,6 @@ pub struct FollowCopy {
 
 /// A command on a follow. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum FollowOp {
     /// Starts a follow for the actor, and creates a missing bucket. It resumes an ended follow with
     /// the same origin and destination. Gives [`super::Outcome::TokenCreated`] with its id.
@@ -209,7 +208,6 @@ impl FollowOp {
 
 /// Why a [`FollowOp`] was rejected, or a follow prevented a command. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum FollowRefusal {
     #[error("follow {0} does not exist; list follows with `shoal follow ls`")]
     NoFollow(u64),

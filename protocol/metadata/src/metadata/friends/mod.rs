@@ -35,7 +35,6 @@ pub const CONTACT_BYTES_MAX: usize = 400;
 /// Who may search and fetch what a cluster publishes. Variants are only appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Audience {
     #[default]
     Everyone,
@@ -65,7 +64,6 @@ impl FromStr for Audience {
 
 /// What a cluster tells its friends about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Roster {
     /// A roster never replaces one with a higher order.
     pub order: u64,
@@ -101,7 +99,6 @@ impl Roster {
 
 /// A cluster that this one is linked with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Friend {
     /// The id that derives from `key`.
     pub cluster: ClusterId,
@@ -121,7 +118,6 @@ impl Friend {
 
 /// An invitation for one cluster. It is kept after its use, so that the cluster can retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Invitation {
     /// The log index that created it.
     pub id: u64,
@@ -142,7 +138,6 @@ impl Invitation {
 /// A command that changes the friends. All are for administrators and peers. Variants are only
 /// appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum FriendOp {
     /// Creates an invitation, and removes the expired ones. Gives [`super::Outcome::Invited`].
     Invite { secret_hash: [u8; 32], expires: WallTime, name: Option<FriendName> },
@@ -188,7 +183,6 @@ impl FriendOp {
 
 /// Why a [`FriendOp`] was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum FriendRefusal {
     #[error("{0} is not a friend of this cluster; list friends with `shoal friend ls`")]
     NoFriend(String),

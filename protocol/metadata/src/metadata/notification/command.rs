@@ -9,7 +9,6 @@ use crate::metadata::refusal::Refusal;
 
 /// A command that changes webhooks, notification rules or outboxes. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum NotificationOp {
     /// Defines a webhook. For administrators.
     Create(Box<Webhook>),
@@ -105,7 +104,6 @@ impl NotificationOp {
 
 /// The reason for a rejection. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum NotificationRefusal {
     #[error("{0:?} is not a webhook name (1 to 64 letters, digits, '_' and '-')")]
     InvalidName(String),

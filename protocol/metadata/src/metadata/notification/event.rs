@@ -11,7 +11,6 @@ use crate::metadata::s3::VersionId;
 
 /// What happened to an object. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum EventKind {
     Put,
     Copy,

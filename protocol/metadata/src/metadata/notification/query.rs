@@ -9,7 +9,6 @@ use crate::metadata::table;
 
 /// A webhook and the state of its deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Status {
     pub webhook: Webhook,
     pub outbox: Outbox,

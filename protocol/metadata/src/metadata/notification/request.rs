@@ -26,7 +26,6 @@ const KEY_ENCODED: &AsciiSet =
 
 /// The headers and the body of one delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SignedRequest {
     pub headers: Vec<(&'static str, String)>,
     pub body: String,

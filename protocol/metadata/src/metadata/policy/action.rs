@@ -9,7 +9,6 @@ macro_rules! actions {
         /// An action, named as in S3. Its position is a bit in stored policies, so actions are only
         /// appended.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        #[non_exhaustive]
         pub enum Action {
             $($name,)*
         }

@@ -9,7 +9,6 @@ use crate::metadata::trash::late_edit::EditBase;
 
 /// A request header, or a property of the signature, that a condition can test. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Header {
     Referer,
     Acl,
@@ -25,7 +24,6 @@ pub enum Header {
     SignatureAge,
     ContentSha256,
     /// The base of a late edit. No condition tests it. From feature level 6.
-    #[doc(hidden)]
     EditOf,
 }
 
@@ -90,20 +88,17 @@ impl RequestContext {
 
     /// Marks a request from a mounted drive, whose commands may be steps of an editor's save. The
     /// mark reaches the log from feature level 4.
-    #[doc(hidden)]
     pub fn mark_from_drive(&mut self) {
         self.set_header(Header::Drive, Some(""));
     }
 
     /// Returns whether the request has the mark of [`Self::mark_from_drive`].
     #[must_use]
-    #[doc(hidden)]
     pub fn is_from_drive(&self) -> bool {
         self.header(Header::Drive).is_some()
     }
 
     /// Makes the request's write fail if this edit would gain readers. Needs feature level 6.
-    #[doc(hidden)]
     pub fn set_edit_base(&mut self, EditBase { key, version }: &EditBase) {
         // `set_header` would cut a long key. A native request has no S3 headers, so it has room.
         self.headers.push((Header::EditOf, format!("{version}/{key}")));
@@ -111,7 +106,6 @@ impl RequestContext {
 
     /// Returns the value of [`Self::set_edit_base`].
     #[must_use]
-    #[doc(hidden)]
     pub fn edit_base(&self) -> Option<EditBase> {
         self.header(Header::EditOf)?.parse().ok()
     }
@@ -123,7 +117,6 @@ impl RequestContext {
 
     /// Returns the part that every member of a cluster at feature level 3 can decode.
     #[must_use]
-    #[doc(hidden)]
     pub fn for_level_3(&self) -> Self {
         let mut context = self.clone();
         context.headers.retain(|(header, _)| !header.needs_level_4());

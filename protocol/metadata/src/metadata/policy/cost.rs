@@ -33,7 +33,6 @@ const CHECKS_PER_ROW: usize = 6;
 impl Rights {
     /// Lowers the size of a page whose objects are each checked, if the policy is expensive.
     #[must_use]
-    #[doc(hidden)]
     pub fn page_rows(&self, limit: usize) -> usize {
         limit.min((PAGE_COST_MAX / self.row_cost()).max(1))
     }

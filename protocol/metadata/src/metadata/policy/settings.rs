@@ -10,7 +10,6 @@ use crate::metadata::table;
 
 /// A canned ACL. ACLs open only the S3 API and websites. Variants are only appended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Acl {
     #[default]
     Private,
@@ -61,7 +60,6 @@ pub struct PublicAccessBlock {
 /// S3's object ownership. A bucket's owner always controls its objects, so only the first variant
 /// changes anything. Variants are only appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Ownership {
     /// ACLs are refused and have no effect.
     BucketOwnerEnforced,
@@ -95,7 +93,6 @@ pub(in crate::metadata) struct StoredPolicy {
 /// What the permission check reads besides roles and grants. A bucket without this row has the
 /// defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AccessSettings {
     pub(in crate::metadata) policy: Option<StoredPolicy>,
     pub block: Option<PublicAccessBlock>,

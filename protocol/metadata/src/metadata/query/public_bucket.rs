@@ -136,14 +136,12 @@ pub fn scan_budget(source: &dyn Source, bucket: &BucketName) -> Result<usize, So
 }
 
 /// Returns whether [`catalog_changes`] needs the changes of a row.
-#[doc(hidden)]
 #[must_use]
 pub fn is_catalog_row(key: &[u8]) -> bool {
     key == keys::CATALOG || key == keys::AUDIENCE || key.first() == Some(&keys::table::PUBLIC)
 }
 
 /// Returns whether the audience is among the changed rows.
-#[doc(hidden)]
 #[must_use]
 pub fn changes_audience(rows: &BTreeMap<Bytes, Option<Bytes>>) -> bool {
     rows.contains_key(keys::AUDIENCE)
@@ -151,7 +149,6 @@ pub fn changes_audience(rows: &BTreeMap<Bytes, Option<Bytes>>) -> bool {
 
 /// Decodes changed rows, in which `None` is a deletion. Returns the catalog that they lead to, if it
 /// is among them, and whether each changed version still has a row in [`super::published`].
-#[doc(hidden)]
 pub fn catalog_changes(
     rows: &BTreeMap<Bytes, Option<Bytes>>,
 ) -> Result<(Option<Catalog>, BTreeMap<u64, bool>), SourceError> {

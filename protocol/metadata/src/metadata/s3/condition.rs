@@ -107,7 +107,6 @@ impl ReadCondition {
     /// Evaluates the condition for any existing resource. `is_current` gets unquoted ETags. Date
     /// conditions do not apply to a resource without a modification time.
     #[must_use]
-    #[doc(hidden)]
     pub fn evaluate_with(
         &self,
         is_current: impl Fn(&str) -> bool,

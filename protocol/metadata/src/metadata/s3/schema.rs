@@ -9,7 +9,6 @@ use Occurs::{Optional, Repeated, Required};
 
 /// Why a document does not have the required structure.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SchemaError {
     /// The markup is unusable.
     #[error(transparent)]

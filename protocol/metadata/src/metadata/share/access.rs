@@ -21,7 +21,6 @@ use crate::metadata::{query, table};
 
 /// Why a link that exists does not work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Inactive {
     Expired,
     /// Its bucket has a public access block.
@@ -131,7 +130,6 @@ impl Share {
     }
 
     /// Returns the version that a visitor gets for a key within the link's scope.
-    #[doc(hidden)]
     pub fn served_version(
         &self,
         source: &dyn Source,
@@ -149,7 +147,6 @@ impl Share {
     }
 
     /// Returns whether the link has lost its file, folder or version for good. Cost: four reads.
-    #[doc(hidden)]
     pub fn has_ended(&self, source: &dyn Source) -> Result<bool, SourceError> {
         if let Some(fixed) = self.fixed(source)?
             && self.anchor(source, fixed)?.is_none()
@@ -164,7 +161,6 @@ impl Share {
 
     /// Returns the key or prefix to show to a user. If the link has followed a move to a name that
     /// is closed to them, that is the one that it was created with.
-    #[doc(hidden)]
     pub fn key_for(&self, source: &dyn Source, viewer: &Principal) -> Result<String, SourceError> {
         let binding: Option<LinkBinding> = table::get(source, &rows::binding(self.id))?;
         let key = self.scope.key().to_owned();

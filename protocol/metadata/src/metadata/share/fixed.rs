@@ -32,14 +32,12 @@ pub(in crate::metadata) struct Anchor {
 
 impl Share {
     /// Returns whether the link was created as a fixed one. Cost: one read for a file's link.
-    #[doc(hidden)]
     pub fn is_fixed(&self, source: &dyn Source) -> Result<bool, SourceError> {
         Ok(self.fixed(source)?.is_some())
     }
 
     /// Returns the version of a fixed link, even while its file is deleted. Returns `None` if that
     /// version was removed, or if the link is not fixed.
-    #[doc(hidden)]
     pub fn fixed_version(&self, source: &dyn Source) -> Result<Option<ObjectVersion>, SourceError> {
         if let Scope::File(key) = &self.scope
             && let Some(fixed) = self.fixed(source)?

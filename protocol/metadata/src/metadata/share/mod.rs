@@ -58,7 +58,6 @@ pub struct Volume {
 
 /// What a link reaches. A prefix is empty or ends in a slash. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Scope {
     /// Reads one key: its current version, unless the link is fixed.
     File(ObjectKey),
@@ -120,7 +119,6 @@ impl NewShare {
 
 /// A stored link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Share {
     /// The log index that created it.
     pub id: u64,
@@ -142,7 +140,6 @@ pub struct Share {
 
 /// A command on a share link or a path grant. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ShareOp {
     /// Creates a link for the actor. Gives [`super::Outcome::TokenCreated`].
     Create(Box<NewShare>),
@@ -172,7 +169,6 @@ pub enum ShareOp {
 impl ShareOp {
     /// Returns the command that creates an ordinary or a fixed link.
     #[must_use]
-    #[doc(hidden)]
     pub fn create(new: NewShare, is_fixed: bool) -> Self {
         if is_fixed { Self::CreateFixed(Box::new(new)) } else { Self::Create(Box::new(new)) }
     }
@@ -224,7 +220,6 @@ impl ShareOp {
 
 /// Why a command for links or path grants was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum ShareRefusal {
     #[error("link {0} does not exist; list links with `shoal share ls`")]
     NoShare(u64),

@@ -11,7 +11,6 @@ use crate::metadata::table;
 
 /// A set of links that has an index.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Index<'a> {
     All,
     User(&'a UserName),

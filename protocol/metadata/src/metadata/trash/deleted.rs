@@ -15,7 +15,6 @@ use crate::metadata::{keys, query, table};
 
 /// An object whose newest version is a delete marker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Deleted {
     /// The delete marker that is the object's newest version.
     pub marker: ObjectVersion,

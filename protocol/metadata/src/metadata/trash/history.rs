@@ -19,7 +19,6 @@ use crate::metadata::{keys, query, table};
 
 /// What returns an object to an earlier time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RevertAction {
     /// A new version with the earlier content.
     Restore,
@@ -43,7 +42,6 @@ impl RevertAction {
 
 /// An object that differs from its earlier state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RevertStep {
     pub action: RevertAction,
     /// The current version, if the object exists.

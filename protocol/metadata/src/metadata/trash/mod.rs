@@ -30,7 +30,6 @@ pub(super) use obstacle::{obstacle_to_time, obstacle_to_version};
 
 /// A command of feature level 3 or later. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum TrashOp {
     /// Makes `version` current again, if only delete markers are newer.
     Undelete { name: ObjectName, version: u64 },
@@ -47,7 +46,6 @@ pub enum TrashOp {
 
 /// Why a command for the trash was rejected. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[non_exhaustive]
 pub enum TrashRefusal {
     #[error(
         "bucket {0} is unversioned, so it removes deleted and replaced objects at once; enable S3 \

@@ -20,7 +20,6 @@ pub struct Scope {
 
 /// A page. It examines at most [`TRASH_SCAN_KEYS`] keys, so it can be empty and still have `next`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Page<T> {
     /// The rows, sorted by key.
     pub rows: Vec<(ObjectKey, T)>,

@@ -10,7 +10,6 @@
 //! tests how a catalog can `spread` without its origin.
 
 mod checker;
-#[doc(hidden)]
 pub mod clients;
 mod follows;
 mod friends;
@@ -164,7 +163,6 @@ async fn start_follows(clusters: &[Arc<Cluster>], prng: &mut Prng) -> Vec<Follow
 }
 
 /// Starts one cluster for each size in `peers`, without faults, and publishes its initial objects.
-#[doc(hidden)]
 pub async fn form_clusters(world: &World, prng: &mut Prng, peers: &[usize]) -> Vec<Arc<Cluster>> {
     let placements = Placements::default();
     let (mut clusters, mut first_machine) = (Vec::new(), 0);

@@ -15,7 +15,6 @@ const LONG_GRACE_MS: u64 = 2 * 3_600_000;
 
 /// The requests and incidents of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Workload {
     /// Every kind of request, on small replicated objects, under clock errors.
     #[default]

@@ -81,7 +81,6 @@ pub struct OidcAdmission {
 
 /// A command for single sign-on. Variants are only appended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum OidcOp {
     /// Sets the provider, if the stored one has the same revision. For administrators.
     Configure(Box<OidcProvider>),

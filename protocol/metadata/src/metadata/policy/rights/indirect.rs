@@ -16,7 +16,6 @@ impl Rights {
     /// Checks the conditions that [`Operation::continuing`] skips, for a part or the completion of
     /// `upload`. Its initiator met those on headers when creating it. Anyone else must be allowed to
     /// create the same upload with this request.
-    #[doc(hidden)]
     pub fn check_upload(&self, upload: &Multipart) -> Result<(), Refusal> {
         if self.level < FeatureLevel::FILES {
             return Ok(());
@@ -43,7 +42,6 @@ impl Rights {
 
     /// Checks a precondition that names an ETag or a CID. Its result confirms a guess at the
     /// object's content, so the requester must be able to read the object or see it in a listing.
-    #[doc(hidden)]
     pub fn check_comparison(&self, key: &str, tags: Option<&Tags>) -> Result<(), Refusal> {
         let folder = key.trim_end_matches(|letter| letter != '/');
         let listings = [
@@ -59,7 +57,6 @@ impl Rights {
     /// Returns whether some request by this user could write `key`, from any address and with any
     /// headers or tags.
     #[must_use]
-    #[doc(hidden)]
     pub fn could_write(&self, key: &str) -> bool {
         let put = Operation::on_object(Action::PutObject, key).preliminary();
         let request = Request { context: None, ..self.request(&put) };

@@ -85,21 +85,18 @@ impl Rights {
     /// Returns whether a file or folder in the bucket is shared with the requester. Shares are
     /// ignored for a requester who may write the whole bucket.
     #[must_use]
-    #[doc(hidden)]
     pub fn has_shares(&self) -> bool {
         !self.shares.is_empty()
     }
 
     /// Returns whether a search by the requester covers at least a part of the bucket.
     #[must_use]
-    #[doc(hidden)]
     pub fn is_searchable(&self) -> bool {
         self.has_shares() || self.is_listed()
     }
 
     /// Returns the keys of the files and folders that are shared with the requester, sorted.
     #[must_use]
-    #[doc(hidden)]
     pub fn shared_paths(&self) -> Vec<&str> {
         let entries = self.shares.iter().flat_map(|shared| shared.keys.entries());
         let mut paths: Vec<&str> = entries.map(|(key, _)| key).collect();
@@ -110,7 +107,6 @@ impl Rights {
 
     /// Returns the access to a key that shares give, whatever the policy denies.
     #[must_use]
-    #[doc(hidden)]
     pub fn shared_access(&self, key: &str) -> Option<Access> {
         [Access::Write, Access::Read].into_iter().find(|access| self.is_shared(key, *access))
     }
@@ -118,7 +114,6 @@ impl Rights {
     /// Returns whether the requester may see exactly this key in a listing of objects or versions. A
     /// shared file allows no listing by prefix, because that would include longer keys.
     #[must_use]
-    #[doc(hidden)]
     pub fn may_list_key(&self, action: Action, key: &str) -> bool {
         let listing = Operation::listing(action, key, None);
         (self.is_allowed_unless_denied(self.base_access(), &listing)
@@ -129,7 +124,6 @@ impl Rights {
     /// Returns whether a deleted key must look as if it had never existed, because the requester
     /// reads it only through a share and may not list its versions.
     #[must_use]
-    #[doc(hidden)]
     pub fn hides_deletion(&self, key: &str) -> bool {
         self.base_access().is_none()
             && self.is_shared(key, Access::Read)
@@ -159,7 +153,6 @@ impl Rights {
 
     /// Returns the rights without the files and folders that the requester has hidden.
     #[must_use]
-    #[doc(hidden)]
     pub fn without_hidden(mut self, hidden: &BTreeMap<u64, PathGrant>) -> Self {
         let in_bucket = hidden.values().filter(|grant| grant.bucket == self.bucket.name);
         let paths: BTreeSet<&str> = in_bucket.map(|grant| grant.key.as_str()).collect();
