@@ -91,7 +91,7 @@ export function storageAddresses() {
 /** Returns the peers, with the part-time ones last because they may be off. */
 function alwaysOnFirst() {
   /** @param {{ peer_id: string }} peer */
-  const rank = ({ peer_id }) => (status?.attendance?.[peer_id]?.part_time ? 1 : 0);
+  const rank = ({ peer_id }) => (status?.attendance[peer_id]?.part_time ? 1 : 0);
   return [...(endpoints?.peers ?? [])].sort((a, b) => rank(a) - rank(b));
 }
 

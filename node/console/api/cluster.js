@@ -121,7 +121,7 @@ export function listLocks(after, signal) {
  * @param {Status} status
  */
 export function isPartTime(peer, { attendance }) {
-  return attendance?.[peer.peer_id]?.part_time ?? false;
+  return attendance[peer.peer_id]?.part_time ?? false;
 }
 
 /**
@@ -132,7 +132,7 @@ export function isPartTime(peer, { attendance }) {
  */
 export function isResting(peer, status) {
   const isOff = !isOnline(peer) || !peer.reachable;
-  return isOff && isPartTime(peer, status) && !status.attendance?.[peer.peer_id]?.overdue;
+  return isOff && isPartTime(peer, status) && !status.attendance[peer.peer_id]?.overdue;
 }
 
 /** @param {Status} status */

@@ -61,9 +61,8 @@ export function loadHome(signal) {
   return requestHome("GET", session, signal);
 }
 
-/** Returns null if the cluster's feature level has no homes. */
 export function createHome() {
-  return requestHome("POST", session);
+  return /** @type {Promise<string>} */ (requestHome("POST", session));
 }
 
 /** @param {Bucket} bucket */

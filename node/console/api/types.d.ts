@@ -348,8 +348,8 @@ export interface Status {
   repair: Repair;
   peers: Peer[];
   peer_details?: Record<string, Partial<PeerDetails>>;
-  /** By peer id. Older daemons omit it. */
-  attendance?: Record<string, Attendance>;
+  /** By peer id. */
+  attendance: Record<string, Attendance>;
   safety?: Safety | null;
   findings?: Finding[] | null;
 }

@@ -45,13 +45,13 @@ test("an administrator manages users, tokens and buckets", async ({ ui, page, cl
   await ui.goTo("Buckets");
   let release;
   const released = new Promise((resolve) => (release = resolve));
-  await page.route("**/api/v1/cluster/settings", (route) => released.then(() => route.continue()));
+  await page.route("**/api/v1/classes", (route) => released.then(() => route.continue()));
   await ui.click("New bucket");
-  // The text about the trash would move the button when it arrives.
-  await expect(ui.dialog).toContainText("tolerate the loss");
+  // The text about the class would move the button when it arrives.
+  await expect(ui.dialog).toContainText("Deleted files are kept");
   await expect(ui.button("Create")).toBeHidden();
   release();
-  await expect(ui.dialog).toContainText("Deleted files are kept");
+  await expect(ui.dialog).toContainText("tolerate the loss");
   await ui.complete("Create", { Name: "artifacts" });
   await ui.click("Edit artifacts");
   await ui.submit("Save", { Owner: "builder", "Size quota": "1.5 GiB", "File quota": "0" });

@@ -24,24 +24,6 @@ test("a new bucket's PDF is found by its text and opens at the page @pdf", async
   await expect(page.getByTitle("PDF preview")).toHaveAttribute("src", /#page=3&/);
 });
 
-test("a bucket is created without indexing below feature level 4", async ({
-  ui,
-  page,
-  cluster,
-}) => {
-  const settings = await cluster.api("GET", "cluster/settings");
-  await page.route("**/api/v1/cluster/settings", (route) =>
-    route.fulfill({ json: { ...settings, feature_level: 3 } }),
-  );
-  await ui.signIn("buckets");
-  await ui.click("New bucket");
-  const [request] = await Promise.all([
-    page.waitForRequest((request) => request.method() === "PUT"),
-    ui.complete("Create", { Name: "not-upgraded" }),
-  ]);
-  expect(request.postDataJSON()).not.toHaveProperty("index_contents");
-});
-
 test("an empty result leads to the switch, and snippets stay text", async ({ ui, cluster }) => {
   // An empty result links to the first few buckets by name.
   const bucket = "abstracts";

@@ -76,8 +76,8 @@ export function classField(bucket, previews = loadClasses()) {
 }
 
 /**
- * Returns the setting to send. An unchanged class is left out, because a cluster below feature
- * level 3 refuses any.
+ * Returns the setting to send. An unchanged class is left out, so that saving other settings
+ * does not undo a change that someone else has made meanwhile.
  * @param {Bucket} bucket
  * @param {string} chosen
  */

@@ -133,7 +133,7 @@ function actions(peer, name, status) {
     { style: "small", disabled: !quorum },
   );
   return [
-    status.attendance ? mark : nothing,
+    mark,
     button("Replace", () => replaceDialog(peer, status), { style: "small" }),
     control(peer, name, quorum),
   ];

@@ -1,6 +1,5 @@
 // The buckets that a user can browse. Without a home, this is the start page.
 
-import { getSettings } from "../../api/cluster.js";
 import { createBucket, listBuckets } from "../../api/objects.js";
 import { homeBucket, placeName } from "../../api/places.js";
 import { canWrite, isAdmin } from "../../api/session.js";
@@ -8,7 +7,7 @@ import { DAY_MS } from "../../api/trash.js";
 import { bytes, count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { roundedDown } from "../../lib/modes.js";
-import { PagedResource, Resource } from "../../lib/resource.js";
+import { PagedResource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, emptyState, loaded, pageHeader } from "../../ui/elements.js";
@@ -20,10 +19,6 @@ import { bucketBadges } from "./badges.js";
 import { checklist } from "./checklist.js";
 import { newFolderButton, newHomeDialog, openHomeIfClusterIsNew } from "./new-home.js";
 
-/** From this feature level, a bucket can have its own trash period. */
-const TRASH_LEVEL = 3;
-/** From this feature level, search can look inside a bucket's documents. */
-const CONTENTS_LEVEL = 4;
 const TRASH_PERIOD_MS = 30 * DAY_MS;
 
 /** @type {import("../../lib/routes.js").Page} */
@@ -84,42 +79,32 @@ export function noBuckets() {
   );
 }
 
-/** Returns the settings of a bucket that is created in the console. */
-async function newBucketDefaults() {
-  const { feature_level } = await getSettings(new AbortController().signal);
-  return {
-    ...(feature_level >= TRASH_LEVEL && { keep_deleted_ms: TRASH_PERIOD_MS }),
-    ...(feature_level >= CONTENTS_LEVEL && { index_contents: true }),
-  };
-}
-
-/** @param {import("../../api/types.js").ClusterSettings} settings */
-function newBucketTerms({ feature_level, grace_ms }) {
-  const period = roundedDown(feature_level >= TRASH_LEVEL ? TRASH_PERIOD_MS : grace_ms);
-  return html`<p>
-    Deleted files are kept for ${period}. You, the administrators and every unrestricted user can
-    read this bucket. For private files, use a folder in My files.
-  </p>`;
-}
+const NEW_BUCKET_TERMS = html`<p>
+  Deleted files are kept for ${roundedDown(TRASH_PERIOD_MS)}. You, the administrators and every
+  unrestricted user can read this bucket. For private files, use a folder in My files.
+</p>`;
 
 /** @param {(name: string) => void} onCreated */
 export function newBucketButton(onCreated) {
   function open() {
     const classes = loadClasses();
     const storageClass = classField(undefined, classes);
-    const settings = new Resource(new AbortController().signal, getSettings);
     return formDialog({
       title: "New bucket",
       action: "Create",
-      isLoading: () => settings.loading || classes.loading,
+      isLoading: () => classes.loading,
       body: () => [
         field("Name", "name", { hint: "3 to 63 lower-case letters, digits, dots and hyphens." }),
         storageClass(),
-        loaded(settings, "the trash period", newBucketTerms),
+        NEW_BUCKET_TERMS,
       ],
       async submit(value) {
         const name = value("name").trim();
-        await createBucket(name, { ...(await newBucketDefaults()), class: value("class") });
+        await createBucket(name, {
+          keep_deleted_ms: TRASH_PERIOD_MS,
+          index_contents: true,
+          class: value("class"),
+        });
         onCreated(name);
       },
     });

@@ -18,7 +18,7 @@ import { badge, card, iconButton, loaded } from "../../ui/elements.js";
  * @returns {Promise<Step[]>}
  */
 async function loadSteps(signal) {
-  const { health, safety, findings, attendance = {} } = await getStatus(signal);
+  const { health, safety, findings, attendance } = await getStatus(signal);
   // The banner reports the outage, and no step could be taken.
   if (!health.quorum) return [];
   const [{ receivers }, { users }] = await Promise.all([

@@ -1,6 +1,5 @@
 // Creating, renaming and deleting files and folders.
 
-import { getSettings } from "../../api/cluster.js";
 import { NameCheck } from "../../api/names.js";
 import {
   createFolder,
@@ -15,7 +14,6 @@ import { displayPath, relativePath } from "../../api/places.js";
 import { baseName, bytes, count, date, number } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { modeOf } from "../../lib/modes.js";
-import { Resource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { userText } from "../../ui/elements.js";
@@ -29,9 +27,6 @@ import { vacateFolders } from "./vacate.js";
 
 /** @import { Bucket, ObjectName, StoredObject } from "../../api/types.js" */
 /** @import { Entry } from "./listing.js" */
-
-/** From this feature level, a rename carries the version history. */
-const HISTORY_LEVEL = 3;
 
 /** @param {string} path */
 export function asPrefix(path) {
@@ -113,24 +108,13 @@ export async function confirmTarget(name, signal) {
  * @param {Bucket} bucket
  * @param {import("../../ui/dialog.js").FormDialog} options
  */
-export async function dialogWithHistoryNote({ versioning, object_lock }, options) {
+export function dialogWithHistoryNote({ versioning, object_lock }, options) {
   if (versioning === "unversioned") return formDialog(options);
-  const closed = new AbortController();
-  const settings = new Resource(closed.signal, getSettings);
-  function note() {
-    if (!settings.value) return "";
-    if (settings.value.feature_level >= HISTORY_LEVEL) {
-      const locked = object_lock
-        ? " If a version is locked, the history stays under the old name."
-        : "";
-      return `A file's whole version history moves with it.${locked}`;
-    }
-    const fate =
-      versioning === "native" ? "are removed after the grace period" : "stay under the old name";
-    return `Until the cluster is at feature level ${HISTORY_LEVEL}, only a file's current version moves. Older versions ${fate}.`;
-  }
-  const body = () => [options.body(), html`<p class="muted">${note()}</p>`];
-  return formDialog({ ...options, body }).finally(() => closed.abort());
+  const locked = object_lock
+    ? " If a version is locked, the history stays under the old name."
+    : "";
+  const note = html`<p class="muted">A file's whole version history moves with it.${locked}</p>`;
+  return formDialog({ ...options, body: () => [options.body(), note] });
 }
 
 /**

@@ -27,13 +27,11 @@ export async function openHomeIfClusterIsNew(signal) {
   const { entries, next } = await listAudit(undefined, signal);
   if (next || entries.some(({ action }) => action === "bucket.remove")) return;
   const home = await createHome();
-  if (home && !signal.aborted) location.replace(folderLink(home));
+  if (!signal.aborted) location.replace(folderLink(home));
 }
 
 async function requireHome() {
-  const home = homeBucket() || (await createHome());
-  if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
-  return home;
+  return homeBucket() || (await createHome());
 }
 
 /**

@@ -220,10 +220,8 @@ function providerDialog(old) {
             in. Carry their accounts over with <code>shoal oidc relink</code>.`,
         );
       }
-      const quota = parseSize(value("size"));
       return setProvider({
-        // A cluster below feature level 5 refuses this field.
-        default_quota_bytes: quota === oldQuota ? undefined : quota,
+        default_quota_bytes: parseSize(value("size")),
         label: text("label"),
         issuer: text("issuer"),
         client_id: text("client_id"),

@@ -93,10 +93,8 @@ export async function followDialog(origin, from) {
       if (!names.length || !names.every(isAddressable)) throw new Error("Enter a folder name.");
       const options = { max_bytes: parseLimit(value), publish: Boolean(value("publish")) };
       const home = homeBucket() || (await createHome());
-      if (!home) throw new Error("An administrator must finish upgrading the cluster first.");
       to = `${home}/${names.join("/")}/`;
-      // Older peers reject the field.
-      const adopt = value("adopt") ? true : undefined;
+      const adopt = Boolean(value("adopt"));
       await addFollow({ cluster: origin.cluster_id, from, to, adopt, ...options });
     },
   });
