@@ -1,6 +1,6 @@
 """Tests set-up, HTTPS, upgrades and friends. Each test runs in its own network, mount and PID namespaces.
 
-SHOAL_RELEASED names the shoald to upgrade from, and SHOAL_RELEASED_CLIENTS the older clients, separated by colons.
+SHOAL_RELEASED names the shoald of the last release, and SHOAL_RELEASED_CLIENT its shoal.
 `SHOAL_STEPS=acme,https,upgrade,home,friends ./testnet/test` installs the tools that the tests need.
 """
 

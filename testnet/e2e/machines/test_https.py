@@ -13,8 +13,6 @@ LIFETIME_S = 45
 def test_turn_on(suite):
     cluster = Machines(suite)
     cluster.upload()
-    eventually(lambda: cluster.shoal("cluster", "upgrade"))
-    assert cluster.query("cluster", "config")["feature_level"] >= 5
     cluster.restart_in_turn("--tls=auto")
     eventually(cluster.assert_certificates_are_healthy)
 

@@ -146,7 +146,7 @@ def full_test_shoal_relay(suite: Suite) -> None:
 
 def full_test_released_friend_through_relay(suite: Suite) -> None:
     """The last release, with no relay of its own, reaches a friend through that friend's Shoal relay."""
-    [daemon] = released(suite, "SHOAL_RELEASED")
+    daemon = released(suite, "SHOAL_RELEASED")
     internet = Internet(suite)
     ann, bob = (Home(Router(internet), "ann"), Home(Router(internet), "bob", program=daemon))
     share_shoal_relay(Home(internet, "relay", "--federate=false"), ann)

@@ -160,7 +160,7 @@ def full_test_upnp_with_a_name(suite):
 
 def full_test_released_friends(suite):
     """The last release redeems a ticket with a name, and invites a home behind a closed router."""
-    [daemon] = released(suite, "SHOAL_RELEASED")
+    daemon = released(suite, "SHOAL_RELEASED")
     internet = Internet(suite)
     router = Router(internet)
     name = Names(internet).add("ann", router)

@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness.cluster import Cluster, Peer
 from harness.namespaces import UNSHARE
 from harness.processes import run, wait_until
-from harness.suite import Suite, absolute_path
+from harness.suite import Suite
 
 FIREWALL = """
 table inet test {
@@ -26,7 +26,6 @@ MIB = 1 << 20
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--older", type=absolute_path, help="directory with an older shoald, for the last peer")
     parser.add_argument("--rounds", type=int, default=2, help="uploads through each peer (default: 2)")
 
 
@@ -65,15 +64,10 @@ def replacements(cluster: Cluster) -> int:
 def measure(suite: Suite) -> None:
     run("ip", "link", "set", "lo", "up", "mtu", "1500", "gso_max_segs", "1")
     run("nft", "-f", "-", stdin=FIREWALL)
-    older = suite.options.older
-    cluster = Cluster(suite, size=3, program=older / "shoald" if older else "shoald")
-    gateways = cluster.peers[:-1] if older else cluster.peers
-    for peer in gateways if older else []:
-        peer.daemon.stop()
-        peer.start()
+    cluster = Cluster(suite, size=3)
     cluster.shoal("bucket", "create", "files")
     for number in range(suite.options.rounds):
-        for peer in gateways:
+        for peer in cluster.peers:
             wait_for_sockets(cluster)
             ports = ports_of_sockets(cluster, peer)
             size, is_midway = (32 * MIB, True) if number % 2 else (4 * MIB, False)

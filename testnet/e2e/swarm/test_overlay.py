@@ -11,8 +11,8 @@ SAVE_INTERVAL_S = 5
 UNAVAILABLE = 6
 
 
-def finds(cluster, word):
-    return cluster.query("search", word)["total"] > 0
+def finds(cluster, word, *flags):
+    return cluster.query("search", word, *flags)["total"] > 0
 
 
 def bootstrap_at(cluster):

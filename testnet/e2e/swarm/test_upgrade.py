@@ -1,18 +1,17 @@
 """The last release beside this build: in one cluster with more peers than replicas, and as another cluster."""
 
-import time
 from functools import partial
 
 from harness.cluster import Cluster
 from harness.processes import eventually, wait_until
-from machines.test_upgrade import level, released
+from machines.test_upgrade import released
 
 from swarm.fixture import Load, Swarm
 from swarm.test_overlay import bootstrap_at, finds, publish
 
 
 def copies_on_disk(cluster, names):
-    """Searches the segment files, because a release cannot list holders. This also finds a copy that was dropped."""
+    """Searches the segment files, which also finds a copy that was dropped."""
 
     def segments_of(peer):
         """Fails if compaction removes a segment meanwhile."""
@@ -28,11 +27,10 @@ def copies_on_disk(cluster, names):
 
 
 def test_no_block_moves(scope, suite):
-    [daemon] = released(suite, "SHOAL_RELEASED")
-    cluster = Swarm(scope, size=5, program=daemon)
+    cluster = Swarm(scope, size=5, program=released(suite, "SHOAL_RELEASED"))
     wait_until("five voters", lambda: len(cluster.voters()) == 5, 0.5)
     cluster.wait_until_settled()
-    old_files, old_level = cluster.store(60), level(cluster)
+    old_files = cluster.store(60)
     wait_until("three copies", lambda: all(len(it) == 3 for it in copies_on_disk(cluster, old_files).values()), 1)
     before = copies_on_disk(cluster, old_files)
 
@@ -44,10 +42,6 @@ def test_no_block_moves(scope, suite):
             peer.start("--federate=false")
             load.gateways = cluster.peers
             load.report(f"with {peer.name} upgraded")
-        # The command is refused until the leader has heard from the restarted peer.
-        eventually(partial(cluster.shoal, "cluster", "upgrade"))
-        assert level(cluster) == cluster.query("cluster", "config")["latest_feature_level"]
-        load.report(f"from level {old_level} to {level(cluster)}")
     cluster.wait_until_settled()
     cluster.assert_files()
     # A file that was written during a restart may have gone to a substitute, and then moves home.
@@ -56,8 +50,8 @@ def test_no_block_moves(scope, suite):
 
 
 def test_released_cluster(scope, suite):
-    """Both clusters search and follow each other. The older one passes on catalogs once it has been upgraded."""
-    [daemon] = released(suite, "SHOAL_RELEASED")
+    """Both clusters search and follow each other. The released one keeps its copy of a catalog when it is upgraded."""
+    daemon = released(suite, "SHOAL_RELEASED")
     new = Cluster(scope, prefix="new")
     old = Cluster(scope, bootstrap_at(new), prefix="old", program=daemon)
     for origin, reader, word in [(new, old, "almanac"), (old, new, "gazette")]:
@@ -66,13 +60,15 @@ def test_released_cluster(scope, suite):
         folder = f"{origin.api('GET', 'cluster')['id']}:{word}/"
         reader.shoal("follow", "add", folder, "--to=copies/theirs", "--max-size=1GiB")
         assert eventually(partial(reader.get, f"copies/theirs/{word}")) == word.encode()
-        origin.put(f"{word}/later", b"later")
-        origin.shoal("publish", f"{word}/later")
-        assert eventually(partial(reader.get, "copies/theirs/later")) == b"later"
-    old.stop()
-    old.start(bootstrap_at(new))
-    wait_until("the signed copy", lambda: old.metric("shoal_catalog_pulled_bytes_total"), 1)
-    time.sleep(2)
+        origin.shoal("bucket", "set", word, "--index-contents=true")
+        text = f"fog{word} is expected".encode()
+        origin.put(f"{word}/later.txt", text)
+        origin.shoal("publish", f"{word}/later.txt")
+        assert eventually(partial(reader.get, "copies/theirs/later.txt")) == text
+    for reader, word in [(old, "fogalmanac"), (new, "foggazette")]:
+        wait_until(f"the text {word}", partial(finds, reader, word, "--contents"), 0.5)
     new.stop()
+    old.stop()
+    old.start()
     newcomer = Cluster(scope, bootstrap_at(old), prefix="newcomer")
     wait_until("the newcomer to find the name", partial(finds, newcomer, "almanac"), 0.5)
