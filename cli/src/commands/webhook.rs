@@ -8,7 +8,7 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{NewWebhook, SavedWebhook, SetWebhook, WebhookInfo, WebhookList};
+use protocol_api::{NewWebhook, SavedWebhook, SecretText, SetWebhook, WebhookInfo, WebhookList};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
@@ -29,13 +29,14 @@ pub(super) async fn run(
                 name: name.clone(),
                 url: url.clone(),
                 ca_cert: options.receiver_ca.as_deref().map(read_ca).transpose()?,
+                authorization: options
+                    .authorization_file
+                    .as_deref()
+                    .map(read_authorization)
+                    .transpose()?,
                 batch_size: options.batch_size,
                 max_backlog: options.max_backlog,
             };
-            let mut new = json!(new);
-            if let Some(file) = &options.authorization_file {
-                new["authorization"] = read_authorization(file)?.into();
-            }
             let operation = format!("create webhook {name}");
             let request = ApiRequest::write(Method::POST, "webhooks", operation).json(&new);
             report(&request.send(endpoints).await?, "created", json)
@@ -58,20 +59,18 @@ pub(super) async fn run(
 async fn set(endpoints: &Endpoints, changes: &WebhookChanges, json: bool) -> Result<(), Failure> {
     let WebhookChanges { name, url, options, .. } = changes;
     let ca_cert = options.receiver_ca.as_deref().map(read_ca).transpose()?;
+    let authorization =
+        options.authorization_file.as_deref().map(read_authorization).transpose()?;
     let body = SetWebhook {
         url: url.clone(),
         ca_cert: ca_cert.or_else(|| changes.no_receiver_ca.then(String::new)),
+        authorization: authorization
+            .or_else(|| changes.no_authorization.then(|| SecretText(String::new()))),
         batch_size: options.batch_size,
         max_backlog: options.max_backlog,
         rotate_secret: changes.rotate_secret,
         reset_dropped: changes.reset_dropped,
     };
-    let mut body = json!(body);
-    if let Some(file) = &options.authorization_file {
-        body["authorization"] = read_authorization(file)?.into();
-    } else if changes.no_authorization {
-        body["authorization"] = "".into();
-    }
     let request = ApiRequest::write(Method::PATCH, path(name), format!("change webhook {name}"));
     report(&request.json(&body).send(endpoints).await?, "changed", json)
 }
@@ -120,14 +119,14 @@ pub(super) fn read_text(file: &Path) -> Result<String, Fault> {
     Ok(text)
 }
 
-fn read_authorization(file: &Path) -> Result<String, Fault> {
+fn read_authorization(file: &Path) -> Result<SecretText, Fault> {
     let text = read_text(file)?;
     let value = text.trim_start_matches('\u{feff}').trim();
     if value.is_empty() || value.contains('\n') {
         let detail = format!("{} must hold one line, such as `Bearer TOKEN`", file.display());
         return Err(Fault::new(Kind::Invalid, detail));
     }
-    Ok(value.to_owned())
+    Ok(SecretText(value.to_owned()))
 }
 
 pub(super) fn read_ca(file: &Path) -> Result<String, Fault> {

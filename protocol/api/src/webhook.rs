@@ -16,6 +16,9 @@ pub struct NewWebhook {
     /// PEM certificates to trust instead of the system's roots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<String>,
+    /// The value of the `Authorization` header to send. No response contains it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<SecretText>,
     /// The most events in one request, up to 100. By default 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_size: Option<u32>,
@@ -33,6 +36,9 @@ pub struct SetWebhook {
     /// An empty text returns to the system's roots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<String>,
+    /// An empty text removes the `Authorization` header.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<SecretText>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_size: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode};
 use node_drivers::env::check_webhook;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use protocol_api::{self as api, SecretText};
+use protocol_api::{self as api, NewWebhook, SecretText, SetWebhook};
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::Op;
 use protocol_metadata::metadata::notification::query::{self, Status};
@@ -16,8 +16,6 @@ use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_DEFAULT, NotificationOp, Webhook, WebhookChange, WebhookName,
     WebhookSecret,
 };
-use serde::Deserialize;
-use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use super::{named, proposed};
@@ -26,44 +24,6 @@ use crate::common::auth::Caller;
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::route::routes;
-
-/// Body of `POST webhooks`.
-// The released `api::NewWebhook` and `api::SetWebhook` cannot gain fields.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewWebhook {
-    /// 1 to 64 letters, digits, `_` and `-`.
-    name: String,
-    /// The `http://` or `https://` URL that events are posted to.
-    url: String,
-    /// PEM certificates to trust instead of the system's roots.
-    ca_cert: Option<String>,
-    /// The value of the `Authorization` header to send. No response contains it.
-    authorization: Option<String>,
-    /// The most events in one request, up to 100. By default 1.
-    batch_size: Option<u32>,
-    /// The most events that wait. By default 1,000,000.
-    max_backlog: Option<u64>,
-}
-
-/// Body of `PATCH webhooks/{name}`. An absent field keeps its value.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SetWebhook {
-    url: Option<String>,
-    /// An empty text returns to the system's roots.
-    ca_cert: Option<String>,
-    /// An empty text removes the `Authorization` header.
-    authorization: Option<String>,
-    batch_size: Option<u32>,
-    max_backlog: Option<u64>,
-    /// Replaces the signing secret.
-    #[serde(default)]
-    rotate_secret: bool,
-    /// Sets the count of dropped events to zero.
-    #[serde(default)]
-    reset_dropped: bool,
-}
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -120,7 +80,7 @@ async fn create_webhook(
         batch_size: new.batch_size.unwrap_or(1),
         max_backlog: new.max_backlog.unwrap_or(BACKLOG_DEFAULT),
     });
-    let op = match new.authorization.map(Authorization::new) {
+    let op = match new.authorization.map(|value| Authorization::new(value.0)) {
         Some(authorization) => NotificationOp::CreateAuthorized { webhook, authorization },
         None => NotificationOp::Create(webhook),
     };
@@ -156,7 +116,7 @@ async fn set_webhook(
     });
     let headers = if secret.is_some() { HeaderMap::new() } else { headers };
     let op = match set.authorization {
-        Some(value) => {
+        Some(SecretText(value)) => {
             let authorization = (!value.is_empty()).then(|| Authorization::new(value));
             NotificationOp::ChangeAuthorized { name: name.clone(), change, authorization }
         }
