@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args as ClapArgs, Parser, Subcommand};
-use shoal_testnet::harness::{Line, Setup, Testnet, UpOptions};
+use shoal_testnet::harness::{Line, Testnet, UpOptions};
 use tokio::runtime::Runtime;
 
 /// Run local Shoal clusters, simulations, fault tests and benchmarks.
@@ -130,10 +130,10 @@ impl Args {
                     chain: up.chain,
                     cables: false,
                     lined: None,
+                    uses_tls: up.tls,
+                    is_unlinked: up.unlinked,
                 };
-                let setup = Setup { uses_tls: up.tls, is_unlinked: up.unlinked };
-                let mut net =
-                    runtime.block_on(Testnet::up_with(&up.network.dir, &options, setup))?;
+                let mut net = runtime.block_on(Testnet::up(&up.network.dir, &options))?;
                 let prepared = runtime.block_on(async {
                     net.create_s3_keys().await?;
                     if up.observe { observe(&net).await } else { Ok(()) }

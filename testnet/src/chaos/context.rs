@@ -88,16 +88,6 @@ impl Ctx {
         Ok(self.wrap(net, self.folder()?))
     }
 
-    /// Like [`Self::start_cluster`], with every node serving HTTPS.
-    pub(super) async fn start_tls_cluster(
-        &self,
-        options: &UpOptions,
-    ) -> anyhow::Result<TestCluster> {
-        let dir = self.folder()?;
-        let net = Testnet::up_with_tls(&dir.path().join("net"), options).await?;
-        Ok(self.wrap(net, dir))
-    }
-
     fn wrap(&self, net: Testnet, dir: TempDir) -> TestCluster {
         TestCluster { net: Some(net), dir, record: Arc::clone(&self.record) }
     }

@@ -10,7 +10,8 @@ use crate::content::Content;
 use crate::harness::{UpOptions, tokens};
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
-    let mut cluster = ctx.start_tls_cluster(&UpOptions::peers(3)).await?;
+    let mut cluster =
+        ctx.start_cluster(&UpOptions { uses_tls: true, ..UpOptions::peers(3) }).await?;
     let (files, a0, a1) = (cluster.files()?, cluster.url("a0")?, cluster.url("a1")?);
     ensure!(a0.starts_with("https://"), "{a0} is not an HTTPS URL");
     let log = cluster.node("a0")?.log.clone();

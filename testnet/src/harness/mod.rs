@@ -20,7 +20,6 @@ pub(crate) use daemon::use_daemon;
 #[cfg(feature = "fault-tests")]
 pub(crate) use daemon::{clear_settings, output_of};
 pub use daemon::{log_tail, program};
-pub use net::Setup;
 pub use net::{Testnet, UpOptions};
 #[cfg(feature = "benchmarks")]
 pub(crate) use observe::find_on_path;

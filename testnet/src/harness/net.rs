@@ -45,6 +45,10 @@ pub struct UpOptions {
     /// Index of the node in the first cluster that [`Testnet::delay`] can slow down. Requires
     /// `cables`.
     pub lined: Option<u8>,
+    /// Makes every node serve HTTPS on loopback. See [`Testnet::ca_cert`].
+    pub uses_tls: bool,
+    /// Starts the clusters without each other's addresses.
+    pub is_unlinked: bool,
 }
 
 #[cfg(feature = "fault-tests")]
@@ -75,16 +79,10 @@ impl Default for UpOptions {
             chain: false,
             cables: false,
             lined: None,
+            uses_tls: false,
+            is_unlinked: false,
         }
     }
-}
-
-/// The options of a new network that the released [`UpOptions`] cannot hold.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Setup {
-    pub uses_tls: bool,
-    /// Whether the clusters start without each other's addresses.
-    pub is_unlinked: bool,
 }
 
 /// A network of real daemons, with its state in one directory.
@@ -124,15 +122,6 @@ impl Testnet {
         Self::start(dir, options).await?.complete().await
     }
 
-    /// Like [`Self::up`], with every node serving HTTPS on loopback. See [`Self::ca_cert`].
-    pub async fn up_with_tls(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::up_with(dir, options, Setup { uses_tls: true, ..Setup::default() }).await
-    }
-
-    pub async fn up_with(dir: &Path, options: &UpOptions, setup: Setup) -> anyhow::Result<Self> {
-        Self::create(dir, options, setup, None).await?.complete().await
-    }
-
     /// Like [`Self::up`], with one node on each host of `network`.
     #[cfg(feature = "benchmarks")]
     pub(crate) async fn up_on(
@@ -140,7 +129,7 @@ impl Testnet {
         options: &UpOptions,
         network: &cables::ShapedNetwork,
     ) -> anyhow::Result<Self> {
-        Self::create(dir, options, Setup::default(), Some(network.cables())).await?.complete().await
+        Self::create(dir, options, Some(network.cables())).await?.complete().await
     }
 
     /// Returns the CA certificate that clients must trust, if the nodes serve HTTPS.
@@ -186,13 +175,12 @@ impl Testnet {
 
     /// Like [`Self::up`], but does not wait for nodes to discover each other.
     pub async fn start(dir: &Path, options: &UpOptions) -> anyhow::Result<Self> {
-        Self::create(dir, options, Setup::default(), None).await
+        Self::create(dir, options, None).await
     }
 
     async fn create(
         dir: &Path,
         options: &UpOptions,
-        setup: Setup,
         prepared: Option<Cables>,
     ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -203,11 +191,11 @@ impl Testnet {
         }
         let state = State { clusters: Vec::new() };
         let cables = if options.cables { Some(Cables::new(options.lined)?) } else { prepared };
-        if setup.uses_tls {
+        if options.uses_tls {
             tls::create(&dir).context("cannot create TLS certificates")?;
         }
         let mut net = Self { client: client(&dir)?, dir, state, cables, _lock: lock };
-        match net.start_all(options, setup).await {
+        match net.start_all(options).await {
             Ok(()) => Ok(net),
             Err(fault) => {
                 net.clear();

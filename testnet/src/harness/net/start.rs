@@ -11,14 +11,10 @@ use super::super::daemon;
 use super::super::ports::Ports;
 use super::super::state::{ClusterState, NodeState};
 use super::super::{tls, tokens};
-use super::{NODES_MAX, Setup, Testnet, UpOptions, s3};
+use super::{NODES_MAX, Testnet, UpOptions, s3};
 
 impl Testnet {
-    pub(super) async fn start_all(
-        &mut self,
-        options: &UpOptions,
-        setup: Setup,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn start_all(&mut self, options: &UpOptions) -> anyhow::Result<()> {
         if !(1..=26).contains(&options.clusters) {
             bail!("a network must have 1 to 26 clusters, not {}", options.clusters);
         }
@@ -44,7 +40,7 @@ impl Testnet {
                     self.plan(&cluster, index, overlay.as_deref(), &mut ports, &options.flags)?;
                 cluster.nodes.push(node);
             }
-            if !setup.is_unlinked {
+            if !options.is_unlinked {
                 overlay = overlay.or_else(|| cluster.nodes.first()?.addrs.first().cloned());
             }
             self.state.clusters.push(cluster);
