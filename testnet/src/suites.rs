@@ -7,13 +7,13 @@ use shoal_testnet::chaos;
 use shoal_testnet::harness::cables;
 #[cfg(feature = "benchmarks")]
 use shoal_testnet::plot::{self, PlotArgs};
-use shoal_testnet::sim::SimCommand;
+use shoal_testnet::sim::{self, SimArgs};
 use tokio::runtime::Runtime;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Suite {
     /// Run the daemon code on a simulated clock, network and disk.
-    Sim(SimCommand),
+    Sim(SimArgs),
     /// Test real processes with faults and invalid input; exits with 1 on failure.
     Chaos(Chaos),
     /// Run benchmarks.
@@ -47,7 +47,7 @@ impl Suite {
     /// Runs the subcommand and returns whether its checks passed.
     pub(super) fn run(self, runtime: &Runtime) -> anyhow::Result<bool> {
         match self {
-            Self::Sim(command) => Ok(command.run(&mut std::io::stdout().lock())?),
+            Self::Sim(args) => Ok(sim::main(&args, &mut std::io::stdout().lock())?),
             Self::Chaos(args) if args.list => {
                 chaos::list();
                 Ok(true)

@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use protocol_base::Kind;
-use protocol_base::fault_injection::Bug;
+use protocol_base::fault_injection::inject;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::consensus;
 use super::oracle::Stats;
-use super::properties::{Property, Violation};
+use super::plant::NamedBug;
+use super::properties::Violation;
 use super::scenario::storage::Workload;
-use super::scenario::{InjectedBug, Options, Outcome, catalogs, run, storage, texts};
+use super::scenario::{Options, Outcome, catalogs, run, storage, texts};
 
 /// What is simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum ScenarioName {
+pub(crate) enum ScenarioName {
     /// Uploads and downloads under network, disk and machine faults. Seeded.
     Faults,
     /// Raft consensus under crashes, partitions and membership changes. Seeded.
@@ -40,129 +41,30 @@ pub enum ScenarioName {
     Texts,
 }
 
-/// A defect that some scenario can find.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum BugName {
-    /// Blocks are acknowledged before they are synced (faults).
-    AckBeforeSync,
-    /// Blocks are delivered without being hashed (faults).
-    SkipHashCheck,
-    /// One holder counts twice towards the write quorum (faults).
-    CountTwice,
-    /// Blocks of active uploads are garbage-collected (faults).
-    CollectUploads,
-    /// Surplus replicas are deleted before the assigned peers have them (faults).
-    DropEarly,
-    /// Anti-entropy skips some partitions, which stay under-replicated (faults).
-    SkipPartitions,
-    /// A stale catalog from a lagging peer is accepted (catalogs).
-    BelieveLagging,
-    /// Votes count before they are synced (meta).
-    VoteNotSynced,
-    /// A restarted leader resumes leadership in its old term (meta).
-    LeaderRestoreOn,
-    /// Linearizable reads skip the quorum check (meta).
-    StaleRead,
-    /// A new leader expires leases early, so that a lock has two holders (meta).
-    LeaseCutShort,
-    /// A peer that lost its Raft state restarts with its old ID (meta).
-    ReusedId,
-    /// A peer collects garbage after a recovery without restoring its references (storage).
-    SkipReferenceRestore,
-    /// Reference restoration omits the part list of a multipart object (storage).
-    SkipManifest,
-    /// A jump of the leader's wall clock counts as elapsed time (storage).
-    TrustWallClock,
-    /// A conversion releases the replicas before every fragment is stored (erasure).
-    ReleaseEarly,
-    /// Events leave the outbox although their request failed (storage).
-    AckBeforeDelivery,
-}
-
-impl BugName {
-    /// Returns the bug, if the `faults` scenario covers it.
-    const fn for_faults(self) -> Option<InjectedBug> {
-        match self {
-            Self::AckBeforeSync => Some(InjectedBug::AckBeforeSync),
-            Self::SkipHashCheck => Some(InjectedBug::SkipHashCheck),
-            Self::CountTwice => Some(InjectedBug::CountTwice),
-            Self::CollectUploads => Some(InjectedBug::CollectUploads),
-            Self::DropEarly => Some(InjectedBug::DropEarly),
-            Self::SkipPartitions => Some(InjectedBug::SkipPartitions),
-            Self::BelieveLagging
-            | Self::VoteNotSynced
-            | Self::LeaderRestoreOn
-            | Self::StaleRead
-            | Self::LeaseCutShort
-            | Self::ReusedId
-            | Self::SkipReferenceRestore
-            | Self::SkipManifest
-            | Self::TrustWallClock
-            | Self::ReleaseEarly
-            | Self::AckBeforeDelivery => None,
-        }
-    }
-
-    /// Returns the bug, if the `meta` scenario covers it.
-    const fn for_meta(self) -> Option<consensus::InjectedBug> {
-        match self {
-            Self::VoteNotSynced => Some(consensus::InjectedBug::VoteNotSynced),
-            Self::LeaderRestoreOn => Some(consensus::InjectedBug::LeaderRestoreOn),
-            Self::StaleRead => Some(consensus::InjectedBug::StaleRead),
-            Self::LeaseCutShort => Some(consensus::InjectedBug::LeaseCutShort),
-            Self::ReusedId => Some(consensus::InjectedBug::ReusedId),
-            Self::AckBeforeSync
-            | Self::SkipHashCheck
-            | Self::CountTwice
-            | Self::CollectUploads
-            | Self::DropEarly
-            | Self::SkipPartitions
-            | Self::BelieveLagging
-            | Self::SkipReferenceRestore
-            | Self::SkipManifest
-            | Self::TrustWallClock
-            | Self::ReleaseEarly
-            | Self::AckBeforeDelivery => None,
-        }
-    }
-
-    /// Returns the bug, if the `storage` or `erasure` scenario with this workload covers it.
-    const fn for_storage(self, workload: Workload) -> Option<Bug> {
-        match (workload, self) {
-            (Workload::Storage, Self::SkipReferenceRestore) => Some(Bug::SkipReferenceRestore),
-            (Workload::Storage, Self::SkipManifest) => Some(Bug::SkipManifest),
-            (Workload::Storage, Self::TrustWallClock) => Some(Bug::TrustWallClock),
-            (Workload::Storage, Self::AckBeforeDelivery) => Some(Bug::AckBeforeDelivery),
-            (Workload::Erasure, Self::ReleaseEarly) => Some(Bug::ReleaseEarly),
-            _ => None,
-        }
-    }
-}
-
 /// Which seeds to run, and how.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SimArgs {
     /// Scenario to simulate.
     #[arg(long, value_enum, default_value = "faults")]
-    pub scenario: ScenarioName,
+    scenario: ScenarioName,
     /// First seed.
     #[arg(long, default_value_t = 1)]
-    pub seed: u64,
+    seed: u64,
     /// Number of consecutive seeds to run.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub count: u64,
+    count: u64,
     /// Number of peers (default: derived from the seed).
     #[arg(long, value_parser = peers)]
-    pub peers: Option<usize>,
+    peers: Option<usize>,
     /// Inject this bug, and stop at the first seed that detects it.
     #[arg(long)]
-    pub plant: Option<BugName>,
+    plant: Option<NamedBug>,
     /// Print every event of the trace.
     #[arg(long)]
-    pub trace: bool,
+    trace: bool,
     /// Print the logs of the simulated daemons to standard error.
     #[arg(long)]
-    pub log: bool,
+    log: bool,
 }
 
 /// Parses the value of `--peers`.
@@ -194,6 +96,11 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
             "this scenario is fixed and does not accept --seed, --count, --peers or --plant";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, detail));
     }
+    if let Some(NamedBug { name, .. }) = args.plant.filter(|bug| bug.scenario != args.scenario) {
+        let detail = format!("this scenario does not support the injected bug {name}");
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, detail));
+    }
+    let _bugs = inject(args.plant.map(|named| named.bug));
     match args.scenario {
         ScenarioName::Placement => super::placement::run(out).map_err(io::Error::other),
         ScenarioName::Steal => super::steal::run(out).map_err(io::Error::other),
@@ -204,31 +111,22 @@ pub fn main(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
         ScenarioName::Catalogs => run_catalogs(args, out),
         ScenarioName::Storage => run_storage(args, Workload::Storage, out),
         ScenarioName::Erasure => run_storage(args, Workload::Erasure, out),
-        ScenarioName::Texts => match args.plant {
-            Some(bug) => Err(unsupported_bug(bug)),
-            None => run_storage(args, Workload::default(), out),
-        },
+        ScenarioName::Texts => run_storage(args, Workload::default(), out),
     }
 }
 
 /// Prints the daemons' logs to standard error. Timestamps are omitted because they would show real
 /// time.
-pub(super) fn show_logs() {
+fn show_logs() {
     let debug = Targets::new().with_target("node", LevelFilter::DEBUG);
     let lines = tracing_subscriber::fmt::layer().without_time().with_writer(io::stderr);
     tracing_subscriber::registry().with(debug).with(lines).init();
-}
-
-fn unsupported_bug(bug: BugName) -> io::Error {
-    io::Error::other(format!("this scenario does not support the injected bug {bug:?}"))
 }
 
 /// Prints the runs of a range of seeds, and tracks which of them failed.
 struct Report<'a, W> {
     args: &'a SimArgs,
     out: &'a mut W,
-    /// The properties that the injected bug violates, if there is one.
-    expected: &'a [Property],
     failed: Vec<u64>,
 }
 
@@ -251,7 +149,8 @@ impl<W: Write> Report<'_, W> {
         if !violations.is_empty() {
             self.failed.push(seed);
         }
-        let found = violations.iter().find(|it| self.expected.contains(&it.property));
+        let expected = self.args.plant.map_or(&[][..], |bug| bug.violates);
+        let found = violations.iter().find(|it| expected.contains(&it.property));
         if let Some(name) = found.map(|it| it.property.name()) {
             let attempt = seed - self.args.seed + 1;
             writeln!(self.out, "found at seed {seed}, attempt {attempt}, by {name}")?;
@@ -268,15 +167,8 @@ impl<W: Write> Report<'_, W> {
 }
 
 fn run_catalogs(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let believe_lagging = match args.plant {
-        None => false,
-        Some(BugName::BelieveLagging) => true,
-        Some(other) => return Err(unsupported_bug(other)),
-    };
-    let options = catalogs::Options { believe_lagging, verbose: args.trace };
-    let expected = believe_lagging.then_some(Property::Withdrawn);
-    let expected = expected.as_slice();
-    let mut report = Report { args, out, expected, failed: Vec::new() };
+    let options = catalogs::Options { verbose: args.trace };
+    let mut report = Report { args, out, failed: Vec::new() };
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = catalogs::run(seed, &options)?;
         if report.add(seed, &outcome.lines, &outcome.summary(), &outcome.violations)? {
@@ -287,13 +179,10 @@ fn run_catalogs(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
 }
 
 fn run_storage(args: &SimArgs, workload: Workload, out: &mut impl Write) -> io::Result<bool> {
-    let bug = args.plant.map(|bug| bug.for_storage(workload).ok_or_else(|| unsupported_bug(bug)));
-    let (peers, bug, verbose) = (args.peers, bug.transpose()?, args.trace);
-    let options = storage::Options { workload, peers, bug, verbose, ..storage::Options::default() };
+    let (peers, verbose) = (args.peers, args.trace);
+    let options = storage::Options { workload, peers, verbose, ..storage::Options::default() };
     let run_seed = if args.scenario == ScenarioName::Texts { texts::run } else { storage::run };
-    let expected = bug.and_then(storage::violated_by);
-    let expected = expected.as_slice();
-    let mut report = Report { args, out, expected, failed: Vec::new() };
+    let mut report = Report { args, out, failed: Vec::new() };
     let mut totals = BTreeMap::<&str, u64>::new();
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = run_seed(seed, &options)?;
@@ -309,11 +198,8 @@ fn run_storage(args: &SimArgs, workload: Workload, out: &mut impl Write) -> io::
 }
 
 fn run_meta(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let plant = args.plant.map(|bug| bug.for_meta().ok_or_else(|| unsupported_bug(bug)));
-    let options =
-        consensus::Options { peers: args.peers, plant: plant.transpose()?, verbose: args.trace };
-    let expected = options.plant.map_or(&[][..], |bug| bug.violated_properties());
-    let mut report = Report { args, out, expected, failed: Vec::new() };
+    let options = consensus::Options { peers: args.peers, verbose: args.trace };
+    let mut report = Report { args, out, failed: Vec::new() };
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = consensus::run(seed, &options)?;
         if report.add(seed, &outcome.lines, &outcome.summary(), &outcome.violations)? {
@@ -324,11 +210,8 @@ fn run_meta(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
 }
 
 fn run_faults(args: &SimArgs, out: &mut impl Write) -> io::Result<bool> {
-    let plant = args.plant.map(|bug| bug.for_faults().ok_or_else(|| unsupported_bug(bug)));
-    let plant = plant.transpose()?;
-    let options = Options { peers: args.peers, plant, verbose: args.trace, ..Options::default() };
-    let expected = options.plant.map_or(&[][..], |bug| bug.violated_properties());
-    let mut report = Report { args, out, expected, failed: Vec::new() };
+    let options = Options { peers: args.peers, verbose: args.trace, ..Options::default() };
+    let mut report = Report { args, out, failed: Vec::new() };
     let mut total = Stats::default();
     for seed in args.seed..args.seed.saturating_add(args.count) {
         let outcome = run(seed, &options)?;

@@ -8,8 +8,6 @@ use std::fmt;
 
 use protocol_base::{Cid, Kind};
 
-pub use super::compat::history::*;
-
 /// An object version that a client observed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct ObservedVersion {
@@ -104,12 +102,6 @@ impl Request {
             Response::Deleted(version) => version,
             Response::Nothing | Response::Refused(_) | Response::Found(_) => None,
         }
-    }
-
-    /// Returns whether this is a write or delete with an unknown outcome.
-    #[must_use]
-    pub fn is_indeterminate(&self) -> bool {
-        self.told == Response::Nothing && self.what != Operation::Read
     }
 }
 

@@ -3,12 +3,9 @@
 //! The seed determines every delay, lost message and crash, and the data that survives a power cut.
 //! Two runs of a seed print the same digest. A simulated daemon never uses the host's clock,
 //! entropy, files or sockets.
-//!
-//! Use this crate as `shoal_testnet::sim`.
 
 mod clock;
 mod command;
-mod compat;
 pub mod consensus;
 mod disk;
 mod extractor;
@@ -32,13 +29,11 @@ mod world_test;
 use node_fakes::{lock, rng};
 
 pub use clock::Clock;
-pub use command::{BugName, SimArgs, main};
-pub use compat::root::*;
+pub use command::{SimArgs, main};
 pub use disk::{Device, DiskProfile, MetadataBackup, SimDisk, SimFile, SimView};
 pub use extractor::{FakeDecoder, FakeExtractor};
 pub use machine::{CrashKind, Machine, SimEnv};
 pub use net::{LinkProfile, Network, SimNet};
 pub use oracle::{Object, Oracle, Stats};
-pub use plant::SimCommand;
 pub use trace::Trace;
 pub use world::{World, run};

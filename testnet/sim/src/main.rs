@@ -9,10 +9,10 @@ use clap::Parser;
 #[command(name = "shoal-sim")]
 struct Args {
     #[command(flatten)]
-    command: testnet_sim::SimCommand,
+    sim: testnet_sim::SimArgs,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
-    let has_passed = Args::parse().command.run(&mut std::io::stdout().lock())?;
+    let has_passed = testnet_sim::main(&Args::parse().sim, &mut std::io::stdout().lock())?;
     Ok(if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

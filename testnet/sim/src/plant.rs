@@ -1,206 +1,229 @@
-//! The names for `testnet sim --plant` that [`BugName`] lacks. That enum is exhaustive and cannot
-//! grow, so a new bug gets a row in [`NAMED_BUGS`].
+//! The bugs that `testnet sim --plant` injects, to prove that the checks detect them.
 
-use std::io::{self, Write};
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use protocol_base::fault_injection::Bug;
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum as _};
-use protocol_base::fault_injection::{Bug, inject};
+use super::command::ScenarioName;
+use super::properties::Property;
 
-use super::command::{self, BugName, ScenarioName, SimArgs};
-use super::consensus;
-use super::properties::{Property, Violation};
-use super::scenario::storage::Workload;
-use super::scenario::{self, catalogs, storage};
-
-/// A bug, the scenario that must find it, and the property that it violates there.
-#[derive(Debug)]
-struct NamedBug {
-    name: &'static str,
+/// A bug and the scenario that must detect it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NamedBug {
+    pub(crate) name: &'static str,
     help: &'static str,
-    bug: Bug,
-    scenario: ScenarioName,
-    property: Property,
+    pub(crate) bug: Bug,
+    pub(crate) scenario: ScenarioName,
+    /// Only a violation of one of these counts as detecting the bug.
+    pub(crate) violates: &'static [Property],
+}
+
+impl ValueEnum for NamedBug {
+    fn value_variants<'a>() -> &'a [Self] {
+        NAMED_BUGS
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        let scenario = self.scenario.to_possible_value()?;
+        Some(PossibleValue::new(self.name).help(format!("{} ({})", self.help, scenario.get_name())))
+    }
 }
 
 const NAMED_BUGS: &[NamedBug] = &[
     NamedBug {
+        name: "ack-before-sync",
+        help: "Blocks are acknowledged before they are synced",
+        bug: Bug::AckBeforeSync,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Readable, Property::Synced, Property::Kept],
+    },
+    NamedBug {
+        name: "skip-hash-check",
+        help: "Blocks are delivered without being hashed",
+        bug: Bug::SkipHashCheck,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Genuine],
+    },
+    NamedBug {
+        name: "count-twice",
+        help: "One holder counts twice towards the write quorum",
+        bug: Bug::CountTwice,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Readable, Property::Synced, Property::Kept],
+    },
+    NamedBug {
+        name: "collect-uploads",
+        help: "Blocks of active uploads are garbage-collected",
+        bug: Bug::CollectUploads,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Readable, Property::Synced, Property::Kept],
+    },
+    NamedBug {
+        name: "drop-early",
+        help: "Surplus replicas are deleted before the assigned peers have them",
+        bug: Bug::DropEarly,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Readable, Property::Synced, Property::Kept],
+    },
+    NamedBug {
+        name: "skip-partitions",
+        help: "Anti-entropy skips some partitions, which stay under-replicated",
+        bug: Bug::SkipPartitions,
+        scenario: ScenarioName::Faults,
+        violates: &[Property::Heals],
+    },
+    NamedBug {
         name: "forget-unreadable",
-        help: "A record that cannot be read becomes garbage (faults)",
+        help: "A record that cannot be read becomes garbage",
         bug: Bug::ForgetUnreadable,
         scenario: ScenarioName::Faults,
-        property: Property::Kept,
+        violates: &[Property::Kept],
+    },
+    NamedBug {
+        name: "vote-not-synced",
+        help: "Votes count before they are synced",
+        bug: Bug::VoteNotSynced,
+        scenario: ScenarioName::Meta,
+        violates: &[Property::Agreed, Property::Named],
+    },
+    NamedBug {
+        name: "leader-restore-on",
+        help: "A restarted leader resumes leadership in its old term",
+        bug: Bug::LeaderRestoreOn,
+        scenario: ScenarioName::Meta,
+        violates: &[Property::Agreed, Property::Named],
+    },
+    NamedBug {
+        name: "stale-read",
+        help: "Linearizable reads skip the quorum check",
+        bug: Bug::StaleRead,
+        scenario: ScenarioName::Meta,
+        violates: &[Property::Named],
+    },
+    NamedBug {
+        name: "lease-cut-short",
+        help: "A new leader expires leases early, so that a lock has two holders",
+        bug: Bug::LeaseCutShort,
+        scenario: ScenarioName::Meta,
+        violates: &[Property::Locked],
+    },
+    NamedBug {
+        name: "reused-id",
+        help: "A peer that lost its Raft state restarts with its old ID",
+        bug: Bug::RollbackUndetected,
+        scenario: ScenarioName::Meta,
+        violates: &[Property::Agreed, Property::Named],
+    },
+    NamedBug {
+        name: "skip-reference-restore",
+        help: "A peer collects garbage after a recovery without restoring its references",
+        bug: Bug::SkipReferenceRestore,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Kept],
+    },
+    NamedBug {
+        name: "skip-manifest",
+        help: "Reference restoration omits the part list of a multipart object",
+        bug: Bug::SkipManifest,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Kept],
+    },
+    NamedBug {
+        name: "trust-wall-clock",
+        help: "A jump of the leader's wall clock counts as elapsed time",
+        bug: Bug::TrustWallClock,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Deadline],
+    },
+    NamedBug {
+        name: "ack-before-delivery",
+        help: "Events leave the outbox although their request failed",
+        bug: Bug::AckBeforeDelivery,
+        scenario: ScenarioName::Storage,
+        violates: &[Property::Delivered],
     },
     NamedBug {
         name: "ignore-deny",
-        help: "The Deny statements of bucket policies have no effect (storage)",
+        help: "The Deny statements of bucket policies have no effect",
         bug: Bug::IgnoreDeny,
         scenario: ScenarioName::Storage,
-        property: Property::Permitted,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "ignore-disabled",
-        help: "A disabled user can still act (storage)",
+        help: "A disabled user can still act",
         bug: Bug::IgnoreDisabled,
         scenario: ScenarioName::Storage,
-        property: Property::Permitted,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "share-all-history",
-        help: "The editors of a share see versions from before it (storage)",
+        help: "The editors of a share see versions from before it",
         bug: Bug::ShareAllHistory,
         scenario: ScenarioName::Storage,
-        property: Property::Permitted,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "share-outlives-file",
-        help: "A share passes to a new file with the name of its deleted one (storage)",
+        help: "A share passes to a new file with the name of its deleted one",
         bug: Bug::ShareOutlivesFile,
         scenario: ScenarioName::Storage,
-        property: Property::Permitted,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "restore-into-share",
-        help: "A restore brings an earlier folder's files into a shared one (storage)",
+        help: "A restore brings an earlier folder's files into a shared one",
         bug: Bug::RestoreIntoShare,
         scenario: ScenarioName::Storage,
-        property: Property::Permitted,
-    },
-    NamedBug {
-        name: "ack-before-fragments",
-        help: "An upload is acknowledged before all its fragments are synced (erasure)",
-        bug: Bug::AckBeforeFragments,
-        scenario: ScenarioName::Erasure,
-        property: Property::Synced,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "assume-copies",
-        help: "The status assumes that every block has its assigned copies (storage)",
+        help: "The status assumes that every block has its assigned copies",
         bug: Bug::AssumeCopies,
         scenario: ScenarioName::Storage,
-        property: Property::Synced,
+        violates: &[Property::Synced],
     },
     NamedBug {
         name: "forget-single-copies",
-        help: "Degraded writes count as repaired before they have a second copy (storage)",
+        help: "Degraded writes count as repaired before they have a second copy",
         bug: Bug::ForgetSingleCopies,
         scenario: ScenarioName::Storage,
-        property: Property::Synced,
+        violates: &[Property::Synced],
+    },
+    NamedBug {
+        name: "release-early",
+        help: "A conversion releases the replicas before every fragment is stored",
+        bug: Bug::ReleaseEarly,
+        scenario: ScenarioName::Erasure,
+        violates: &[Property::Synced],
+    },
+    NamedBug {
+        name: "ack-before-fragments",
+        help: "An upload is acknowledged before all its fragments are synced",
+        bug: Bug::AckBeforeFragments,
+        scenario: ScenarioName::Erasure,
+        violates: &[Property::Synced],
+    },
+    NamedBug {
+        name: "believe-lagging",
+        help: "A stale catalog from a lagging peer is accepted",
+        bug: Bug::BelieveLagging,
+        scenario: ScenarioName::Catalogs,
+        violates: &[Property::Withdrawn],
     },
     NamedBug {
         name: "keep-removed-friend",
-        help: "A removed friend keeps its access (catalogs)",
+        help: "A removed friend keeps its access",
         bug: Bug::KeepRemovedFriend,
         scenario: ScenarioName::Catalogs,
-        property: Property::Permitted,
+        violates: &[Property::Permitted],
     },
     NamedBug {
         name: "trim-on-follow",
-        help: "A follow trims the versions that it replaces (catalogs)",
+        help: "A follow trims the versions that it replaces",
         bug: Bug::TrimOnFollow,
         scenario: ScenarioName::Catalogs,
-        property: Property::Kept,
+        violates: &[Property::Kept],
     },
 ];
-
-/// The arguments of `testnet sim`: [`SimArgs`], with every name for `--plant`.
-#[derive(Clone, Debug)]
-pub struct SimCommand {
-    args: SimArgs,
-    named: Option<&'static NamedBug>,
-}
-
-impl SimCommand {
-    /// Runs the scenario like [`command::main`].
-    pub fn run(&self, out: &mut impl Write) -> io::Result<bool> {
-        let args = &self.args;
-        let Some(named) = self.named else { return command::main(args, out) };
-        if named.scenario != args.scenario {
-            let detail = format!("this scenario does not support the injected bug {}", named.name);
-            return Err(io::Error::other(detail));
-        }
-        if args.log {
-            command::show_logs();
-        }
-        let _bugs = inject([named.bug]);
-        for (seed, attempt) in (args.seed..=u64::MAX).zip(1..=args.count) {
-            let (lines, violations) = run_seed(args, seed)?;
-            for line in lines {
-                writeln!(out, "{line}")?;
-            }
-            for violation in &violations {
-                writeln!(out, "seed {seed} violation {violation}")?;
-            }
-            if violations.iter().any(|violation| violation.property == named.property) {
-                let name = named.property.name();
-                writeln!(out, "found at seed {seed}, attempt {attempt}, by {name}")?;
-                return Ok(true);
-            }
-        }
-        writeln!(out, "not found in {} seeds", args.count)?;
-        Ok(false)
-    }
-}
-
-/// Returns the trace and the violations of one run.
-fn run_seed(args: &SimArgs, seed: u64) -> io::Result<(Vec<String>, Vec<Violation>)> {
-    let SimArgs { peers, trace: verbose, .. } = *args;
-    let run_storage = |workload| {
-        let options = storage::Options { workload, peers, verbose, ..Default::default() };
-        storage::run(seed, &options).map(|it| (it.lines, it.violations))
-    };
-    match args.scenario {
-        ScenarioName::Storage => run_storage(Workload::Storage),
-        ScenarioName::Erasure => run_storage(Workload::Erasure),
-        ScenarioName::Faults => {
-            let options = scenario::Options { peers, verbose, ..Default::default() };
-            scenario::run(seed, &options).map(|it| (it.lines, it.violations))
-        }
-        ScenarioName::Meta => {
-            let options = consensus::Options { peers, verbose, plant: None };
-            consensus::run(seed, &options).map(|it| (it.lines, it.violations))
-        }
-        ScenarioName::Catalogs => {
-            let options = catalogs::Options { verbose, believe_lagging: false };
-            catalogs::run(seed, &options).map(|it| (it.lines, it.violations))
-        }
-        ScenarioName::Texts => {
-            let options = storage::Options { peers, verbose, ..Default::default() };
-            scenario::texts::run(seed, &options).map(|it| (it.lines, it.violations))
-        }
-        ScenarioName::Placement
-        | ScenarioName::Steal
-        | ScenarioName::Overlay
-        | ScenarioName::Federation => Err(io::Error::other("this scenario takes no seed")),
-    }
-}
-
-impl Args for SimCommand {
-    fn augment_args(command: Command) -> Command {
-        let in_enum = BugName::value_variants().iter().filter_map(BugName::to_possible_value);
-        let in_table = NAMED_BUGS.iter().map(|it| PossibleValue::new(it.name).help(it.help));
-        let names = PossibleValuesParser::new(in_enum.chain(in_table));
-        SimArgs::augment_args(command).mut_arg("plant", |arg| arg.value_parser(names))
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl FromArgMatches for SimCommand {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let mut matches = matches.clone();
-        let name: String = matches.remove_one("plant").unwrap_or_default();
-        let plant = BugName::from_str(&name, false).ok();
-        Ok(Self {
-            args: SimArgs { plant, ..SimArgs::from_arg_matches_mut(&mut matches)? },
-            named: NAMED_BUGS.iter().find(|it| it.name == name),
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
-}

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use node_runtime::env::{Env as _, Membership, Net as _, NetEvent};
 use node_runtime::rpc::{Handler, Rpc, RpcMetrics, dispatch};
 use node_services::meta::{Freshness, Meta, MetaSettings, Observer};
+use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{ClusterId, Fault, Kind, PeerId, WallTime};
@@ -15,7 +16,6 @@ use protocol_metadata::metadata::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-use super::InjectedBug;
 use super::history::{History, INITIAL};
 use super::plan::Plan;
 use crate::lock::lock;
@@ -50,7 +50,6 @@ pub struct Group {
     pub world: World,
     pub history: History,
     pub plan: Plan,
-    bug: Option<InjectedBug>,
     hosts: Arc<Mutex<Vec<Arc<Host>>>>,
     /// Whether faults are being injected.
     pub is_fault_phase: Arc<Mutex<bool>>,
@@ -99,12 +98,11 @@ impl Handler for MetaHandler {
 
 impl Group {
     /// Creates the plan's machines without starting them.
-    pub fn new(world: &World, history: &History, plan: Plan, bug: Option<InjectedBug>) -> Self {
+    pub fn new(world: &World, history: &History, plan: Plan) -> Self {
         let group = Self {
             world: world.clone(),
             history: history.clone(),
             plan,
-            bug,
             hosts: Arc::default(),
             is_fault_phase: Arc::default(),
         };
@@ -230,9 +228,9 @@ impl Group {
         }
     }
 
-    /// Returns the loss to apply. With the `ReusedId` bug, a power cut also erases the Raft state.
+    /// Returns the loss to apply. With the `reused-id` bug, a power cut also erases the Raft state.
     pub fn effective_crash_kind(&self, loss: CrashKind) -> CrashKind {
-        let reuses_id = loss == CrashKind::Power && self.bug == Some(InjectedBug::ReusedId);
+        let reuses_id = loss == CrashKind::Power && Bugs::injected().has(Bug::RollbackUndetected);
         if reuses_id { CrashKind::Agreement } else { loss }
     }
 

@@ -21,57 +21,12 @@ use crate::rng::nanos;
 use group::Group;
 use history::History;
 use plan::Plan;
-use protocol_base::fault_injection::{Bug, inject};
-
-/// A bug to inject, to test that the checks detect it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InjectedBug {
-    /// Votes count before they are synced.
-    VoteNotSynced,
-    /// A restarted leader resumes leadership in its old term.
-    LeaderRestoreOn,
-    /// Linearizable reads skip the quorum check.
-    StaleRead,
-    /// A new leader immediately expires leases that it has not tracked.
-    LeaseCutShort,
-    /// A peer that lost its Raft state restarts with its old ID.
-    ReusedId,
-}
-
-impl InjectedBug {
-    /// Returns the bug to inject.
-    #[must_use]
-    pub const fn bug(self) -> Bug {
-        match self {
-            Self::VoteNotSynced => Bug::VoteNotSynced,
-            Self::LeaderRestoreOn => Bug::LeaderRestoreOn,
-            Self::StaleRead => Bug::StaleRead,
-            Self::LeaseCutShort => Bug::LeaseCutShort,
-            Self::ReusedId => Bug::RollbackUndetected,
-        }
-    }
-
-    /// Returns the properties that this bug can violate. Only a violation of one of them counts as
-    /// detecting it.
-    #[must_use]
-    pub const fn violated_properties(self) -> &'static [Property] {
-        match self {
-            Self::VoteNotSynced | Self::LeaderRestoreOn | Self::ReusedId => {
-                &[Property::Agreed, Property::Named]
-            }
-            Self::StaleRead => &[Property::Named],
-            Self::LeaseCutShort => &[Property::Locked],
-        }
-    }
-}
 
 /// Settings of a run that the seed does not choose.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// Number of peers at the start.
     pub peers: Option<usize>,
-    /// The bug to inject.
-    pub plant: Option<InjectedBug>,
     /// Whether to keep the text of every trace event.
     pub verbose: bool,
 }
@@ -133,8 +88,7 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let plan = Plan::draw(&mut prng, options.peers);
     let history = History::new(&world);
-    let _bugs = inject(options.plant.map(InjectedBug::bug));
-    let group = Group::new(&world, &history, plan.clone(), options.plant);
+    let group = Group::new(&world, &history, plan.clone());
     group.form().await;
 
     let until = world.clock().nanos() + nanos(plan.fault_phase);

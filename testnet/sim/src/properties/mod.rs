@@ -13,5 +13,4 @@ pub mod replication;
 pub mod sync_before_ack;
 mod violation;
 
-pub use super::compat::properties::*;
 pub use violation::{Property, Violation};

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use node_services::peers::Placements;
-use protocol_base::fault_injection::{Bug, inject};
 
 use super::cluster::Cluster;
 use super::plan::Plan;
@@ -12,50 +11,6 @@ use super::{clients, final_checks, nemesis, operator};
 use crate::oracle::{Oracle, Stats};
 use crate::properties::{Property, Violation};
 use crate::world::{self, World};
-
-/// A bug to inject, to test that the checks detect it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InjectedBug {
-    /// Acknowledges blocks before they are synced.
-    AckBeforeSync,
-    /// Delivers blocks without hashing them.
-    SkipHashCheck,
-    /// Counts one holder twice towards the write quorum.
-    CountTwice,
-    /// Collects the blocks of active uploads as garbage.
-    CollectUploads,
-    /// Deletes surplus replicas before the assigned peers have them.
-    DropEarly,
-    /// Skips some partitions during anti-entropy.
-    SkipPartitions,
-}
-
-impl InjectedBug {
-    /// Returns the bug to inject.
-    const fn bug(self) -> Bug {
-        match self {
-            Self::AckBeforeSync => Bug::AckBeforeSync,
-            Self::SkipHashCheck => Bug::SkipHashCheck,
-            Self::CountTwice => Bug::CountTwice,
-            Self::CollectUploads => Bug::CollectUploads,
-            Self::DropEarly => Bug::DropEarly,
-            Self::SkipPartitions => Bug::SkipPartitions,
-        }
-    }
-
-    /// Returns the properties that this bug can violate. Only a violation of one of them counts as
-    /// detecting it.
-    #[must_use]
-    pub const fn violated_properties(self) -> &'static [Property] {
-        match self {
-            Self::SkipHashCheck => &[Property::Genuine],
-            Self::SkipPartitions => &[Property::Heals],
-            Self::AckBeforeSync | Self::CountTwice | Self::CollectUploads | Self::DropEarly => {
-                &[Property::Readable, Property::Synced, Property::Kept]
-            }
-        }
-    }
-}
 
 /// Size of the placement cache that runs share. Each entry takes about 400 KiB.
 const PLACEMENTS: usize = 128;
@@ -65,8 +20,6 @@ const PLACEMENTS: usize = 128;
 pub struct Options {
     /// Number of peers.
     pub peers: Option<usize>,
-    /// The bug to inject.
-    pub plant: Option<InjectedBug>,
     /// Whether to keep the text of every trace event.
     pub verbose: bool,
     /// Placements cached from earlier runs. They save time and do not affect the result.
@@ -75,12 +28,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self {
-            peers: None,
-            plant: None,
-            verbose: false,
-            placements: Placements::keeping(PLACEMENTS),
-        }
+        Self { peers: None, verbose: false, placements: Placements::keeping(PLACEMENTS) }
     }
 }
 
@@ -114,7 +62,6 @@ async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
     let mut prng = world.prng();
     let plan = Plan::draw(&mut prng, options.peers).with_varied_stores(seed);
     let oracle = Oracle::new(&world);
-    let _bugs = inject(options.plant.map(InjectedBug::bug));
     let cluster = Cluster::new(&world, &oracle, plan.clone(), options.placements.clone());
     if !operator::form(&cluster).await {
         oracle.record_violation(Property::Heals, "the cluster did not form".to_owned());

@@ -18,5 +18,4 @@ pub mod requests;
 pub mod storage;
 pub mod texts;
 
-pub use super::compat::scenario::*;
-pub use faults::{InjectedBug, Options, Outcome, run};
+pub use faults::{Options, Outcome, run};

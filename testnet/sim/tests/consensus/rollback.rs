@@ -4,8 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_base::fault_injection::inject;
-use testnet_sim::consensus::InjectedBug;
+use protocol_base::fault_injection::{Bug, inject};
 use testnet_sim::consensus::clients::{read, write};
 use testnet_sim::consensus::group::{Group, Host};
 use testnet_sim::consensus::history::History;
@@ -18,14 +17,10 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const VALUES: std::ops::Range<u64> = 7_000..7_020;
 
 /// Founds a cluster without faults. Returns its hosts with the leader first.
-async fn form_healthy(
-    world: &World,
-    peers: usize,
-    bug: Option<InjectedBug>,
-) -> (Group, Vec<Arc<Host>>) {
+async fn form_healthy(world: &World, peers: usize) -> (Group, Vec<Arc<Host>>) {
     let drawn = Plan::draw(&mut world.prng(), Some(peers));
     let plan = Plan { isolates_new_leaders: false, churn: false, ..drawn };
-    let group = Group::new(world, &History::new(world), plan, bug);
+    let group = Group::new(world, &History::new(world), plan);
     group.form().await;
     // Let every follower catch up.
     world.clock().sleep(Duration::from_secs(5)).await;
@@ -51,7 +46,7 @@ enum BackupMode {
 }
 
 async fn restore_old_backup(world: World, mode: BackupMode) {
-    let (group, hosts) = form_healthy(&world, 3, None).await;
+    let (group, hosts) = form_healthy(&world, 3).await;
     let (leader, restored) = (&hosts[0], &hosts[1]);
     if mode == BackupMode::Stopped {
         restored.crash(CrashKind::Process);
@@ -107,7 +102,7 @@ fn rolled_back_peer_neither_votes_nor_acknowledges() {
 /// A backup from before the join lists no peers to check with, so the restored peer checks with the
 /// peer that contacts it.
 async fn restore_pre_join_backup(world: World) {
-    let (group, hosts) = form_healthy(&world, 3, None).await;
+    let (group, hosts) = form_healthy(&world, 3).await;
     let new = group.add();
     group.boot(&new);
     assert!(group.wait_started(&new).await.is_some());
@@ -139,9 +134,9 @@ fn peer_rolled_back_to_before_its_join_accepts_no_entries() {
 
 /// Three of five voters commit a write. One of the three then crashes, and another is rolled back.
 /// The third has the only live copy of the write, and must keep the rolled-back peer from voting.
-async fn roll_back_quorum_member(world: World, bug: Option<InjectedBug>) -> Vec<Violation> {
-    let _bugs = inject(bug.map(InjectedBug::bug));
-    let (group, hosts) = form_healthy(&world, 5, bug).await;
+async fn roll_back_quorum_member(world: World, bug: Option<Bug>) -> Vec<Violation> {
+    let _bugs = inject(bug);
+    let (group, hosts) = form_healthy(&world, 5).await;
     let [leader, restored, witness, isolated @ ..] = hosts.as_slice() else { panic!("five peers") };
     let network = world.network();
     let set_cut = |one: &Arc<Host>, other: &Arc<Host>, is_cut: bool| {
@@ -194,11 +189,12 @@ fn rollback_loses_no_acknowledged_write() {
         assert!(is_refusal(&found), "seed {seed}: {found:?}");
     }
     // Without rollback detection, the write is lost.
-    let bug = InjectedBug::ReusedId;
-    let found =
-        testnet_sim::run(1, false, async |world| roll_back_quorum_member(world, Some(bug)).await)
-            .unwrap();
-    let is_lost =
-        found.iter().any(|violation| bug.violated_properties().contains(&violation.property));
+    let found = testnet_sim::run(1, false, async |world| {
+        roll_back_quorum_member(world, Some(Bug::RollbackUndetected)).await
+    })
+    .unwrap();
+    let is_lost = found
+        .iter()
+        .any(|violation| [Property::Agreed, Property::Named].contains(&violation.property));
     assert!(is_lost, "{found:?}");
 }

@@ -28,7 +28,7 @@ async fn form(world: &World, snapshot_entries: u64) -> (Group, Vec<Arc<Host>>) {
 
 async fn form_with(world: &World, plan: Plan) -> (Group, Vec<Arc<Host>>) {
     let plan = Plan { isolates_new_leaders: false, churn: false, ..plan };
-    let group = Group::new(world, &History::new(world), plan, None);
+    let group = Group::new(world, &History::new(world), plan);
     group.form().await;
     let members = group.hosts().iter().map(|host| meta(host).raft_id().0).collect();
     let raise = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members };

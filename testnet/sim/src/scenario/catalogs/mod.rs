@@ -23,7 +23,6 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use node_services::peers::Placements;
 use protocol_base::Prng;
-use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::topology::{ReplicaCount, Zone};
 
 use self::checker::CatalogChecker;
@@ -43,8 +42,6 @@ const FAULT_PHASE: Duration = Duration::from_secs(60);
 /// Settings of a run that the seed does not choose.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Injects a bug that accepts a stale catalog from a lagging peer.
-    pub believe_lagging: bool,
     /// Whether to keep the text of every trace event.
     pub verbose: bool,
 }
@@ -84,12 +81,11 @@ impl Outcome {
 
 /// Runs one seed on the current thread.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
-    world::run(seed, options.verbose, async |world| simulate(world, seed, options).await)
+    world::run(seed, options.verbose, async |world| simulate(world, seed).await)
 }
 
-async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
+async fn simulate(world: World, seed: u64) -> Outcome {
     let mut prng = world.prng();
-    let _bugs = inject(options.believe_lagging.then_some(Bug::BelieveLagging));
     let liar = (seed % 4 == 2).then(Arc::<Liar>::default);
     let peers: Vec<usize> = if let Some(liar) = &liar {
         world.network().set_tamperer(Arc::<Liar>::clone(liar));

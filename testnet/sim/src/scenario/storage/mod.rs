@@ -25,7 +25,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_services::peers::Placements;
-use protocol_base::fault_injection::{Bug, inject};
 use protocol_base::{Prng, WallTime};
 
 use super::cluster::Cluster;
@@ -60,8 +59,6 @@ pub struct Options {
     pub workload: Workload,
     /// The number of peers.
     pub peers: Option<usize>,
-    /// A bug to inject.
-    pub bug: Option<Bug>,
     /// Whether to keep the lines of the trace.
     pub verbose: bool,
     /// A cache shared by runs. It does not affect their results.
@@ -73,7 +70,6 @@ impl Default for Options {
         Self {
             workload: Workload::default(),
             peers: None,
-            bug: None,
             verbose: false,
             placements: Placements::keeping(PLACEMENTS),
         }
@@ -93,32 +89,12 @@ pub struct Outcome {
     pub lines: Vec<String>,
 }
 
-/// Returns the property that an injected bug violates, or `None` if this scenario does not cover it.
-#[must_use]
-#[expect(clippy::wildcard_enum_match_arm, reason = "other scenarios cover the other bugs")]
-pub const fn violated_by(bug: Bug) -> Option<Property> {
-    match bug {
-        Bug::SkipReferenceRestore | Bug::SkipManifest => Some(Property::Kept),
-        Bug::IgnoreDeny
-        | Bug::IgnoreDisabled
-        | Bug::ShareOutlivesFile
-        | Bug::RestoreIntoShare
-        | Bug::ShareAllHistory => Some(Property::Permitted),
-        Bug::TrustWallClock => Some(Property::Deadline),
-        Bug::ReleaseEarly | Bug::ForgetSingleCopies => Some(Property::Synced),
-        Bug::AckBeforeFragments | Bug::AssumeCopies => Some(Property::Synced),
-        Bug::AckBeforeDelivery => Some(Property::Delivered),
-        _ => None,
-    }
-}
-
 /// Runs one seed on this thread.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
 }
 
 async fn simulate(world: World, seed: u64, options: &Options) -> Outcome {
-    let _bugs = inject(options.bug);
     let mut prng = world.prng();
     let oracle = Oracle::new(&world);
     let ledger = Ledger::new(&world, &oracle, options.workload);

@@ -41,7 +41,7 @@ const SETTLE_PAUSE: Duration = Duration::from_secs(5);
 /// Rounds between two sweeps that the scenario triggers.
 const SWEEP_ROUNDS: usize = 4;
 
-/// Runs one seed on this thread. The workload and the bug of `options` do not apply.
+/// Runs one seed on this thread. The workload of `options` does not apply.
 pub fn run(seed: u64, options: &Options) -> std::io::Result<Outcome> {
     world::run(seed, options.verbose, async |world| Box::pin(simulate(world, seed, options)).await)
 }
