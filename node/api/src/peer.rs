@@ -2,8 +2,7 @@
 
 use futures::future::LocalBoxFuture;
 use node_drivers::env::real::RealEnv;
-use node_peer::{Node, NodeSettings, StartOptions};
-use node_services::index::ContentIndex;
+use node_peer::{Node, NodeSettings};
 use protocol_base::Fault;
 
 /// Calls [`node_peer::start`]. The peer is generic, so rustc compiles it in each crate that uses it.
@@ -11,8 +10,6 @@ use protocol_base::Fault;
 pub fn start(
     env: RealEnv,
     settings: NodeSettings,
-    options: StartOptions,
-    contents: Option<ContentIndex>,
 ) -> LocalBoxFuture<'static, Result<Node<RealEnv>, Fault>> {
-    Box::pin(node_peer::start(env, settings, options, contents))
+    Box::pin(node_peer::start(env, settings))
 }

@@ -1,10 +1,7 @@
 //! The subsystems of a peer: [`objects`], [`repair`], [`cluster`], [`texts`], [`search`] and
 //! [`federation`]. They combine the services of [`node_services`], and [`start`] starts them.
-//!
-//! This crate is internal; programs depend on `node`.
 
 pub mod cluster;
-pub mod compat;
 pub mod federation;
 mod follow;
 pub mod node;
@@ -15,9 +12,7 @@ pub mod serve;
 pub mod texts;
 
 pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
-pub use node::{
-    CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartOptions, start,
-};
+pub use node::{CatalogQuota, Federation, Node, NodeSettings, start};
 pub use node_services::meta::membership_record::lock_out_released_build;
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

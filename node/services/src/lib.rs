@@ -1,8 +1,5 @@
 //! The services that own a peer's state: blocks, metadata, sessions, peers, jobs and the search index.
-//!
-//! This crate is internal; programs depend on `node`.
 
-mod compat;
 pub mod index;
 pub mod meta;
 pub mod peers;

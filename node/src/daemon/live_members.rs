@@ -21,16 +21,8 @@ const CONNECTIONS_MAX: u32 = 1024;
 
 /// Starts a network that only dials, under a temporary identity.
 pub(super) fn start_network() -> anyhow::Result<RealNet> {
-    let settings = NetSettings {
-        key: SecretKey::from_bytes(random()),
-        listen: Vec::new(),
-        bootstrap: Vec::new(),
-        mdns: false,
-        guest_rate: 0,
-        connections_max: CONNECTIONS_MAX,
-        memory_bytes_max: usize::MAX,
-        agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
-    };
+    let key = SecretKey::from_bytes(random());
+    let settings = NetSettings { connections_max: CONNECTIONS_MAX, ..NetSettings::new(key) };
     RealNet::start(&settings).context("cannot contact the cluster's members")
 }
 

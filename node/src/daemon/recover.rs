@@ -107,7 +107,7 @@ async fn from_survivor(
     let data_key = cipher.as_ref().map(|cipher| cipher.data_key().clone());
     let keys = BackupKeys { secret: None, data_key, is_required: false };
     let losses = recovery_losses::describe(config, dir, &keys);
-    let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config, cipher))
+    let disk = RealDisk::open(dir, &blocks_dir.disk_options(config, cipher))
         .map_err(|error| unusable(&error))?;
     let outcome = async {
         let found = recovery::inspect(&disk).await.map_err(|fault| unusable(&fault.detail))?;
@@ -254,7 +254,7 @@ async fn from_backup(
     if let Some(old) = rejoin::move_metadata_aside(dir)? {
         print_line(&format!("The previous metadata is now in {}.", old.display()))?;
     }
-    let disk = RealDisk::open_with(dir, &blocks_dir.disk_options(config, cipher))?;
+    let disk = RealDisk::open(dir, &blocks_dir.disk_options(config, cipher))?;
     let outcome = async {
         rescue::import::run(&disk, dir).await?;
         let store = async |rows: Rows| {

@@ -71,7 +71,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     };
     let mut disk_options = blocks_dir.disk_options(&config, cipher);
     disk_options.table_files = budget.table_files;
-    let disk = RealDisk::open_with(data_dir.path(), &disk_options)
+    let disk = RealDisk::open(data_dir.path(), &disk_options)
         .with_context(|| format!("cannot open the data directory {}", data_dir.path().display()))?;
     rescue::import::run(&disk, data_dir.path()).await?;
     let capacity_bytes = startup::capacity_of(settings, &disk).await?;

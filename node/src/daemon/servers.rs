@@ -68,13 +68,14 @@ pub(super) fn start(
     if config.https.serves_local_name {
         tokio::spawn(local_name::serve(Arc::clone(api), config.clone(), http, stop.clone()));
     }
-    let mut router_options = RouterOptions::default();
-    router_options.guest_rate = config.settings.guest_rate;
-    router_options.stale_reads = config.stale_reads;
-    router_options.native_address = Some(http);
-    router_options.s3_address = s3.as_ref().and_then(|it| it.local_addr().ok());
-    router_options.website_address = website.as_ref().and_then(|it| it.local_addr().ok());
-    router_options.is_tls = certificate.is_some();
+    let router_options = RouterOptions {
+        guest_rate: config.settings.guest_rate,
+        stale_reads: config.stale_reads,
+        native_address: Some(http),
+        s3_address: s3.as_ref().and_then(|it| it.local_addr().ok()),
+        website_address: website.as_ref().and_then(|it| it.local_addr().ok()),
+        is_tls: certificate.is_some(),
+    };
     let routers =
         http::routers(Arc::clone(api), router_options, &config.s3.domains, &config.website_domains);
     let mut socket_server = None;
@@ -90,7 +91,7 @@ pub(super) fn start(
     let listeners = [Some(native), s3, website];
     let servers = [routers.native, routers.s3, routers.website].into_iter().zip(server_options);
     let servers = listeners.into_iter().zip(servers).filter_map(|(listener, (router, options))| {
-        Some(http::serve_with(listener?, router, options, stop.clone()))
+        Some(http::serve(listener?, router, options, stop.clone()))
     });
     // Shutdown also waits for renewals, which may hold the only copy of a rotated token.
     let renewals = http::renew_accounts(Arc::clone(api), stop.clone());

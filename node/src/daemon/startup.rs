@@ -5,18 +5,16 @@ use node_api::config::{Config, Settings};
 use node_api::token;
 use node_drivers::disk::RealDisk;
 use node_drivers::env::real::RealEnv;
-use node_drivers::net::{NetOptions, NetSettings, RealNet};
+use node_drivers::net::{NetSettings, RealNet};
 use node_peer::{
-    CatalogQuota, Federation, Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted,
-    StartMode, StartOptions, WorkSettings, has_cluster,
+    CatalogQuota, Federation, Founding, HealSettings, Node, NodeSettings, StartMode, WorkSettings,
+    has_cluster,
 };
 use node_runtime::env::{Disk, SecretKey};
 use node_services::index::{ContentIndex, Index};
-use node_services::peers::Placements;
 use node_services::store::StoreSettings;
 use protocol_base::Kind;
 use protocol_blocks::repair::{BudgetSettings, ScrubSettings};
-use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::DisplayName;
 
 use super::adoption::{self, Adoption};
@@ -93,12 +91,6 @@ pub(super) fn start_network(
     peer_connections: usize,
 ) -> anyhow::Result<RealNet> {
     let settings = &config.settings;
-    let mut net_options = NetOptions::default();
-    net_options.announce.clone_from(&config.announce);
-    net_options.upnp = config.upnp;
-    net_options.relays.clone_from(&config.relays);
-    net_options.relay_for.clone_from(&config.relay_for);
-    net_options.runtime = Some(tokio::runtime::Handle::current());
     let net_settings = NetSettings {
         key: key.clone(),
         listen: settings.listen.clone(),
@@ -108,10 +100,13 @@ pub(super) fn start_network(
         memory_bytes_max: usize::try_from(memory_bytes(config))
             .map_or(usize::MAX, |bytes| MEMORY_BYTES_MAX.saturating_add(bytes)),
         guest_rate: settings.guest_rate,
-        agent_version: concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned(),
+        announce: config.announce.clone(),
+        upnp: config.upnp,
+        relays: config.relays.clone(),
+        relay_for: config.relay_for.clone(),
+        runtime: Some(tokio::runtime::Handle::current()),
     };
-    RealNet::start_with_options(&net_settings, &net_options)
-        .context("cannot listen for peers (set by --listen)")
+    RealNet::start(&net_settings).context("cannot listen for peers (set by --listen)")
 }
 
 /// Decides whether the peer joins a cluster, stays in its own or creates one.
@@ -149,11 +144,11 @@ pub(super) async fn start_node(
     capacity_bytes: u64,
     set_aside: Option<SetAside>,
     env: RealEnv,
-    entry: StartMode,
+    mode: StartMode,
 ) -> anyhow::Result<Node<RealEnv>> {
     let (settings, data_dir) = (&config.settings, &config.settings.data_dir);
     let index = (!config.witness)
-        .then(|| Index::open_within(&data_dir.join("names"), &config.memory))
+        .then(|| Index::open(&data_dir.join("names"), &config.memory))
         .transpose()
         .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?;
     let contents_dir = data_dir.join("contents");
@@ -162,7 +157,7 @@ pub(super) async fn start_node(
         .transpose()?;
     let federation = match settings.federate {
         true => Some(Federation {
-            index: Index::open_within(&data_dir.join("catalogs"), &config.memory)
+            index: Index::open(&data_dir.join("catalogs"), &config.memory)
                 .map_err(|fault| anyhow::anyhow!("{}", fault.detail))?,
             quota: CatalogQuota {
                 clusters: CLUSTERS_MAX,
@@ -174,38 +169,29 @@ pub(super) async fn start_node(
         }),
         false => None,
     };
-    let mut start_options = StartOptions::default();
-    start_options.rejoin = config.rejoin || adoption::is_pending(data_dir);
-    start_options.timeouts = config.timeouts;
-    start_options.witness = config.witness;
-    start_options.part_time = config.part_time;
-    start_options.catalog_budget = config.catalog_budget;
-    start_options.rescue_copies = blocks_dir::read_records(data_dir)?.len();
-    start_options.memory = super::machine_memory::budget(config);
-    let started = node_api::peer::start(
-        env,
-        NodeSettings {
-            entry,
-            name: display_name(&settings.name)?,
-            zone: settings.zone.clone(),
-            store: StoreSettings::with_capacity(capacity_bytes),
-            cache_bytes: settings.cache_bytes,
-            heal: HealSettings::with_offline_timeout(settings.away),
-            spread: ForwardPolicy::default(),
-            work: WorkSettings {
-                budget: BudgetSettings::at_most(settings.repair_rate),
-                steals: settings.steal && !config.witness,
-            },
-            scrub: ScrubSettings { pass: settings.scrub_within, ..ScrubSettings::default() },
-            index,
-            federation,
-            placements: Placements::default(),
-            planted: Planted::default(),
-            meta: MetaProbe::default(),
+    let store = StoreSettings::with_capacity(capacity_bytes);
+    let node_settings = NodeSettings {
+        zone: settings.zone.clone(),
+        cache_bytes: settings.cache_bytes,
+        heal: HealSettings::with_offline_timeout(settings.away),
+        work: WorkSettings {
+            budget: BudgetSettings::at_most(settings.repair_rate),
+            steals: settings.steal && !config.witness,
         },
-        start_options,
+        scrub: ScrubSettings { pass: settings.scrub_within, ..ScrubSettings::default() },
+        index,
         contents,
-    );
+        federation,
+        rejoin: config.rejoin || adoption::is_pending(data_dir),
+        memory: super::machine_memory::budget(config),
+        timeouts: config.timeouts,
+        witness: config.witness,
+        part_time: config.part_time,
+        catalog_budget: config.catalog_budget,
+        rescue_copies: blocks_dir::read_records(data_dir)?.len(),
+        ..NodeSettings::new(mode, display_name(&settings.name)?, store)
+    };
+    let started = node_api::peer::start(env, node_settings);
     match (started.await, set_aside) {
         (Err(fault), Some(set_aside)) if fault.kind == Kind::Denied => {
             disk.close().await;

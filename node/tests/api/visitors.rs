@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node_api::http::{ServerOptions, serve_with};
+use node_api::http::{ServerOptions, serve};
 use reqwest::{Client, RequestBuilder};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -55,7 +55,7 @@ async fn one_address_cannot_take_every_connection() {
     let mut options = ServerOptions::default();
     options.connections_max = 8;
     let router = axum::Router::new().fallback(async || "served");
-    tokio::spawn(serve_with(listener, router, options, CancellationToken::new()));
+    tokio::spawn(serve(listener, router, options, CancellationToken::new()));
     let mut idle = Vec::new();
     for _ in 0..8 {
         let socket = TcpSocket::new_v4().unwrap();

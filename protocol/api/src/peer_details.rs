@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use super::{CertificateStatus, CopyReport, PeerStats};
 
 /// What a member reports about itself in addition to its statistics.
-// `PeerStats` is frozen, so new fields go here. Older members omit them, so each needs a default.
+// A member of the previous release omits new fields, so each needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct PeerDetails {

@@ -140,7 +140,7 @@ pub(super) async fn pin(
         return Err(Failure::invalid("upload=ID and size=N are required"));
     };
     let op = Op::Pin { root, size, upload };
-    refer(&caller.objects(&api), caller.actor(), request_id(&api, &headers)?, op).await?;
+    refer(&caller.objects(&api), caller.actor(), request_id(&api, &headers)?, op, None).await?;
     Ok(StatusCode::CREATED)
 }
 

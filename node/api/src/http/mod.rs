@@ -96,7 +96,6 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use node_peer::objects::{new_request, propose};
 use protocol_api::{Listener, Listeners};
-use protocol_base::limits::GUEST_RATE;
 use protocol_metadata::metadata::{Op, Outcome, RequestId};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -110,13 +109,13 @@ pub use super::common::Api;
 pub use health::is_ready;
 pub use health_socket::HealthSocket;
 pub use oidc::renew_accounts;
-pub use server::{AdminSocket, ErrorFormat, ServerCertificate, ServerOptions, serve, serve_with};
+pub use server::{AdminSocket, ErrorFormat, ServerCertificate, ServerOptions, serve};
 pub use trust::plain_router;
 
 /// The default and maximum page size of a listing.
 const PAGE_MAX: usize = 1000;
 
-/// Options of [`router_with`].
+/// Options of [`routers`].
 #[derive(Clone, Copy, Debug)]
 pub struct RouterOptions {
     /// Bytes per second that public links share.
@@ -133,41 +132,6 @@ pub struct RouterOptions {
     pub native_address: Option<SocketAddr>,
 }
 
-impl Default for RouterOptions {
-    fn default() -> Self {
-        Self {
-            guest_rate: GUEST_RATE,
-            stale_reads: false,
-            s3_address: None,
-            website_address: None,
-            is_tls: false,
-            native_address: None,
-        }
-    }
-}
-
-/// Returns the routes of the API, with the default options.
-pub fn router(api: Arc<Api>) -> Router {
-    router_with(api, RouterOptions::default())
-}
-
-/// Returns the routes of the API and starts its monitoring tasks.
-pub fn router_with(api: Arc<Api>, options: RouterOptions) -> Router {
-    let services = Arc::new(Services::start(&api, facts::source(&api), options.guest_rate));
-    stale::apply(native_routes(api, services, Listeners::default()), options)
-}
-
-/// Like [`router_with`], and also returns the router of the S3 API. Both share their request
-/// metrics. Subdomains of `s3_domains` name buckets.
-pub fn routers_with_s3(
-    api: Arc<Api>,
-    options: RouterOptions,
-    s3_domains: &[String],
-) -> (Router, Router) {
-    let Routers { native, s3, .. } = routers(api, options, s3_domains, &[]);
-    (native, s3)
-}
-
 /// The routers of all listeners.
 #[derive(Debug)]
 pub struct Routers {
@@ -177,8 +141,8 @@ pub struct Routers {
     pub website: Router,
 }
 
-/// Like [`routers_with_s3`], and also returns the router of websites. `website_domains` and their
-/// subdomains name buckets.
+/// Returns the routers and starts the monitoring tasks. Subdomains of `s3_domains` name buckets,
+/// and so do `website_domains` and their subdomains.
 pub fn routers(
     api: Arc<Api>,
     options: RouterOptions,
@@ -192,10 +156,12 @@ pub fn routers(
         .layer(middleware::from_fn_with_state(state.clone(), observe::observe_s3));
     let website = super::s3::website::router(&api, &services, website_domains)
         .layer(middleware::from_fn_with_state(state, observe::observe_website));
-    let mut listeners = Listeners::default();
-    listeners.s3 = options.s3_address.map(|at| Listener::new(at, options.is_tls, s3_domains));
-    listeners.website =
-        options.website_address.map(|at| Listener::new(at, options.is_tls, website_domains));
+    let listeners = Listeners {
+        s3: options.s3_address.map(|at| Listener::new(at, options.is_tls, s3_domains)),
+        website: options
+            .website_address
+            .map(|at| Listener::new(at, options.is_tls, website_domains)),
+    };
     Routers {
         native: stale::apply(native_routes(api, services, listeners), options),
         s3: stale::apply(s3, options),

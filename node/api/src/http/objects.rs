@@ -9,7 +9,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use node_peer::objects::{
-    self, Change, Description, EditAt, edit_with_metadata, new_request, put_body, refer_with_base,
+    self, Change, Description, EditAt, edit_with_metadata, new_request, put_body, refer,
     within_quota,
 };
 use node_services::meta::Freshness;
@@ -286,7 +286,7 @@ pub(super) async fn act(
             let base = block_reuse::base_of(&api, &caller, &headers).await?;
             let context = caller.objects(&api);
             let request = request_id(&api, &headers)?;
-            refer_with_base(&context, caller.actor(), request, op, base).await.map_err(Failure)
+            refer(&context, caller.actor(), request, op, base).await.map_err(Failure)
         }
         false => proposed(&api, &caller, &headers, op).await,
     };

@@ -7,7 +7,6 @@ mod reject;
 
 use std::io;
 use std::net::IpAddr;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -65,7 +64,7 @@ pub enum ErrorFormat {
     S3,
 }
 
-/// Options for [`serve_with`].
+/// Options for [`serve`].
 #[derive(Debug)]
 pub struct ServerOptions {
     /// Connections served at once. Further connections get a 503 response.
@@ -82,10 +81,6 @@ pub struct ServerOptions {
     pub trusted_proxies: Vec<Network>,
 }
 
-// The released type has these traits, which `Router` lacks. The options only carry the router.
-impl UnwindSafe for ServerOptions {}
-impl RefUnwindSafe for ServerOptions {}
-
 impl Default for ServerOptions {
     fn default() -> Self {
         Self {
@@ -99,13 +94,8 @@ impl Default for ServerOptions {
     }
 }
 
-/// Serves plain HTTP with the default limits. See [`serve_with`].
-pub async fn serve(listener: TcpListener, router: Router, stop: CancellationToken) {
-    serve_with(listener, router, ServerOptions::default(), stop).await;
-}
-
 /// Serves until `stop` is cancelled, then waits for active requests to finish.
-pub async fn serve_with(
+pub async fn serve(
     listener: TcpListener,
     router: Router,
     options: ServerOptions,

@@ -214,6 +214,5 @@ pub(super) async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Res
                 None => Precondition::absent(),
             },
         },
-        _ => return Err(Fault::new(Kind::Invalid, "this peer does not know the operation").into()),
     }))
 }

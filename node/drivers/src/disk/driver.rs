@@ -144,17 +144,7 @@ impl RealDisk {
     ///
     /// # Errors
     /// [`DiskError::Full`], or [`DiskError::Failed`], for example if another process has it open.
-    pub fn open(dir: &Path) -> Result<Self, DiskError> {
-        Self::open_with(dir, &DiskOptions::default())
-    }
-
-    /// Like [`Self::open`], keeping at most `table_files` open in each of the two databases.
-    pub fn open_with_file_limit(dir: &Path, table_files: usize) -> Result<Self, DiskError> {
-        Self::open_with(dir, &DiskOptions { table_files, ..DiskOptions::default() })
-    }
-
-    /// Like [`Self::open`], with options.
-    pub fn open_with(dir: &Path, options: &DiskOptions) -> Result<Self, DiskError> {
+    pub fn open(dir: &Path, options: &DiskOptions) -> Result<Self, DiskError> {
         let health = Health::default();
         let index_dir = dir.join("index");
         let files_dir = options.segments_dir.clone().unwrap_or_else(|| dir.join("segments"));

@@ -46,7 +46,7 @@ mod tests {
     #[tokio::test]
     async fn reports_write_buffer_memory_until_closed() {
         let dir = tempfile::tempdir().unwrap();
-        let disk = RealDisk::open(dir.path()).unwrap();
+        let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
         let mut registry = Registry::default();
         disk.register_metrics(&mut registry);
         let buffers = || {

@@ -8,7 +8,7 @@ use rocksdb::Cache;
 
 use super::index::TABLE_FILES_MAX;
 
-/// Options of [`RealDisk::open_with`](super::RealDisk::open_with).
+/// Options of [`RealDisk::open`](super::RealDisk::open).
 #[derive(Clone, Debug)]
 pub struct DiskOptions {
     /// An existing directory for segment files, instead of `segments/` in the data directory.

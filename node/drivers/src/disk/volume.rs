@@ -301,7 +301,7 @@ mod tests {
         let paths = ["a", "b", "c", "d"].map(|name| dir.path().join(name));
         let volumes = paths.iter().map(|path| options(path)).collect();
         let options = DiskOptions { volumes, ..DiskOptions::default() };
-        let disk = RealDisk::open_with(&dir.path().join("data"), &options).unwrap();
+        let disk = RealDisk::open(&dir.path().join("data"), &options).unwrap();
         fs::remove_file(paths[0].join("id")).unwrap();
         fs::write(paths[1].join("id"), "other\n").unwrap();
         fs::remove_dir_all(&paths[2]).unwrap();

@@ -59,7 +59,7 @@ impl ShoalBehaviour {
             .transpose()
             .map_err(|source| StartError::Setup { source: source.into() })?;
         let identify = identify::Config::new(IDENTIFY_PROTOCOL.to_owned(), key.public())
-            .with_agent_version(settings.agent_version.clone())
+            .with_agent_version(concat!("shoal/", env!("CARGO_PKG_VERSION")).to_owned())
             // The swarm task chooses and pushes this peer's addresses, and `Sessions` stores the others'.
             .with_hide_listen_addrs(true)
             .with_cache_size(0);

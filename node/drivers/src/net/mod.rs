@@ -62,4 +62,4 @@ pub use gossip::gossip_config;
 pub use metrics::NetMetrics;
 pub use real::RealNet;
 pub use settings::check_announced;
-pub use settings::{NetOptions, NetSettings, StartError, check_address, check_relay};
+pub use settings::{NetSettings, StartError, check_address, check_relay};

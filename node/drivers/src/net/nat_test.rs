@@ -10,7 +10,6 @@ use node_runtime::env::{FriendPeers, Net, NetEvent};
 use protocol_base::address::RelayState;
 use protocol_base::wire::Class;
 
-use super::NetOptions;
 use super::identity::{SecretKey, generate, keypair, peer_id_of};
 use super::nat::STRANGER_CIRCUITS_MAX;
 use super::test_peer::{PeerOptions, QUIC, TestPeer, frame, within_deadline};
@@ -115,11 +114,11 @@ async fn only_members_and_friends_reserve_and_strangers_cannot_take_every_circui
 #[tokio::test]
 async fn a_named_relay_serves_only_the_peers_that_it_admits() {
     let admitted = generate();
-    let options = NetOptions { relay_for: vec![peer_id_of(&admitted)], ..NetOptions::default() };
-    let relay = TestPeer::start(PeerOptions { options, ..PeerOptions::default() }).await;
+    let relay_for = vec![peer_id_of(&admitted)];
+    let relay = TestPeer::start(PeerOptions { relay_for, ..PeerOptions::default() }).await;
     for (key, state) in [(admitted, RelayState::Relays), (generate(), RelayState::Refused)] {
-        let options = NetOptions { relays: vec![relay.named_address()], ..NetOptions::default() };
-        let home = TestPeer::start(PeerOptions { key, options, ..PeerOptions::default() }).await;
+        let relays = vec![relay.named_address()];
+        let home = TestPeer::start(PeerOptions { key, relays, ..PeerOptions::default() }).await;
         let settled = async {
             while home.net.reach().named_relays[0].state != state {
                 tokio::task::yield_now().await;

@@ -35,7 +35,7 @@ use super::members::MemberSet;
 use super::metrics::NetMetrics;
 use super::outboxes::{Outboxes, PerClass};
 use super::sessions::Admission;
-use super::settings::{NetOptions, NetSettings, StartError};
+use super::settings::{NetSettings, StartError};
 use super::swarm::{Command, SwarmShared, SwarmTask};
 use super::transport::TransportOptions;
 
@@ -127,24 +127,15 @@ impl RealNet {
     /// The caller must consume the events. No new connections are handled while about 2,000 are
     /// queued.
     pub fn start(settings: &NetSettings) -> Result<Self, StartError> {
-        Self::start_with_options(settings, &NetOptions::default())
+        Self::start_with(settings, TransportOptions::fastest())
     }
 
-    /// Like [`Self::start`], with optional settings.
-    pub fn start_with_options(
-        settings: &NetSettings,
-        options: &NetOptions,
-    ) -> Result<Self, StartError> {
-        Self::start_with(settings, options, TransportOptions::fastest())
-    }
-
-    /// Like [`Self::start_with_options`], with explicit transport parameters.
+    /// Like [`Self::start`], with explicit transport parameters.
     pub(super) fn start_with(
         settings: &NetSettings,
-        options: &NetOptions,
         stack: TransportOptions,
     ) -> Result<Self, StartError> {
-        let (runtime, handle) = NetRuntime::unless_given(options.runtime.clone())?;
+        let (runtime, handle) = NetRuntime::unless_given(settings.runtime.clone())?;
         let links = Arc::new(Outboxes::default());
         let metrics = NetMetrics::default();
         let stop = CancellationToken::new();
@@ -159,7 +150,7 @@ impl RealNet {
         let friends = Arc::new(Latest::default());
         let reach = Arc::new(Mutex::default());
         let connections = Connections::default();
-        let clients = options.relay_for.iter().copied().filter_map(peer_to_libp2p);
+        let clients = settings.relay_for.iter().copied().filter_map(peer_to_libp2p);
         let members = MemberSet::with_relay_clients(clients.collect());
         let parts = SwarmShared {
             connections: connections.clone(),
@@ -181,8 +172,8 @@ impl RealNet {
         {
             // Transports register with the runtime that is current when they are created.
             let _entered = handle.enter();
-            let task = SwarmTask::new(settings, options, stack, parts)?;
-            match options.runtime.clone() {
+            let task = SwarmTask::new(settings, stack, parts)?;
+            match settings.runtime.clone() {
                 Some(shared) => drop(handle.spawn_blocking(move || shared.block_on(task.run()))),
                 None => drop(handle.spawn(task.run())),
             }

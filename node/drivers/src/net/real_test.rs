@@ -311,14 +311,8 @@ async fn unknown_and_local_peers_are_unreachable() {
 async fn all_addresses_of_both_families_share_a_port() {
     let port = free_port();
     let settings = NetSettings {
-        key: generate(),
         listen: vec![format!("/ip4/0.0.0.0/tcp/{port}"), format!("/ip6/::/tcp/{port}")],
-        bootstrap: Vec::new(),
-        mdns: false,
-        connections_max: 10,
-        memory_bytes_max: usize::MAX,
-        guest_rate: 1 << 30,
-        agent_version: "test".to_owned(),
+        ..NetSettings::new(generate())
     };
     let net = RealNet::start(&settings).unwrap();
     net.stop().await;
@@ -328,14 +322,8 @@ async fn all_addresses_of_both_families_share_a_port() {
 async fn invalid_or_unavailable_listen_address_fails_startup() {
     let a = TestPeer::start(PeerOptions::default()).await;
     let settings = |listen: &str| NetSettings {
-        key: generate(),
         listen: vec![listen.to_owned()],
-        bootstrap: Vec::new(),
-        mdns: false,
-        connections_max: 10,
-        memory_bytes_max: usize::MAX,
-        guest_rate: 1 << 30,
-        agent_version: "test".to_owned(),
+        ..NetSettings::new(generate())
     };
     let err = RealNet::start(&settings("nowhere")).unwrap_err();
     assert!(matches!(err, StartError::Address { .. }), "{err}");

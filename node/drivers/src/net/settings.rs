@@ -10,7 +10,7 @@ use super::identity::SecretKey;
 /// [`protocol_base::limits::ADDRESS_BYTES_MAX`].
 const ANNOUNCED_BYTES_MAX: usize = 128;
 
-/// Required network settings.
+/// The network's settings.
 #[derive(Clone, Debug)]
 pub struct NetSettings {
     /// This peer's identity.
@@ -28,13 +28,6 @@ pub struct NetSettings {
     pub connections_max: u32,
     /// Anonymous memory of the process, in bytes, above which non-members are refused.
     pub memory_bytes_max: usize,
-    /// The human-readable version reported to other peers, such as `shoal/0.1.0`.
-    pub agent_version: String,
-}
-
-/// Optional network settings.
-#[derive(Clone, Debug, Default)]
-pub struct NetOptions {
     /// Multiaddresses or bare hosts to advertise ahead of the listening addresses.
     pub announce: Vec<String>,
     /// Whether to ask the router to forward the listening ports, through UPnP.
@@ -46,6 +39,27 @@ pub struct NetOptions {
     /// The multi-threaded runtime that serves the connections. Sharing that of the network's users
     /// saves two thread handoffs per message. By default the network starts its own.
     pub runtime: Option<tokio::runtime::Handle>,
+}
+
+impl NetSettings {
+    /// Returns the settings of a network that only dials, and has no limits.
+    #[must_use]
+    pub const fn new(key: SecretKey) -> Self {
+        Self {
+            key,
+            listen: Vec::new(),
+            bootstrap: Vec::new(),
+            mdns: false,
+            guest_rate: 0,
+            connections_max: u32::MAX,
+            memory_bytes_max: usize::MAX,
+            announce: Vec::new(),
+            upnp: false,
+            relays: Vec::new(),
+            relay_for: Vec::new(),
+            runtime: None,
+        }
+    }
 }
 
 /// Turns a bare host into a multiaddress without a port, and leaves any other text alone.

@@ -20,7 +20,7 @@ use super::identity::{SecretKey, generate, keypair};
 use super::outboxes::PerClass;
 use super::sessions::{Admission, SessionEvent, Sessions};
 use super::transport::{self, TransportOptions};
-use super::{NetOptions, NetSettings, RealNet};
+use super::{NetSettings, RealNet};
 
 /// At least ten times what any step needs, unless the machine is very busy.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -51,7 +51,8 @@ pub(super) struct PeerOptions {
     pub(super) members: BTreeSet<PeerId>,
     pub(super) listen: String,
     pub(super) bootstrap: Vec<String>,
-    pub(super) options: NetOptions,
+    pub(super) relays: Vec<String>,
+    pub(super) relay_for: Vec<PeerId>,
     pub(super) stack: TransportOptions,
     pub(super) connections_max: u32,
     pub(super) memory_bytes_max: usize,
@@ -65,7 +66,8 @@ impl Default for PeerOptions {
             members: BTreeSet::new(),
             listen: TCP.to_owned(),
             bootstrap: Vec::new(),
-            options: NetOptions::default(),
+            relays: Vec::new(),
+            relay_for: Vec::new(),
             stack: TransportOptions::fastest(),
             connections_max: 100,
             memory_bytes_max: usize::MAX,
@@ -98,16 +100,16 @@ impl TestPeer {
 
     pub(super) async fn start(plan: PeerOptions) -> Self {
         let settings = NetSettings {
-            key: plan.key,
             listen: vec![plan.listen],
             bootstrap: plan.bootstrap,
-            mdns: false,
             connections_max: plan.connections_max,
             memory_bytes_max: plan.memory_bytes_max,
             guest_rate: 1 << 30,
-            agent_version: "test".to_owned(),
+            relays: plan.relays,
+            relay_for: plan.relay_for,
+            ..NetSettings::new(plan.key)
         };
-        let net = RealNet::start_with(&settings, &plan.options, plan.stack).unwrap();
+        let net = RealNet::start_with(&settings, plan.stack).unwrap();
         let cluster = cluster(plan.cluster);
         net.set_membership(Some(Membership { cluster, members: plan.members.clone() }));
         let inboxes = PerClass::from_fn(|class| net.take_inbox(class).unwrap());

@@ -168,7 +168,7 @@ impl<E: Env> Follows<E> {
         let (_, date) = futures::future::try_join(Box::pin(content), Box::pin(date)).await?;
         let op = import.op(upload, date);
         // This also checks the listed size and type against the blocks.
-        Box::pin(refer(objects, Actor::System, new_request(env), op)).await.map(drop)
+        Box::pin(refer(objects, Actor::System, new_request(env), op, None)).await.map(drop)
     }
 }
 

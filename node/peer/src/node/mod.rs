@@ -7,15 +7,12 @@ mod contents;
 mod follows;
 mod friends;
 mod photos;
-mod planted;
 mod restricted;
 mod safety;
 mod settings;
 mod start;
 mod subsystems;
 
-use std::any::Any;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,8 +45,7 @@ use crate::repair::{self, Heal, Scrub};
 use crate::search::{Scope, Search, Searched};
 use crate::texts::Texts;
 
-pub use planted::Planted;
-pub use settings::{CatalogQuota, Federation, MetaProbe, NodeSettings, StartOptions};
+pub use settings::{CatalogQuota, Federation, NodeSettings};
 pub use start::start;
 pub(crate) use subsystems::Subsystems;
 
@@ -63,9 +59,6 @@ pub struct Node<E: Env> {
     search: Opaque<Search>,
     catalogs: Opaque<Catalogs>,
     follows: Opaque<Follows<E>>,
-    pub(crate) planted: Planted,
-    /// The view that [`Self::context`] builds on first use. Its type belongs to a higher layer.
-    pub(crate) context: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 impl<E: Env> Node<E> {
@@ -377,7 +370,7 @@ impl<E: Env> Node<E> {
 
     /// See [`objects::refer`].
     pub async fn refer(&self, actor: Actor, request: RequestId, op: Op) -> Result<Outcome, Fault> {
-        objects::refer(self.objects(), actor, request, op).await
+        objects::refer(self.objects(), actor, request, op, None).await
     }
 
     /// See [`objects::download()`].

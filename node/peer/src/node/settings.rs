@@ -1,11 +1,11 @@
-//! The settings and options that a [`Node`](super::Node) starts with. The daemon builds them from
+//! The settings that a [`Node`](super::Node) starts with. The daemon builds them from
 //! its configuration.
 
 use std::collections::BTreeSet;
 
 use node_runtime::env::MemoryBudget;
-use node_services::index::Index;
-use node_services::meta;
+use node_services::index::{ContentIndex, Index};
+use node_services::meta::Observer;
 use node_services::peers::Placements;
 use node_services::store::StoreSettings;
 use protocol_base::ClusterId;
@@ -16,7 +16,6 @@ use protocol_blocks::repair::ScrubSettings;
 use protocol_blocks::transfer::ForwardPolicy;
 use protocol_metadata::metadata::{DisplayName, FeatureLevel};
 
-use crate::Planted;
 use crate::cluster::StartMode;
 use crate::repair::{HealSettings, WorkSettings};
 
@@ -24,7 +23,7 @@ use crate::repair::{HealSettings, WorkSettings};
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
     /// How the peer becomes a member, if it is not one yet.
-    pub entry: StartMode,
+    pub mode: StartMode,
     /// A human-readable name.
     pub name: DisplayName,
     /// The peer's failure domain.
@@ -41,21 +40,16 @@ pub struct NodeSettings {
     pub scrub: ScrubSettings,
     /// The search index of local objects. `None` disables search.
     pub index: Option<Index>,
+    /// The search index of the text in documents.
+    pub contents: Option<ContentIndex>,
     /// `None` disables federation with other clusters.
     pub federation: Option<Federation>,
     /// When replicas of a large upload are forwarded by other peers.
     pub spread: ForwardPolicy,
     /// The placement cache, which peers in one process may share.
     pub placements: Placements,
-    /// Injected bugs, for tests.
-    pub planted: Planted,
-    /// Injected Raft bugs and an observer, for tests.
-    pub meta: MetaProbe,
-}
-
-/// The options that a peer starts with, in addition to its settings.
-#[derive(Clone, Copy, Debug)]
-pub struct StartOptions {
+    /// The simulator's callback for applied Raft entries.
+    pub observer: Observer,
     /// Whether a joining peer replaces the member that has its key.
     pub rejoin: bool,
     /// The highest feature level that the peer claims. The simulator lowers it to model older builds.
@@ -74,9 +68,25 @@ pub struct StartOptions {
     pub rescue_copies: usize,
 }
 
-impl Default for StartOptions {
-    fn default() -> Self {
+impl NodeSettings {
+    /// Returns the settings of a storage peer without a cache, search or federation.
+    #[must_use]
+    pub fn new(mode: StartMode, name: DisplayName, store: StoreSettings) -> Self {
         Self {
+            mode,
+            name,
+            zone: Zone::default(),
+            store,
+            cache_bytes: 0,
+            heal: HealSettings::default(),
+            work: WorkSettings::default(),
+            scrub: ScrubSettings::default(),
+            index: None,
+            contents: None,
+            federation: None,
+            spread: ForwardPolicy::default(),
+            placements: Placements::default(),
+            observer: Observer::default(),
             rejoin: false,
             level: FeatureLevel::LATEST,
             memory: MemoryBudget::default(),
@@ -111,13 +121,4 @@ pub struct CatalogQuota {
     pub allowed: BTreeSet<ClusterId>,
     /// Never accept these clusters.
     pub blocked: BTreeSet<ClusterId>,
-}
-
-/// Test hooks for a peer's Raft node.
-#[derive(Clone, Debug, Default)]
-pub struct MetaProbe {
-    /// Injected bugs.
-    pub planted: meta::Planted,
-    /// A callback for applied entries.
-    pub observer: meta::Observer,
 }

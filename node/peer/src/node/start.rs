@@ -7,12 +7,12 @@ use std::time::Duration;
 use node_runtime::cache::BlockCache;
 use node_runtime::env::{Env, GuestProtocol, Membership, Net, Opaque};
 use node_runtime::rpc::{Rpc, RpcMetrics, dispatch};
-use node_services::index::ContentIndex;
-use node_services::meta::{Meta, StateId};
+use node_services::meta::{Meta, MetaSettings, StateId};
 use node_services::peers::{Peers, PeersSettings};
 use node_services::sessions::Sessions;
 use node_services::store::{self, Store};
 use node_services::work::{self, Work};
+use protocol_base::fault_injection::Bugs;
 use protocol_base::limits::INBOX_FRAMES_MAX;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::wire::Class;
@@ -21,7 +21,7 @@ use protocol_blocks::repair::ScrubSettings;
 use protocol_federation::catalog::RegistryLimits;
 use tokio::sync::mpsc;
 
-use super::{Federation, Node, NodeSettings, StartOptions, Subsystems};
+use super::{Federation, Node, NodeSettings, Subsystems};
 use crate::cluster::{self, LocalMember};
 use crate::federation::{self, Catalogs};
 use crate::follow::Follows;
@@ -34,30 +34,25 @@ use crate::serve::{Joined, PeerHandler};
 const USAGE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts a peer and returns once it has recovered its store, joined its cluster and begun
-/// serving requests. `contents` is the index for the text of documents.
+/// serving requests.
 ///
 /// # Errors
 /// Fails if the store cannot be opened or the cluster rejects the peer.
-pub async fn start<E: Env>(
-    env: E,
-    settings: NodeSettings,
-    options: StartOptions,
-    contents: Option<ContentIndex>,
-) -> Result<Node<E>, Fault> {
-    let contents = contents.filter(|_| !options.witness);
+pub async fn start<E: Env>(env: E, settings: NodeSettings) -> Result<Node<E>, Fault> {
+    let contents = settings.contents.clone().filter(|_| !settings.witness);
     let has_contents = contents.is_some();
-    let record = cluster::load_or_create_record(&env, &settings.entry).await?;
+    let record = cluster::load_or_create_record(&env, &settings.mode).await?;
     let cluster = record.cluster;
-    let store = store::start(env.clone(), settings.store_settings()).await?;
-    (0..options.rescue_copies).for_each(|volume| store.hold_for(volume, true));
+    let store = store::start(env.clone(), settings.store.clone()).await?;
+    (0..settings.rescue_copies).for_each(|volume| store.hold_for(volume, true));
     let rpc = Rpc::new(env.clone(), RpcMetrics::default());
-    let mut meta_settings = settings.meta_settings(cluster);
-    meta_settings.observer = settings.meta.observer.clone();
+    let meta_settings =
+        MetaSettings { observer: settings.observer.clone(), ..MetaSettings::new(cluster) };
     let opened_at = if settings.index.is_some() { StateId::read(&env).await } else { None };
     let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
-    meta.limit_level(options.level);
+    meta.limit_level(settings.level);
     cluster::verify_peer_key(&env, &meta).await?;
-    if options.witness {
+    if settings.witness {
         cluster::check_witness(&meta, store.usage().blocks).await?;
     }
     let (heal, heal_inbox) = Heal::new();
@@ -66,7 +61,7 @@ pub async fn start<E: Env>(
     let handles = (heal.clone(), scrub.clone());
     let handler = PeerHandler::new(env.clone(), store.clone(), meta.clone(), handles, work.clone());
     let stats = handler.stats.clone();
-    stats.update_details(|details| details.witness = options.witness);
+    stats.update_details(|details| details.witness = settings.witness);
     let (notices, gossip) = mpsc::channel(INBOX_FRAMES_MAX);
     for class in Class::ALL {
         let inbox = env.net().take_inbox(class).ok_or_else(taken)?;
@@ -79,11 +74,11 @@ pub async fn start<E: Env>(
         name: settings.name.clone(),
         zone: settings.zone.clone(),
         capacity_bytes: settings.store.capacity_bytes,
-        rejoin: options.rejoin,
-        is_part_time: options.part_time,
-        timeouts: options.timeouts,
+        rejoin: settings.rejoin,
+        is_part_time: settings.part_time,
+        timeouts: settings.timeouts,
     };
-    let record = cluster::ensure_member(&env, &meta, record, &settings.entry, local).await?;
+    let record = cluster::ensure_member(&env, &meta, record, &settings.mode, local).await?;
     let first = record.first_peers();
     let members: BTreeSet<PeerId> = first.iter().map(|(peer, _)| *peer).collect();
     env.net().set_membership(Some(Membership { cluster, members: members.clone() }));
@@ -115,12 +110,12 @@ pub async fn start<E: Env>(
         work,
         spread: settings.spread,
         metrics: ObjectMetrics::default(),
-        bugs: settings.bugs(),
-        state: Opaque::new(TransferState::new(&options.memory)),
+        bugs: Bugs::injected(),
+        state: Opaque::new(TransferState::new(&settings.memory)),
     };
-    let mut subsystems = Subsystems::new(objects, &settings, options.witness);
+    let mut subsystems = Subsystems::new(objects, &settings);
     let catalog_index = settings.federation.as_ref().map(|own| own.index.clone());
-    let catalogs = Catalogs::over(catalog_index, options.catalog_budget);
+    let catalogs = Catalogs::over(catalog_index, settings.catalog_budget);
     let follows = Follows::new(subsystems.federation.clone(), catalogs.clone(), cluster);
     handler.joined.get_or_init(|| Joined {
         objects: Arc::clone(&subsystems.objects),
@@ -131,12 +126,11 @@ pub async fn start<E: Env>(
     });
     subsystems.repair.conversion_space = handler.conversion_space.clone();
     let subsystems = Opaque::new(subsystems);
-    if !options.witness {
+    if !settings.witness {
         let objects = Arc::clone(&subsystems.objects);
-        let sweep = crate::objects::sweep_thumbnails(objects, settings.store_settings());
+        let sweep = crate::objects::sweep_thumbnails(objects, settings.store.clone());
         subsystems.objects.env.spawn("thumbnails.sweep", sweep);
     }
-    let planted = settings.bug_fields();
     let search = Search::over(settings.index).with_contents(contents);
     let node = Node {
         cluster,
@@ -146,8 +140,6 @@ pub async fn start<E: Env>(
         search: Opaque::new(search),
         catalogs: Opaque::new(catalogs),
         follows: Opaque::new(follows),
-        planted,
-        context: Arc::default(),
     };
     node.start_background(members, opened_at)?;
     node.start_federation(settings.federation)?;

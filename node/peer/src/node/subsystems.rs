@@ -25,11 +25,7 @@ pub(crate) struct Subsystems<E: Env> {
 
 impl<E: Env> Subsystems<E> {
     /// Builds the other contexts over the same services as the data path.
-    pub(super) fn new(
-        objects: ObjectContext<E>,
-        settings: &NodeSettings,
-        is_witness: bool,
-    ) -> Self {
+    pub(super) fn new(objects: ObjectContext<E>, settings: &NodeSettings) -> Self {
         let objects = Arc::new(objects);
         let ObjectContext { env, store, peers, rpc, meta, work, bugs, .. } = &*objects;
         // Assume a mark until the metadata has been read.
@@ -54,8 +50,8 @@ impl<E: Env> Subsystems<E> {
             holds_single_copies: Arc::clone(&holds_single_copies),
             full: Arc::default(),
         };
-        let extractor = env.extractor().filter(|_| !is_witness);
-        let texts = Texts::new(repair.clone(), settings.store_settings(), extractor);
+        let extractor = env.extractor().filter(|_| !settings.witness);
+        let texts = Texts::new(repair.clone(), settings.store.clone(), extractor);
         Self {
             repair,
             cluster: ClusterContext {

@@ -18,7 +18,7 @@ use protocol_base::limits::{
 };
 use protocol_base::wire::Class;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
-use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, Uplink, window_bytes_in_cluster};
+use protocol_blocks::transfer::{ForwardPolicy, LatencyTracker, Uplink, window_bytes};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{query, session_of};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -240,7 +240,7 @@ impl<E: Env> ObjectContext<E> {
     /// Returns the read-ahead of a download whose client has taken `taken` bytes.
     pub(super) fn download_window(&self, taken: u64) -> u32 {
         let members = self.peers.view().peers().len();
-        window_bytes_in_cluster(members, self.state.memory_bytes, self.active_transfers(), taken)
+        window_bytes(members, self.state.memory_bytes, self.active_transfers(), taken)
     }
 
     /// Returns the capacity of the cache of other clusters' blocks.

@@ -38,7 +38,7 @@ pub use download::{Download, block, download};
 pub use edit::{EditAt, edit_object, edit_with_metadata};
 pub use locks::{Acquire, LockWaits, acquire as acquire_lock, lock_name};
 pub use metrics::ObjectMetrics;
-pub use multipart::{begin_upload, end_upload, put_block, refer, refer_with_base, upload_part};
+pub use multipart::{begin_upload, end_upload, put_block, refer, upload_part};
 pub(crate) use multipart::{begin_upload_with_ttl, while_renewed};
 pub use provenance::Base;
 pub use root::Root;

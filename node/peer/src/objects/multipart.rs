@@ -233,22 +233,13 @@ async fn form_to_commit<E: Env>(
 }
 
 /// Commits or pins multipart content, after verifying that the upload in `op` references every
-/// block. A user who may not read every CID must have uploaded them all.
+/// block. A user who may not read every CID must have uploaded them all, apart from the blocks of
+/// `base`, which the actor must be allowed to read.
 ///
 /// # Errors
 /// [`Kind::Conflict`] if a block is missing, [`Kind::Invalid`] if the content does not match `op`,
 /// or the commit's error. See also [`upload_part`].
 pub async fn refer<E: Env>(
-    context: &ObjectContext<E>,
-    actor: Actor,
-    request: RequestId,
-    op: Op,
-) -> Result<Outcome, Fault> {
-    refer_with_base(context, actor, request, op, None).await
-}
-
-/// Like [`refer`], and also accepts the blocks of `base`, which the actor must be allowed to read.
-pub async fn refer_with_base<E: Env>(
     context: &ObjectContext<E>,
     actor: Actor,
     request: RequestId,

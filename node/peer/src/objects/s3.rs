@@ -45,16 +45,9 @@ pub async fn stage_for<E: Env, S: Stream<Item = Result<Bytes, Fault>> + Send + U
 }
 
 /// Builds one file from the leaves of `parts`, without reading or copying them. Also stores the
-/// parts' [`Manifest`] and returns its CID.
+/// parts' [`Manifest`] and returns its CID. For parts that are encrypted with a customer key, that
+/// is a [`SealedManifest`].
 pub async fn assemble<E: Env>(
-    context: &ObjectContext<E>,
-    parts: &[Part],
-) -> Result<(Staged, Cid), Fault> {
-    assemble_as(context, parts, false).await
-}
-
-/// Like [`assemble`]. If the parts are encrypted with a customer key, it stores a [`SealedManifest`].
-pub async fn assemble_as<E: Env>(
     context: &ObjectContext<E>,
     parts: &[Part],
     is_sealed: bool,

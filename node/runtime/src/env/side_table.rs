@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Map;
 
-/// A table in [`Self::MAP`]. [`Map`] is frozen, so a new local table is a variant here. The
+/// A table in [`Self::MAP`]. Every build opens the same maps, so a new local table is a variant here. The
 /// discriminant is the first byte of the table's keys.
 ///
 /// Values are encrypted at rest, and keys are not. An index rebuild empties every table.

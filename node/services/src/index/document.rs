@@ -318,13 +318,6 @@ fn type_of(text: &str) -> String {
 }
 
 impl Words {
-    /// Returns the indexed words of an entry: those of its name, then those of its tags and content
-    /// type.
-    #[must_use]
-    pub fn of_entry(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {
-        map_texts(entry, |texts| texts.iter().flat_map(|text| self.of(text)).collect())
-    }
-
     /// Returns the terms that a catalog summary lists for an entry. Whole words come first, so the
     /// limit on terms per name drops parts before it drops words.
     pub fn summary_terms(&mut self, entry: &Entry) -> (Vec<String>, Vec<String>) {

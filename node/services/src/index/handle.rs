@@ -64,12 +64,7 @@ impl Index {
     ///
     /// # Errors
     /// [`Kind::Internal`] when the folder cannot be written.
-    pub fn open(folder: &Path) -> Result<Self, Fault> {
-        Self::open_within(folder, &MemoryBudget::default())
-    }
-
-    /// Like [`Self::open`], with a writer sized by `memory`.
-    pub fn open_within(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
+    pub fn open(folder: &Path, memory: &MemoryBudget) -> Result<Self, Fault> {
         Self::new(Some(folder), Fields::new(), IndexKind::Names, memory)
     }
 

@@ -298,7 +298,7 @@ fn local_and_remote_scores_share_statistics() {
 fn reopens_a_committed_index_and_resets_a_corrupt_one() {
     let folder = tempfile::tempdir().expect("temporary directory");
     {
-        let index = Index::open(folder.path()).expect("index opens");
+        let index = Index::open(folder.path(), &Default::default()).expect("index opens");
         assert_eq!((index.position().expect("read succeeds"), index.documents()), (0, 0));
         index.change(vec![put(document("kept", &[]))]).expect("change succeeds");
         index.commit(42).expect("commit succeeds");
@@ -306,7 +306,7 @@ fn reopens_a_committed_index_and_resets_a_corrupt_one() {
         index.close();
     }
     {
-        let index = Index::open(folder.path()).expect("index opens");
+        let index = Index::open(folder.path(), &Default::default()).expect("index opens");
         assert_eq!(index.position().expect("read succeeds"), 42);
         assert_eq!(keys(&index, ""), ["kept"]);
     }
@@ -316,7 +316,7 @@ fn reopens_a_committed_index_and_resets_a_corrupt_one() {
         .expect("one layout directory");
     let meta = layout.expect("read succeeds").path().join("meta.json");
     std::fs::write(&meta, b"{").expect("writable file");
-    let index = Index::open(folder.path()).expect("index opens");
+    let index = Index::open(folder.path(), &Default::default()).expect("index opens");
     assert_eq!((index.position().expect("read succeeds"), index.documents()), (0, 0));
 }
 
@@ -348,7 +348,7 @@ fn assert_entry_size(recase: fn(usize, char) -> char, bytes_max: u64) {
     };
     for (key_bytes, tags) in [(1_024, 16), (200, 16), (1, 16), (1, 2)] {
         let folder = tempfile::tempdir().expect("temporary directory");
-        let index = Index::open(folder.path()).expect("index opens");
+        let index = Index::open(folder.path(), &Default::default()).expect("index opens");
         for sequence in 0..ENTRIES {
             let name = |_| (text(500 / tags / 2), text(500 / tags / 2));
             let tags = (0..tags).map(name).collect();

@@ -25,7 +25,7 @@ fn remote(number: u8) -> Document {
 /// Returns an index of one segment, from which entry 0 is deleted.
 fn filled() -> (TempDir, Index) {
     let folder = tempfile::tempdir().unwrap();
-    let index = Index::open(folder.path()).unwrap();
+    let index = Index::open(folder.path(), &Default::default()).unwrap();
     index.change((0..ENTRIES).map(remote).map(put).collect()).unwrap();
     index.commit(1).unwrap();
     index.change(vec![IndexChange::Remove(remote(0).id())]).unwrap();
@@ -85,7 +85,7 @@ fn every_bit_flip_is_detected_or_harmless() {
                 // The library version in a segment footer is outside the CRC.
                 Ok(()) => {
                     assert!(kind != "json" && bytes.len() - bit / 8 < 100, "{kind}, bit {bit}");
-                    assert_complete(&Index::open(folder.path()).unwrap());
+                    assert_complete(&Index::open(folder.path(), &Default::default()).unwrap());
                 }
             }
             flip(&path, bit);
@@ -105,7 +105,7 @@ fn opening_rebuilds_after_a_flipped_truncated_or_missing_file() {
                 1 => fs::write(path, &bytes[..5]).unwrap(),
                 _ => fs::remove_file(path).unwrap(),
             }
-            assert_rebuilt(&Index::open(folder.path()).unwrap(), kind);
+            assert_rebuilt(&Index::open(folder.path(), &Default::default()).unwrap(), kind);
         }
     }
 }
@@ -151,7 +151,7 @@ fn only_intact_segments_are_merged() {
 #[test]
 fn the_previous_layout_is_upgraded_even_after_an_interrupted_attempt() {
     let folder = tempfile::tempdir().unwrap();
-    drop(Index::open(folder.path()).unwrap());
+    drop(Index::open(folder.path(), &Default::default()).unwrap());
     fs::create_dir_all(folder.path().join("staging/partial")).unwrap();
     let previous = folder.path().join(PREVIOUS_LAYOUT.to_string());
     fs::create_dir(&previous).unwrap();
@@ -166,6 +166,6 @@ fn the_previous_layout_is_upgraded_even_after_an_interrupted_attempt() {
     }
     writer.commit().unwrap();
     writer.wait_merging_threads().unwrap();
-    assert_complete(&Index::open(folder.path()).unwrap());
+    assert_complete(&Index::open(folder.path(), &Default::default()).unwrap());
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
 }

@@ -117,25 +117,6 @@ fn whole_words_rank_above_parts_and_parts_above_typos() {
 }
 
 #[test]
-fn summaries_are_compatible_with_peers_that_know_only_whole_words() {
-    let mut words = Words::default();
-    for (key, query, expected) in [
-        (BUDGET, "QuarterlyBudgetDraft", true),
-        (BUDGET, "ods -draft", true),
-        (BUDGET, "quarterly", false),
-        (BUDGET, "bud*", false),
-        (REPORT, "年度财务报告", true),
-        (REPORT, "报", false),
-    ] {
-        let parsed = Query::parse(query).unwrap();
-        let old = SummaryQuery::of(&parsed, |text| words.of(text));
-        let new = SummaryQuery::with_parts(&parsed, |text| words.split(text));
-        assert_eq!(summary_matches(words.summary_terms(&entry(key)), &old), expected, "{query}");
-        assert_eq!(summary_matches(words.of_entry(&entry(key)), &new), expected, "{query}");
-    }
-}
-
-#[test]
 fn random_names_are_highlighted_exactly_when_found_and_always_routed() {
     let pieces = ["ab", "Cd", "XY", "s", "7", "42", "报", "告", "ปี", "e\u{301}", "-x"];
     let mut prng = Prng::new(1);

@@ -79,14 +79,14 @@ fn only_changed_entries_differ_between_snapshots_even_after_a_merge() {
 #[test]
 fn entries_of_an_earlier_build_are_listed() {
     let folder = tempfile::tempdir().unwrap();
-    let index = Index::open(folder.path()).unwrap();
+    let index = Index::open(folder.path(), &Default::default()).unwrap();
     let fields = &index.0.fields;
     let stored = fields.schema.get_field("kept").unwrap();
     let old = doc!(fields.owner => "", stored => serde_json::to_vec(&entry((1, "a"))).unwrap());
     index.write(|writer| writer.add_document(old).map_err(|error| failed(&error))).unwrap();
     index.commit(0).unwrap();
     index.close();
-    let index = Index::open(folder.path()).unwrap();
+    let index = Index::open(folder.path(), &Default::default()).unwrap();
     assert_eq!(rows(&CatalogSnapshot::new(&index, CLUSTER), "photos", "", ""), ["a@1"]);
     assert!(!super::paths::lacks_paths(&index.searcher(), fields).unwrap());
 }

@@ -95,7 +95,7 @@ fn the_index_remembers_which_contents_were_read() {
 #[test]
 fn an_upgrade_marks_existing_photos_as_pending() {
     let folder = tempfile::tempdir().unwrap();
-    let index = Index::open(folder.path()).unwrap();
+    let index = Index::open(folder.path(), &Default::default()).unwrap();
     let text = Document { content_type: "text/plain".to_owned(), ..document("b.txt", &[]) };
     index.change(vec![put(document("a.jpg", &[])), put(text)]).unwrap();
     index.commit(1).unwrap();
@@ -104,7 +104,7 @@ fn an_upgrade_marks_existing_photos_as_pending() {
     let path = |layout: u32| folder.path().join(layout.to_string());
     fs::rename(path(LAYOUT), path(UNDATED_LAYOUT)).unwrap();
 
-    let index = Index::open(folder.path()).unwrap();
+    let index = Index::open(folder.path(), &Default::default()).unwrap();
     assert_eq!(index.documents(), 2);
     assert_eq!(index.pending_dates(None, 10).unwrap(), [Id::of("photos", "a.jpg")]);
     assert!(!path(UNDATED_LAYOUT).exists());

@@ -12,7 +12,7 @@ use node_runtime::env::Env;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Instant};
 use protocol_metadata::metadata::voters::{
-    VoterRules, VoterView, is_confirmed, next_change_under, voters_min,
+    VoterRules, VoterView, is_confirmed, next_change, voters_min,
 };
 use protocol_metadata::metadata::{Member, MemberState, Source, SourceError, attendance, query};
 use tracing::{debug, info};
@@ -120,7 +120,7 @@ async fn step<E: Env>(
     let part_time = members.iter().filter(|member| part_time.contains(&member.peer));
     let part_time = part_time.map(|member| member.raft_id).collect();
     let rules = VoterRules { voters_min: voters_min(settings.replicas), part_time };
-    let change = next_change_under(&rules, &views, &voters, status.raft_id.0);
+    let change = next_change(&rules, &views, &voters, status.raft_id.0);
     let Some(change) = change else { return Ok(false) };
     let now = meta.env().now();
     // Compare only the demoted voter, because its replacement can differ between rounds.

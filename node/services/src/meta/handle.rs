@@ -141,7 +141,7 @@ impl<E: Env> Meta<E> {
         let metrics = MetaMetrics::default();
         let flusher = Flusher::start(&env, failure.clone());
         let pace = flusher.pace().clone();
-        let bugs = settings.bugs();
+        let bugs = Bugs::injected();
         let log = Log::open(&env, flusher, settings.sync_before_return, bugs);
         let log = log.await.map_err(unreadable)?;
         if bugs.has(Bug::LeaderRestoreOn) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
-use protocol_base::fault_injection::Bug;
+use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::limits::META_ENTRIES_MAX;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_metadata::metadata::{Command, Op};
@@ -109,8 +109,6 @@ pub struct MetaSettings {
     /// Whether the leader runs its background tasks, such as voter changes, lease expiry and
     /// purging. Tests of single steps disable them.
     pub controller: bool,
-    /// Injected bugs, for tests.
-    pub planted: super::Planted,
     /// The simulator's observer.
     pub observer: Observer,
 }
@@ -128,7 +126,6 @@ impl MetaSettings {
             sync_before_return: false,
             mark_pause: MARKER_INTERVAL,
             controller: true,
-            planted: super::Planted::default(),
             observer: Observer::default(),
         }
     }
@@ -156,7 +153,7 @@ impl MetaSettings {
             // Elections are enabled once the rollback check passes.
             enable_elect: false,
             // A former leader would campaign at once, before that check.
-            enable_leader_restore: Some(self.bugs().has(Bug::LeaderRestoreOn)),
+            enable_leader_restore: Some(Bugs::injected().has(Bug::LeaderRestoreOn)),
             allow_log_reversion: None,
             ..Config::default()
         };

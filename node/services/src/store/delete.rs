@@ -106,22 +106,13 @@ impl DeletedPartitions {
 }
 
 impl<E: Env> Store<E> {
-    /// Deletes the replicas' references in these partitions, and the blocks left without any, for
+    /// Deletes the references of a class in these partitions, and the blocks left without any, for
     /// as long as `guard` holds. A partition is kept if its inventory differs from its bucket.
     /// Blocks that are corrupt or absent are in no inventory, so they keep their references.
     ///
     /// A partition of up to [`STORE_DROP_ROWS_MAX`] references is deleted atomically. A larger one
     /// takes several writes, and part of it can remain. After an error, some may be deleted.
     pub async fn delete_partitions(
-        &self,
-        partitions: Vec<(Partition, Bucket)>,
-        guard: DeletionGuard,
-    ) -> Result<DeletedPartitions, StoreError> {
-        self.delete_partitions_in(StorageClass::Replicated, partitions, guard).await
-    }
-
-    /// Like [`Self::delete_partitions`], for any class.
-    pub async fn delete_partitions_in(
         &self,
         class: StorageClass,
         partitions: Vec<(Partition, Bucket)>,

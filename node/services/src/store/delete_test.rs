@@ -56,7 +56,8 @@ async fn deletes_only_the_confirmed_partitions() {
     let cids = fill(&store, 100).await;
     let all = buckets(&store).await;
     let surplus: Vec<_> = all.iter().step_by(2).copied().collect();
-    let deleted = store.delete_partitions(surplus.clone(), always()).await.unwrap();
+    let deleted =
+        store.delete_partitions(StorageClass::Replicated, surplus.clone(), always()).await.unwrap();
     let is_going =
         |cid: &Cid| surplus.iter().any(|(partition, _)| *partition == Partition::of(cid));
     let gone = cids.iter().filter(|cid| is_going(cid)).count() as u64;
@@ -86,7 +87,8 @@ async fn keeps_partitions_that_changed_since_confirmation() {
     store.release(A).await.unwrap();
     store.claim(vec![cids[3]], A, false).await.unwrap();
     let changed = [cids[2], cids[5], cids[8], cids[3]].map(|cid| Partition::of(&cid));
-    let deleted = store.delete_partitions(all.clone(), always()).await.unwrap();
+    let deleted =
+        store.delete_partitions(StorageClass::Replicated, all.clone(), always()).await.unwrap();
     assert_eq!(deleted.partitions, 6);
     let left: Vec<Partition> =
         buckets(&store).await.into_iter().map(|(partition, _)| partition).collect();
@@ -103,11 +105,17 @@ async fn deletes_nothing_unless_the_condition_holds() {
     let may = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&may);
     let guard = DeletionGuard::new(move || flag.load(Ordering::Relaxed));
-    let deleted = store.delete_partitions(all.clone(), guard.clone()).await.unwrap();
+    let deleted = store
+        .delete_partitions(StorageClass::Replicated, all.clone(), guard.clone())
+        .await
+        .unwrap();
     assert_eq!((deleted.partitions, store.usage().blocks), (0, 10));
     assert_eq!(buckets(&store).await, all);
     may.store(true, Ordering::Relaxed);
-    assert_eq!(store.delete_partitions(all, guard).await.unwrap().partitions, 10);
+    assert_eq!(
+        store.delete_partitions(StorageClass::Replicated, all, guard).await.unwrap().partitions,
+        10
+    );
 }
 
 #[tokio::test]
@@ -121,7 +129,14 @@ async fn keeps_the_references_of_corrupt_blocks() {
     store.mark_corrupt(wrong).await;
     let mut confirmed = all.clone();
     confirmed.extend(all.iter().map(|(partition, _)| (*partition, Bucket::default())));
-    assert_eq!(store.delete_partitions(confirmed, always()).await.unwrap().partitions, 4);
+    assert_eq!(
+        store
+            .delete_partitions(StorageClass::Replicated, confirmed, always())
+            .await
+            .unwrap()
+            .partitions,
+        4
+    );
     assert_eq!(store.has(cids).await.unwrap(), [false; 4]);
     store.put(wrong, Bytes::from_static(b"right"), OwnerId::REPAIR, false).await.unwrap();
     assert_eq!(buckets(&store).await.len(), 1, "the reference was kept");
@@ -138,10 +153,10 @@ async fn deleting_a_partition_in_one_class_keeps_the_other_classes() {
         }
         let confirmed = buckets_in(&store, surplus).await;
         for other in classes.into_iter().filter(|class| *class != surplus) {
-            let deleted = store.delete_partitions_in(other, confirmed.clone(), always()).await;
+            let deleted = store.delete_partitions(other, confirmed.clone(), always()).await;
             assert_eq!(deleted.unwrap().partitions, 0, "a confirmation covers one class");
         }
-        let deleted = store.delete_partitions_in(surplus, confirmed, always()).await.unwrap();
+        let deleted = store.delete_partitions(surplus, confirmed, always()).await.unwrap();
         assert_eq!((deleted.partitions, deleted.blocks), (1, 1));
         assert_eq!(store.has(keys.to_vec()).await.unwrap(), classes.map(|class| class != surplus));
         let kept: Vec<Cid> = keys.into_iter().filter(|key| key.class() != surplus).collect();

@@ -68,13 +68,10 @@ async fn put_all(store: &TestStore, seeds: std::ops::Range<u64>, owner: OwnerId)
 async fn missing(store: &TestStore, blocks: &[Block]) -> Vec<Block> {
     let all = InventoryQuery { partitions: None, after: None, limit: 1000 };
     let rows = store.rows(all).await.unwrap().rows;
-    let listed = store.blocks_after(None, 1000).await;
-    let listed = listed.unwrap();
     let mut missing = Vec::new();
     for (cid, bytes) in blocks {
         let is_held = store.has(vec![*cid]).await.unwrap()[0];
         assert_eq!(rows.iter().any(|row| row.cid == *cid), is_held);
-        assert_eq!(listed.iter().any(|it| it.cid == *cid && it.bytes.is_some()), is_held);
         assert_eq!(
             store.get_verified(*cid).await.ok().flatten().as_ref(),
             is_held.then_some(bytes)
@@ -282,7 +279,10 @@ async fn absent_blocks_do_not_keep_a_surplus_partition_from_being_deleted() {
         .unwrap();
     let partition = Partition::of(&cids[0]);
     let confirmed = vec![(partition, summary.bucket(partition))];
-    let deleted = store.delete_partitions(confirmed, DeletionGuard::new(|| true)).await.unwrap();
+    let deleted = store
+        .delete_partitions(StorageClass::Replicated, confirmed, DeletionGuard::new(|| true))
+        .await
+        .unwrap();
     assert_eq!(deleted.blocks, 4);
     assert_eq!(store.owned_after(A, None, 99).await.unwrap(), cids[..4]);
 }

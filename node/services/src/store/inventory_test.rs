@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_runtime::env::{DiskError, Map, MapReader};
+use protocol_base::erasure::StorageClass;
 use protocol_base::index::{self, BlockLocation};
 use protocol_base::placement::Partition;
 use protocol_base::{Cid, Codec};
@@ -168,9 +169,7 @@ fn listing_seeks_per_batch_and_not_per_row() {
     let list = |partitions| {
         let wanted = InventoryQuery { partitions, after: None, limit: usize::MAX };
         (
-            inventory::read(&counted, protocol_base::erasure::StorageClass::Replicated, &wanted)
-                .unwrap()
-                .rows,
+            inventory::read(&counted, StorageClass::Replicated, &wanted).unwrap().rows,
             counted.cost.take(),
         )
     };

@@ -51,7 +51,6 @@ mod metrics;
 mod model_test;
 mod payload;
 mod placeholder;
-mod planted;
 mod progress;
 mod read;
 #[cfg(test)]
@@ -92,8 +91,7 @@ pub use error::StoreError;
 pub use handle::{Store, start};
 pub use inventory::{InventoryPage, InventoryQuery};
 pub use metrics::StoreMetrics;
-pub use planted::StorePlanted as Planted;
-pub use scrub::{IndexedBlock, UncheckedFragment};
+pub use scrub::UncheckedFragment;
 pub use scrub_order::{ScrubBlock, ScrubPage, ScrubRun};
 pub use settings::{StoreSettings, Usage};
 pub use skipped::SKIPPED_RANGES;

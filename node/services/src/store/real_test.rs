@@ -34,7 +34,7 @@ impl Fixture {
     }
 
     async fn start(&self) -> Running {
-        let disk = RealDisk::open(self.dir.path()).unwrap();
+        let disk = RealDisk::open(self.dir.path(), &Default::default()).unwrap();
         let store = start(TestEnv::new(disk.clone()), self.settings.clone()).await.unwrap();
         Running { disk, store }
     }
@@ -166,7 +166,7 @@ async fn rebuilds_a_lost_index() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transaction_sees_completed_writes_and_follows_queued_ones() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = RealDisk::open(dir.path()).unwrap();
+    let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
     let put = |value: &str| {
         let mut batch = Batch::default();
         batch.put(Map::Peers, "key", value.to_owned());
@@ -195,7 +195,7 @@ async fn transaction_sees_completed_writes_and_follows_queued_ones() {
 async fn queries_agree_with_a_cold_or_warm_cache() {
     const ROWS: u64 = 5_000;
     let dir = tempfile::tempdir().unwrap();
-    let disk = RealDisk::open(dir.path()).unwrap();
+    let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
     let key_of = |number: u64| Bytes::from(format!("{number:05}"));
     let value_of = |number: u64| Bytes::from(format!("{number}-").repeat(50));
     let mut batch = Batch::default();
@@ -206,7 +206,7 @@ async fn queries_agree_with_a_cold_or_warm_cache() {
     disk.settle(Database::Metadata).await.unwrap();
     disk.close().await;
     // The cache starts empty and warms up during the loop.
-    let disk = RealDisk::open(dir.path()).unwrap();
+    let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
     let mut prng = Prng::new(1);
     for _ in 0..300 {
         let first = prng.below(ROWS);
@@ -231,7 +231,7 @@ async fn queries_agree_with_a_cold_or_warm_cache() {
 #[tokio::test]
 async fn the_maps_of_a_disk_are_ordered_and_bounded() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = RealDisk::open(dir.path()).unwrap();
+    let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
     let mut batch = Batch::default();
     for key in ["a", "ab", "b", "c"] {
         batch.put(Map::Peers, key, key.to_uppercase());
@@ -260,8 +260,11 @@ async fn the_maps_of_a_disk_are_ordered_and_bounded() {
 #[tokio::test]
 async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = RealDisk::open(dir.path()).unwrap();
-    assert!(matches!(RealDisk::open(dir.path()), Err(DiskError::Failed { .. })));
+    let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
+    assert!(matches!(
+        RealDisk::open(dir.path(), &Default::default()),
+        Err(DiskError::Failed { .. })
+    ));
     let file = disk.open("x", true).await.unwrap();
     file.write_at(3, vec![Bytes::from("ab"), Bytes::new(), Bytes::from("c")]).await.unwrap();
     file.sync().await.unwrap();
@@ -275,7 +278,7 @@ async fn a_disk_is_opened_once_and_refuses_calls_when_closed() {
     assert!(matches!(file.sync().await, Err(DiskError::Closed)));
     assert!(matches!(disk.list().await, Err(DiskError::Closed)));
     // Closing released the lock.
-    RealDisk::open(dir.path()).unwrap().close().await;
+    RealDisk::open(dir.path(), &Default::default()).unwrap().close().await;
 }
 
 #[tokio::test]

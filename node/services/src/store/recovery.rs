@@ -18,6 +18,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use node_runtime::env::{Disk, DiskError, DiskFile, Durability, Env, Map, Opaque};
 use protocol_base::Instant;
+use protocol_base::fault_injection::Bugs;
 use protocol_base::index::{
     self, COMPLETE_KEY, SAVED_BYTES_KEY, Segment, TOTALS_KEY, Totals, segment_in,
 };
@@ -53,7 +54,7 @@ impl<E: Env> Writer<E> {
             return Err(DiskError::Failed { detail: "no disk is available".into() }.into());
         };
         let mut writer = Self {
-            bugs: settings.bugs(),
+            bugs: Bugs::injected(),
             settings: settings.fitted_to(smallest),
             table: SegmentTable::new(Arc::clone(&shared.volumes), shared.header_bytes()),
             target: None,

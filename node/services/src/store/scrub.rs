@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use node_runtime::env::{Batch, Disk, Durability, Env, Map};
 use protocol_base::Cid;
-use protocol_base::index::{self, BlockEntry, BlockLocation};
+use protocol_base::index::{self, BlockLocation};
 
 use super::command::Command;
 use super::disk_errors::ReadFailure;
@@ -12,14 +12,6 @@ use super::error::StoreError;
 use super::handle::Store;
 use super::read::{LoadedBlock, PageCache};
 use super::scrub_order::{ScrubBlock, ScrubRun};
-
-/// A block listed in the index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IndexedBlock {
-    pub cid: Cid,
-    /// Its size on disk, or `None` if it is marked corrupt or its disk is absent.
-    pub bytes: Option<u64>,
-}
 
 /// Identifies a stored fragment that has not been checked against its block.
 #[derive(Clone, Copy, Debug)]
@@ -81,29 +73,6 @@ impl<E: Env> Store<E> {
         if let UncheckedFragment { key, location, mark: Some(checksum) } = fragment {
             self.commands.try_send(Command::NoteVerified { cid: key, location, checksum }).ok();
         }
-    }
-
-    /// Returns a page of up to `limit` blocks after `after`, in CID order. It includes corrupt
-    /// blocks.
-    pub async fn blocks_after(
-        &self,
-        after: Option<Cid>,
-        limit: usize,
-    ) -> Result<Vec<IndexedBlock>, StoreError> {
-        self.shared.check()?;
-        let from =
-            after.map_or_else(Bytes::new, |after| index::key_after(&index::block_key(&after)));
-        let found = self.shared.env.disk().scan(Map::Blocks, from, None, limit).await;
-        let found = found.map_err(|error| self.shared.disk_error(error))?;
-        let absent = self.shared.volumes.absent();
-        let header_bytes = self.shared.header_bytes() as u64;
-        let indexed = found.into_iter().filter_map(|(key, value)| {
-            let entry = BlockEntry::decode(&value)?;
-            let bytes =
-                absent.is_held(entry.location()).then(|| header_bytes + entry.stored_bytes());
-            Some(IndexedBlock { cid: index::block_in(&key)?, bytes })
-        });
-        Ok(indexed.collect())
     }
 
     /// Reports a block to repair again, if it is still marked corrupt or its disk is absent.

@@ -19,8 +19,6 @@ pub struct StoreSettings {
     /// Free space that blocks may not use, so that the index keeps working when the store is full.
     /// `None` means 1% of the device, between 32 MiB and 1 GiB.
     pub reserve_bytes: Option<u64>,
-    /// Injected bugs, used to check that the tests detect them.
-    pub planted: super::Planted,
 }
 
 impl StoreSettings {
@@ -32,7 +30,6 @@ impl StoreSettings {
             segment_bytes: 256 << 20,
             small_block_bytes: 64 << 10,
             reserve_bytes: None,
-            planted: super::Planted::default(),
         }
     }
 

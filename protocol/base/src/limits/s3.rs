@@ -36,8 +36,5 @@ pub const S3_XML_BYTES_MAX: usize = 4 << 20;
 /// Deepest nesting of elements in an XML request body. S3's own documents need six levels.
 pub const S3_XML_DEPTH_MAX: usize = 16;
 
-/// No longer enforced, because browser uploads and `aws-chunked` chunks are streamed.
-pub const S3_BUFFER_BYTES_MAX: usize = 64 << 20;
-
 /// Total size of a browser upload's fields, which precede the file.
 pub const S3_FORM_FIELDS_BYTES_MAX: usize = 64 << 10;

@@ -39,7 +39,7 @@ struct Counter {
 
 impl Counters {
     /// Counters travel as a [`crate::wire::Message::Work`] that starts with these bytes, because
-    /// the released enum of notices cannot grow.
+    /// they have no message type of their own.
     pub const PREFIX: &[u8] = &[1, 143];
 
     /// Encodes the counters, after [`Self::PREFIX`].

@@ -21,7 +21,7 @@ const FOLLOW_DETAILS: u8 = 142;
 const RESET_DISK_ERRORS: u8 = 136;
 const CATALOG: u8 = 144;
 
-/// A decoded request. The facade does not export this enum, so it can grow.
+/// A decoded request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerRequest {
     /// A request that has its own type on the wire.
@@ -57,7 +57,10 @@ pub enum PeerRequest {
 
 impl PeerRequest {
     #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`Request` is released and cannot grow")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other requests have a type of their own"
+    )]
     pub fn from_wire(request: Request) -> Self {
         match request {
             Request::Inventory { body } => match body[..] {

@@ -14,12 +14,10 @@ mod forward;
 mod gather;
 mod latency;
 mod margin;
-mod planted;
 mod recent;
 mod replicas;
 mod requests;
 mod route;
-mod timeout;
 mod uplink;
 mod upload;
 mod wait;
@@ -32,11 +30,10 @@ pub use gather::{Gather, GatherStep};
 pub use latency::LatencyTracker;
 pub use margin::Margin;
 pub use route::{Departure, Gateway, Routes, SlowReplicas};
-pub use timeout::ForwardTimeouts;
 pub use uplink::{OpenWrite, Uplink};
 pub use upload::{Upload, UploadConfig, UploadInput, UploadOutput};
 pub use wait::NeededWrite;
-pub use window::{window_bytes, window_bytes_in_cluster, window_bytes_within};
+pub use window::window_bytes;
 
 #[cfg(test)]
 mod download_model_test;

@@ -32,8 +32,6 @@ pub struct UploadConfig {
     pub request_timeout: Duration,
     /// How long replicas beyond the quorum may delay the acknowledgement or keep the window full.
     pub late_copy_grace: Duration,
-    /// Kept for compatibility. Use [`protocol_base::fault_injection`] instead.
-    pub counts_duplicates: bool,
 }
 
 impl UploadConfig {
@@ -45,7 +43,6 @@ impl UploadConfig {
             window_bytes: UPLOAD_WINDOW_BYTES,
             request_timeout: BLOCK_REQUEST_TIMEOUT,
             late_copy_grace: LATE_COPY_GRACE,
-            counts_duplicates: false,
         }
     }
 }
@@ -156,7 +153,7 @@ impl Upload {
         let rule = WritePolicy {
             replicas: config.replicas,
             request_timeout: config.request_timeout,
-            bugs: config.bugs(),
+            bugs: Bugs::injected(),
         };
         Self {
             config,

@@ -44,7 +44,6 @@ mod job;
 mod load;
 mod message;
 mod own;
-mod planted;
 mod queue;
 mod ready;
 mod slots;
@@ -65,7 +64,6 @@ pub(crate) use job::SOURCES_MAX;
 pub use job::{Job, JobId, JobKind, JobSpec, Priority, Row, RowState, Subject};
 pub use load::Load;
 pub use message::{Done, LeaseId, LeasedJob, Message, Outcome};
-pub use planted::WorkPlanted as Planted;
 pub use queue::Queue;
 pub use summary::{DeadLetter, Summary, Tally};
 

@@ -89,16 +89,6 @@ impl Sources {
         self.0.iter().filter(move |(_, penalty)| *penalty < limit).map(|(contact, _)| contact)
     }
 
-    /// Returns the source with the lowest penalty, and among those the least recently used.
-    pub fn next_contact(&mut self) -> Option<String> {
-        let (at, _) = self.0.iter().enumerate().min_by_key(|(_, (_, penalty))| *penalty)?;
-        let one = self.0.remove(at);
-        let contact = one.0.clone();
-        let is_usable = one.1 < CORRUPT_PENALTY;
-        self.0.push(one);
-        is_usable.then_some(contact)
-    }
-
     /// Records the result of attempt number `attempt`, counted from 1. Returns the pause before the
     /// next attempt.
     pub fn note(&mut self, contact: &str, answered: SourceOutcome, attempt: u32) -> Duration {
@@ -147,28 +137,20 @@ mod tests {
         sources
     }
 
-    fn next(sources: &mut Sources) -> String {
-        sources.next_contact().unwrap()
-    }
-
     #[test]
-    fn sources_take_turns_and_failed_ones_go_last() {
+    fn failed_sources_go_last() {
         let mut all = sources(&["a", "b", "c"]);
-        assert_eq!(
-            [next(&mut all), next(&mut all), next(&mut all), next(&mut all)],
-            ["a", "b", "c", "a"]
-        );
         assert_eq!(all.note("b", SourceOutcome::Not, 1), PAUSE_AFTER_TIMEOUT);
-        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["c", "a", "c"]);
+        assert_eq!(all.contacts(9), ["a", "c", "b"]);
         // A missing block costs more than a few timeouts.
         assert_eq!(all.note("a", SourceOutcome::Missing, 1), Duration::ZERO);
         assert_eq!(all.note("c", SourceOutcome::Not, 9), PAUSE_AFTER_TIMEOUT * 4);
         all.note("c", SourceOutcome::Not, 2);
-        assert_eq!([next(&mut all), next(&mut all)], ["b", "b"]);
+        assert_eq!(all.contacts(9), ["b", "c", "a"]);
         // A successful response clears the penalty.
         all.note("a", RIGHT, 1);
         all.note("b", RIGHT, 1);
-        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["a", "b", "a"]);
+        assert_eq!(all.contacts(9), ["a", "b", "c"]);
     }
 
     #[test]
@@ -179,18 +161,17 @@ mod tests {
         }
         all.note("b", RIGHT, 1);
         assert_eq!(all.contacts(9), ["b", "d", "a", "c"]);
-        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "d", "b"]);
     }
 
     #[test]
-    fn slow_source_is_used_only_when_all_are_slow() {
+    fn slow_source_comes_first_only_when_all_are_slow() {
         let mut all = sources(&["a", "b", "c"]);
         let slowly = SourceOutcome::Right(SLOW_RESPONSE * 2);
         all.note("a", slowly, 1);
-        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["b", "c", "b"]);
+        assert_eq!(all.contacts(9), ["b", "c", "a"]);
         all.note("b", slowly, 1);
         all.note("c", slowly, 1);
-        assert_eq!([next(&mut all), next(&mut all), next(&mut all)], ["a", "c", "b"]);
+        assert_eq!(all.contacts(9), ["a", "b", "c"]);
     }
 
     #[test]
@@ -198,17 +179,17 @@ mod tests {
         let mut all = sources(&["a", "b"]);
         all.note("a", SourceOutcome::Wrong, 1);
         for attempt in 1..1_000 {
-            assert_eq!(next(&mut all), "b");
+            assert!(all.usable(true).eq(["b"]));
             all.note("b", SourceOutcome::Missing, attempt);
         }
         all.note("b", SourceOutcome::Wrong, 1);
         all.note("b", RIGHT, 1);
-        assert!(all.is_empty() && all.next_contact().is_none());
+        assert!(all.is_empty() && all.usable(true).next().is_none());
         // Adding it again does not clear the ban.
         all.add("a".to_owned());
-        assert!(all.next_contact().is_none());
+        assert!(all.usable(true).next().is_none());
         all.add("c".to_owned());
-        assert_eq!(next(&mut all), "c");
+        assert!(all.usable(true).eq(["c"]));
     }
 
     #[test]
@@ -217,13 +198,10 @@ mod tests {
         let second = Duration::from_secs(1);
         assert_eq!(all.note("a", SourceOutcome::Busy(second), 1), second);
         assert_eq!(all.note("a", SourceOutcome::Busy(second * 3_600), 1), BUSY_PAUSE_MAX);
-        assert_eq!(next(&mut all), "a");
-        // A busy source is skipped while others are available.
+        assert!(all.usable(true).eq(["a"]));
+        // A busy source comes after the others.
         all.add("b".to_owned());
-        for _ in 0..9 {
-            assert_eq!(next(&mut all), "b");
-            all.note("b", RIGHT, 1);
-        }
+        assert_eq!(all.contacts(9), ["b", "a"]);
     }
 
     #[test]
@@ -241,6 +219,6 @@ mod tests {
         );
         all.note("8", SourceOutcome::Not, 1);
         all.prefer("1000".to_owned());
-        assert_eq!(next(&mut all), "1000");
+        assert_eq!(all.contacts(1), ["1000"]);
     }
 }

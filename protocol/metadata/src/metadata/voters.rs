@@ -120,21 +120,13 @@ pub struct VoterRules {
     pub part_time: BTreeSet<u64>,
 }
 
-/// Like [`next_change_under`], but no member is part-time, and an absent voter keeps its vote until
-/// a learner can replace it.
-#[must_use]
-pub fn next_change(members: &[VoterView], voters: &BTreeSet<u64>, leader: u64) -> Option<Change> {
-    let rules = VoterRules { voters_min: usize::MAX, part_time: BTreeSet::new() };
-    next_change_under(&rules, members, voters, leader)
-}
-
 /// Returns the next change, or `None` if none is needed or none is safe now.
 ///
 /// `members` includes the leader. A voter that is no longer a member is demoted as soon as the
 /// quorum allows. Among otherwise equal voters, `leader` is demoted last. Cost: O(members ·
 /// voters).
 #[must_use]
-pub fn next_change_under(
+pub fn next_change(
     rules: &VoterRules,
     members: &[VoterView],
     voters: &BTreeSet<u64>,

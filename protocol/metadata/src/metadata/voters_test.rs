@@ -9,8 +9,7 @@ use protocol_base::limits::VOTER_AWAY;
 use protocol_base::topology::{ReplicaCount, Zone};
 
 use super::voters::{
-    Change, VoterRules, VoterView, is_confirmed, may_leave, next_change, next_change_under,
-    voter_count, voters_min,
+    Change, VoterRules, VoterView, is_confirmed, may_leave, next_change, voter_count, voters_min,
 };
 
 fn view(raft_id: u64, zone: &str) -> VoterView {
@@ -34,7 +33,7 @@ fn rules(voters_min: usize) -> VoterRules {
 fn converge(members: &[VoterView], voters: &[u64], leader: u64) -> (BTreeSet<u64>, Vec<Change>) {
     let mut voters: BTreeSet<u64> = voters.iter().copied().collect();
     let mut changes = Vec::new();
-    while let Some(change) = next_change_under(&rules(3), members, &voters, leader) {
+    while let Some(change) = next_change(&rules(3), members, &voters, leader) {
         voters = change.applied(&voters);
         changes.push(change);
         assert!(changes.len() < 100, "the voters do not converge: {changes:?}");
@@ -102,7 +101,7 @@ fn absent_voters_are_demoted_only_in_steps_that_lower_the_quorum() {
         let members: Vec<VoterView> = (1..=count).map(member).collect();
         let mut voters: BTreeSet<u64> = (1..=count).collect();
         let floor = voters_min(ReplicaCount::new(replicas).unwrap());
-        while let Some(change) = next_change_under(&rules(floor), &members, &voters, 1) {
+        while let Some(change) = next_change(&rules(floor), &members, &voters, 1) {
             voters = change.applied(&voters);
         }
         assert_eq!(
@@ -154,7 +153,7 @@ fn nothing_changes_without_a_quorum() {
     let mut members: Vec<VoterView> = (1..=5).map(|id| view(id, "z")).collect();
     members[1] = offline(view(2, "z"));
     members[2] = offline(view(3, "z"));
-    assert_eq!(next_change(&members, &BTreeSet::from([1, 2, 3]), 1), None);
+    assert_eq!(next_change(&rules(usize::MAX), &members, &BTreeSet::from([1, 2, 3]), 1), None);
 }
 
 proptest! {
@@ -185,7 +184,7 @@ proptest! {
         let had_majority = live(&voters) > voters.len() / 2;
         let mut changes = 0;
         let floor = [3, 5, 7, usize::MAX][prng.index(4).unwrap()];
-        while let Some(change) = next_change_under(&rules(floor), &members, &voters, 1) {
+        while let Some(change) = next_change(&rules(floor), &members, &voters, 1) {
             let after = change.applied(&voters);
             // The live voters are a majority before and after each change.
             prop_assert!(live(&voters) > voters.len() / 2 && live(&after) > after.len() / 2);
@@ -235,7 +234,8 @@ fn a_demotion_waits_for_fresh_contact_with_a_quorum() {
     let mut members: Vec<VoterView> = (1..=5).map(|id| view(id, "z")).collect();
     members[2].draining = true;
     let voters: BTreeSet<u64> = (1..=5).collect();
-    let change = next_change(&members, &voters, 1).expect("four members need three voters");
+    let change = next_change(&rules(usize::MAX), &members, &voters, 1)
+        .expect("four members need three voters");
     assert_eq!(change, Change::Demote(3));
     assert!(!is_confirmed(change, &members, &voters, Duration::ZERO), "no voter has responded yet");
     assert!(is_confirmed(change, &members, &voters, second));
@@ -243,7 +243,11 @@ fn a_demotion_waits_for_fresh_contact_with_a_quorum() {
     for id in [3, 4] {
         members[id].away = second * 2;
     }
-    assert_eq!(next_change(&members, &voters, 1), Some(change), "they may be back soon");
+    assert_eq!(
+        next_change(&rules(usize::MAX), &members, &voters, 1),
+        Some(change),
+        "they may be back soon"
+    );
     assert!(!is_confirmed(change, &members, &voters, second));
     // One of them comes back.
     members[3].away = Duration::ZERO;
@@ -261,7 +265,8 @@ fn only_a_learner_that_answers_now_is_promoted() {
     {
         let learner = VoterView { away: seconds(away), ..view(2, "z") };
         let members = [view(1, "z"), learner, VoterView { lag: 1, ..view(3, "z") }];
-        let change = next_change(&members, &voters, 1).expect("three members need three voters");
+        let change = next_change(&rules(usize::MAX), &members, &voters, 1)
+            .expect("three members need three voters");
         assert_eq!(change, Change::Promote(2));
         assert_eq!(is_confirmed(change, &members, &voters, seconds(wanted_for)), expected);
     }
@@ -294,10 +299,10 @@ fn part_time_members_vote_only_as_the_third_or_alone() {
         let ids = |text: &str| BTreeSet::from_iter(text.bytes().map(|it| u64::from(it - b'0')));
         let mut voters = ids(before);
         for _ in 0..10 {
-            let change = next_change_under(&rules, &members, &voters, 1);
+            let change = next_change(&rules, &members, &voters, 1);
             voters = change.map_or(voters.clone(), |change| change.applied(&voters));
         }
         assert_eq!(voters, ids(after), "{layout} from {before}");
-        assert_eq!(next_change_under(&rules, &members, &voters, 1), None, "{layout}");
+        assert_eq!(next_change(&rules, &members, &voters, 1), None, "{layout}");
     }
 }

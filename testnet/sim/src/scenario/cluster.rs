@@ -6,9 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::{
-    CatalogQuota, Federation, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
-};
+use node_peer::{CatalogQuota, Federation, Node, NodeSettings, StartMode};
 use node_services::index::Index;
 use node_services::meta::{Freshness, Observed, Observer};
 use node_services::peers::Placements;
@@ -82,21 +80,17 @@ impl Cluster {
         if self.plan.encrypts {
             machine.device().encrypt(!u64::from(machine_number));
         }
+        let name = DisplayName::new(&format!("n{number}")).expect("the name is valid");
         let settings = NodeSettings {
-            entry: StartMode::Stay,
-            name: DisplayName::new(&format!("n{number}")).expect("the name is valid"),
             zone,
-            store: self.plan.store.clone(),
             cache_bytes: self.plan.cache_bytes,
             heal: self.plan.heal,
-            work: WorkSettings::default(),
             scrub: self.plan.scrub,
-            index: None,
             federation: self.plan.federates.then(federation),
             spread: self.plan.spread,
             placements: self.placements.clone(),
-            planted: Planted::default(),
-            meta: MetaProbe { observer: self.observer(), ..MetaProbe::default() },
+            observer: self.observer(),
+            ..NodeSettings::new(StartMode::Stay, name, self.plan.store.clone())
         };
         let host = Arc::new(Host::new(number, machine, settings, self.oracle.clone()));
         if number == 0 {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use node_peer::{Node, NodeSettings, StartMode, StartOptions};
+use node_peer::{Node, NodeSettings, StartMode};
 use node_runtime::env::Env as _;
 use node_services::index::{ContentIndex, Id, Index};
 use protocol_base::limits::LIST_ROWS_MAX;
@@ -27,7 +27,8 @@ use crate::{CrashKind, DiskProfile, Machine, SimEnv};
 pub struct Host {
     pub number: usize,
     pub machine: Machine,
-    settings: NodeSettings,
+    /// The settings of the next start. Indexes survive crashes, like a synced disk.
+    settings: Mutex<NodeSettings>,
     oracle: Oracle,
     state: Mutex<State>,
 }
@@ -35,11 +36,8 @@ pub struct Host {
 #[derive(Debug, Default)]
 struct State {
     /// How the node founds or joins the cluster. `None` until it is invited.
-    entry: Option<StartMode>,
-    options: StartOptions,
+    mode: Option<StartMode>,
     node: Option<Node<SimEnv>>,
-    /// The indexes of names and contents. They survive crashes, like a synced disk.
-    indexes: Option<(Index, ContentIndex)>,
     compresses: bool,
     is_member: bool,
     /// Whether its disk was lost. A retired machine never restarts.
@@ -51,7 +49,7 @@ struct State {
 impl Host {
     /// Creates a host that is stopped and has no invitation.
     pub fn new(number: usize, machine: Machine, settings: NodeSettings, oracle: Oracle) -> Self {
-        Self { number, machine, settings, oracle, state: Mutex::default() }
+        Self { number, machine, settings: Mutex::new(settings), oracle, state: Mutex::default() }
     }
 
     /// Returns the node if it is running, has joined the cluster and has finished recovery.
@@ -61,14 +59,16 @@ impl Host {
 
     /// Returns the sequence numbers of the entries in its copy of another cluster's catalog.
     pub fn entries_of(&self, cluster: ClusterId) -> Result<BTreeSet<u64>, Fault> {
-        let Some(federation) = &self.settings.federation else { return Ok(BTreeSet::new()) };
+        let Some(federation) = lock(&self.settings).federation.clone() else {
+            return Ok(BTreeSet::new());
+        };
         let (after, last) = Id::range_of(cluster);
         let found = federation.index.ids(Some(&after), Some(&last), LIST_ROWS_MAX)?;
         Ok(found.into_iter().map(|(_, sequence)| sequence).collect())
     }
 
     pub(super) fn zone(&self) -> Zone {
-        self.settings.zone.clone()
+        lock(&self.settings).zone.clone()
     }
 
     /// Returns whether the machine's disk was lost.
@@ -79,7 +79,7 @@ impl Host {
     /// Returns whether it still needs an invitation.
     pub fn needs_invitation(&self) -> bool {
         let state = lock(&self.state);
-        state.entry.is_none() && !state.is_retired
+        state.mode.is_none() && !state.is_retired
     }
 
     /// Returns whether it is retired but not yet removed from the membership.
@@ -94,18 +94,18 @@ impl Host {
     }
 
     /// Sets how the node founds or joins the cluster.
-    pub fn invite(&self, entry: StartMode) {
-        lock(&self.state).entry = Some(entry);
+    pub fn invite(&self, mode: StartMode) {
+        lock(&self.state).mode = Some(mode);
     }
 
     /// Keeps the peer from starting until it is invited again.
     pub fn revoke_invitation(&self) {
-        lock(&self.state).entry = None;
+        lock(&self.state).mode = None;
     }
 
     /// Sets the feature level that its build supports from the next start on.
     pub fn set_level(&self, level: protocol_metadata::metadata::FeatureLevel) {
-        lock(&self.state).options.level = level;
+        lock(&self.settings).level = level;
     }
 
     /// Sets whether the peer compresses blocks from the next start on.
@@ -115,32 +115,33 @@ impl Host {
 
     /// Gives the peer search indexes from the next start on.
     pub fn set_indexes(&self, names: Index, contents: ContentIndex) {
-        lock(&self.state).indexes = Some((names, contents));
+        let mut settings = lock(&self.settings);
+        (settings.index, settings.contents) = (Some(names), Some(contents));
     }
 
     /// Makes the peer a witness from the next start on.
     pub fn set_witness(&self) {
-        lock(&self.state).options.witness = true;
+        lock(&self.settings).witness = true;
     }
 
     /// Makes the peer join as a part-time member.
     pub fn set_part_time(&self) {
-        lock(&self.state).options.part_time = true;
+        lock(&self.settings).part_time = true;
     }
 
     pub(super) fn is_witness(&self) -> bool {
-        lock(&self.state).options.witness
+        lock(&self.settings).witness
     }
 
     /// Makes the next join replace this peer's earlier membership.
     pub fn set_rejoining(&self) {
-        lock(&self.state).options.rejoin = true;
+        lock(&self.settings).rejoin = true;
     }
 
     /// Returns whether the node is stopped and can be started.
     pub fn is_down(&self) -> bool {
         let state = lock(&self.state);
-        !self.machine.is_running() && !state.is_retired && state.entry.is_some()
+        !self.machine.is_running() && !state.is_retired && state.mode.is_some()
     }
 
     /// Starts the node, unless it is already running, has not been invited or has lost its disk.
@@ -148,18 +149,15 @@ impl Host {
         if !self.is_down() {
             return;
         }
-        let Some(entry) = lock(&self.state).entry.clone() else { return };
-        let mut settings = NodeSettings { entry, ..self.settings.clone() };
-        let options = lock(&self.state).options;
-        if options.witness {
+        let Some(mode) = lock(&self.state).mode.clone() else { return };
+        let mut settings = NodeSettings { mode, ..lock(&self.settings).clone() };
+        if settings.witness {
             settings.store.capacity_bytes = 0;
         }
-        let (names, contents) = lock(&self.state).indexes.clone().unzip();
-        settings.index = names.or(settings.index);
         let env = self.machine.boot();
         let host = Arc::clone(self);
         env.clone().spawn("node", async move {
-            match Box::pin(node_peer::start(env.clone(), settings, options, contents)).await {
+            match Box::pin(node_peer::start(env.clone(), settings)).await {
                 Ok(node) => {
                     host.on_started(node.clone());
                     let reason = node.failed().await;

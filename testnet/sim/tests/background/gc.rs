@@ -2,16 +2,11 @@
 
 use std::time::Duration;
 
-use node_peer::{
-    Founding, HealSettings, MetaProbe, Node, NodeSettings, Planted, StartMode, WorkSettings,
-};
-use node_services::peers::Placements;
+use node_peer::{Founding, HealSettings, Node, NodeSettings, StartMode};
 use node_services::store::Store;
 use protocol_base::OwnerId;
 use protocol_base::invite::secret_hash;
-use protocol_base::topology::{ReplicaCount, Zone};
-use protocol_blocks::repair::ScrubSettings;
-use protocol_blocks::transfer::ForwardPolicy;
+use protocol_base::topology::ReplicaCount;
 use protocol_metadata::metadata::{
     Actor, BucketName, Content, ContentType, ControlOp, DisplayName, ObjectKey, Op, Outcome,
     Precondition, UserName, upload_in,
@@ -41,22 +36,11 @@ impl Peer {
             grace_ms: 1_000,
         };
         let settings = NodeSettings {
-            entry: StartMode::Found(founding),
-            name,
-            zone: Zone::default(),
-            store: store_settings(),
-            cache_bytes: 0,
             heal: HealSettings { interval: SETTLE / 2, ..HealSettings::default() },
-            work: WorkSettings::default(),
-            scrub: ScrubSettings::default(),
-            index: None,
-            federation: None,
-            spread: ForwardPolicy::default(),
-            placements: Placements::default(),
-            planted: Planted::default(),
-            meta: MetaProbe::default(),
+            ..NodeSettings::new(StartMode::Found(founding), name, store_settings())
         };
-        let node = Box::pin(Node::start(machine.boot(), settings)).await.expect("the peer starts");
+        let node =
+            Box::pin(node_peer::start(machine.boot(), settings)).await.expect("the peer starts");
         world.clock().sleep(SETTLE).await;
         Self { world, machine, node }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt as _};
 use node_services::store::{DeletedPartitions, DeletionGuard, Store};
 use protocol_base::OwnerId;
+use protocol_base::erasure::StorageClass;
 use protocol_base::limits::STORE_DROP_ROWS_MAX;
 use protocol_base::placement::Partition;
 use protocol_blocks::repair::Bucket;
@@ -36,7 +37,10 @@ async fn owners(store: &Store<SimEnv>, limit: usize) -> Vec<OwnerId> {
 }
 
 async fn delete_partitions(store: &Store<SimEnv>, confirmed: Confirmed) -> DeletedPartitions {
-    store.delete_partitions(confirmed, DeletionGuard::new(|| true)).await.expect("the disk works")
+    store
+        .delete_partitions(StorageClass::Replicated, confirmed, DeletionGuard::new(|| true))
+        .await
+        .expect("the disk works")
 }
 
 #[test]
@@ -85,7 +89,7 @@ fn an_expired_confirmation_stops_the_deletion_and_a_new_one_completes_it() {
         let checks = AtomicU32::new(0);
         let expiring = DeletionGuard::new(move || checks.fetch_add(1, Ordering::Relaxed) < 3);
         assert_eq!(
-            store.delete_partitions(confirmed, expiring).await.unwrap(),
+            store.delete_partitions(StorageClass::Replicated, confirmed, expiring).await.unwrap(),
             DeletedPartitions::default()
         );
         let left = owners(store, usize::MAX).await.len() as u64;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use node_peer::repair::ScanMetrics;
 use node_services::store::{DeletionGuard, Store, SummaryCache};
+use protocol_base::erasure::StorageClass;
 use protocol_base::fault_injection::Bugs;
 use protocol_base::limits::FULL_SCAN_INTERVAL;
 use protocol_base::{OwnerId, Prng};
@@ -42,7 +43,7 @@ async fn mutate(store: &Store<SimEnv>, mut prng: Prng) {
             let summary = full_scan(store).await;
             let some = summary.partitions().filter(|_| prng.chance(1, 8)).collect();
             store
-                .delete_partitions(some, DeletionGuard::new(|| true))
+                .delete_partitions(StorageClass::Replicated, some, DeletionGuard::new(|| true))
                 .await
                 .expect("the disk works");
         }

@@ -4,7 +4,6 @@ mod absent_voters;
 mod batch;
 mod cache;
 mod catalogs;
-mod compat;
 mod content_search;
 mod encryption;
 mod erasure;

@@ -60,7 +60,7 @@ struct Kind {
 pub(in crate::bench) fn run(scratch: &Scratch, objects: u64) -> anyhow::Result<Searches> {
     ensure!(objects >= STEP, "the benchmark needs at least {STEP} names");
     let folder = scratch.path().join("names");
-    let index = Index::open(&folder).map_err(fault)?;
+    let index = Index::open(&folder, &Default::default()).map_err(fault)?;
     let ours = cost(&folder, objects, || {
         for first in (0..objects).step_by(usize::try_from(STEP)?) {
             let names = first..(first + STEP).min(objects);

@@ -1,7 +1,6 @@
 //! Loads the TLS certificate and reloads it when its files change.
 
 use std::io;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,10 +29,6 @@ const PEM_BYTES_MAX: u64 = 1 << 20;
 /// The last valid certificate and key found in a pair of files, or an automatic certificate.
 #[derive(Clone, Debug)]
 pub struct ServerCertificate(CertificateSource);
-
-// The released type has these traits. A certificate is replaced whole, so a panic cannot tear it.
-impl UnwindSafe for ServerCertificate {}
-impl RefUnwindSafe for ServerCertificate {}
 
 #[derive(Clone, Debug)]
 enum CertificateSource {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use futures::FutureExt as _;
-use node_peer::objects::s3::assemble_as;
+use node_peer::objects::s3::assemble;
 use node_runtime::env::Env;
 use protocol_api::s3::customer_key::Nonce;
 use protocol_api::s3::encode_path;
@@ -120,7 +120,7 @@ async fn commit(call: &Call, name: &ObjectName, id: u64, listed: &[ListedPart]) 
 
     let mut parts = stored;
     parts.retain(|part| listed.binary_search_by_key(&part.number, |listed| listed.number).is_ok());
-    let (staged, manifest) = Box::pin(assemble_as(call.node.objects(), &parts, is_sealed)).await?;
+    let (staged, manifest) = Box::pin(assemble(call.node.objects(), &parts, is_sealed)).await?;
     let count = u32::try_from(parts.len()).unwrap_or(S3_PARTS_MAX);
     object.attributes = Attributes {
         md5: md5_of_parts(listed),

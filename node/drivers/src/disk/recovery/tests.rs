@@ -39,7 +39,7 @@ impl Case {
     }
 
     fn open(&self) -> Result<RealDisk, DiskError> {
-        RealDisk::open(self.dir.path())
+        RealDisk::open(self.dir.path(), &Default::default())
     }
 
     /// Writes `values` in order, and syncs those in `synced`.

@@ -48,7 +48,7 @@ use super::nat::{NamedRelays, Observation, Reachability};
 use super::outboxes::{Outboxes, PerClass};
 use super::pending_connects::{PendingConnects, notify};
 use super::sessions::Admission;
-use super::settings::{NetOptions, NetSettings, StartError, with_bare_host};
+use super::settings::{NetSettings, StartError, with_bare_host};
 use super::stream_tasks::{StreamFailure, StreamTasks};
 use super::transport::{self, OffLinkFilter, PrivateAddresses, TransportOptions};
 use block_sockets::{BlockSockets, SOCKETS_MAX};
@@ -162,7 +162,6 @@ impl SwarmTask {
     /// Binds the listen addresses. Must be called within a Tokio runtime.
     pub(super) fn new(
         settings: &NetSettings,
-        options: &NetOptions,
         stack: TransportOptions,
         parts: SwarmShared,
     ) -> Result<Self, StartError> {
@@ -171,7 +170,7 @@ impl SwarmTask {
         let bootstrap = parse(&settings.bootstrap)?;
         let with_mdns = settings.mdns && !listen.iter().all(is_loopback);
         let announced =
-            parse(&options.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
+            parse(&settings.announce.iter().map(|it| with_bare_host(it)).collect::<Vec<_>>())?;
         let (circuits, relay_client) = relay::client::new(key.public().to_peer_id());
         let (sockets_in, sockets) = mpsc::channel(SOCKETS_MAX);
         let port = transport::socket_port(&key, stack, parts.members.clone(), sockets_in)?;
@@ -265,8 +264,8 @@ impl SwarmTask {
             let event = FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr: &mark });
             task.swarm.behaviour_mut().identify.on_swarm_event(event);
         }
-        task.reachability.named_relays = NamedRelays::new(parse(&options.relays)?);
-        if options.upnp {
+        task.reachability.named_relays = NamedRelays::new(parse(&settings.relays)?);
+        if settings.upnp {
             task.reachability.upnp = Some(Err("the router has not responded yet".to_owned()));
             let local = *task.swarm.local_peer_id();
             let forward = upnp::keep_forwarded(local, free, Arc::clone(&task.mappings));

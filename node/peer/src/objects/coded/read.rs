@@ -119,7 +119,7 @@ pub(crate) async fn collect<E: Env>(
                 continue;
             }
             GatherStep::Wait(until) => until,
-            GatherStep::Exhausted | _ => match listed.take().filter(|_| !fragments.is_empty()) {
+            GatherStep::Exhausted => match listed.take().filter(|_| !fragments.is_empty()) {
                 Some(listed) => {
                     selection.gather.extend(view.remaining_peers(&listed));
                     continue;

@@ -117,7 +117,7 @@ impl<'a> SurplusPartitions<'a> {
         let count = evictable.len() as u64;
         let deletion_guard =
             deletion_guard(context, evidence, self.corrupt_before, self.incarnations.clone());
-        let deleted = context.store.delete_partitions_in(class, evictable, deletion_guard).await;
+        let deleted = context.store.delete_partitions(class, evictable, deletion_guard).await;
         // Invalidate after an error too, since it does not say what was deleted.
         eviction.inventory.invalidate();
         drop(pause);

@@ -69,7 +69,7 @@ impl StoreBuilder<Types, Log<TestEnv<RealDisk>>, Machine<TestEnv<RealDisk>>, Roc
     ) -> Result<(Rocks, Log<TestEnv<RealDisk>>, Machine<TestEnv<RealDisk>>), StorageError<Types>>
     {
         let dir = tempfile::tempdir().unwrap();
-        let disk = RealDisk::open(dir.path()).unwrap();
+        let disk = RealDisk::open(dir.path(), &Default::default()).unwrap();
         let env = TestEnv::new(disk.clone());
         let log = open(&env, false, Bugs::NONE).await;
         Ok((Rocks { disk, _dir: dir }, log, machine(&env).await))

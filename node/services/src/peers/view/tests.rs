@@ -125,12 +125,3 @@ fn counts_only_online_assigned_replicas() {
     let view = View::new(id(1), placement(1..=3), vec![placement(1..=9)], peers, [id(2)].into());
     assert!(cids().all(|cid| view.other_online_replicas(&cid) == 1));
 }
-
-#[test]
-fn other_draining_peers_do_not_count_as_holders() {
-    for leaves in [false, true] {
-        let peers = (1..=3).map(|n| (id(n), info(n, n == 1 || leaves))).collect();
-        let view = View::new(id(1), placement(1..=3), Vec::new(), peers, [id(3)].into());
-        assert!(cids().all(|cid| view.is_left_alone_with(&cid) == leaves));
-    }
-}

@@ -9,7 +9,6 @@ mod former;
 mod holding;
 mod preferred;
 mod pulls;
-mod released;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -144,7 +144,7 @@ async fn put_parts(cluster: &Cluster, sizes: &[usize]) -> (File, Cid) {
         parts.push(part);
         whole.extend_from_slice(&bytes);
     }
-    let (staged, manifest) = Box::pin(s3::assemble(node.objects(), &parts)).await.unwrap();
+    let (staged, manifest) = Box::pin(s3::assemble(node.objects(), &parts, false)).await.unwrap();
     let mut object = NewObject::default();
     let parts = u32::try_from(parts.len()).unwrap();
     object.attributes.assembly = Some(Assembly { upload_id: id, parts, manifest });

@@ -173,7 +173,7 @@ fn every_peer_finds_and_measures_the_fragments_of_a_leased_upload() {
             for (op, reason) in
                 [(put_op(root, ONE_LEAF + 1, upload), "300001 bytes"), (pin, "coded")]
             {
-                let commit = refer(peer.objects(), actor(), new_request(peer.env()), op);
+                let commit = refer(peer.objects(), actor(), new_request(peer.env()), op, None);
                 let fault = Box::pin(commit).await.unwrap_err();
                 assert!(fault.kind == Kind::Invalid && fault.detail.contains(reason), "{fault}");
             }
@@ -181,7 +181,7 @@ fn every_peer_finds_and_measures_the_fragments_of_a_leased_upload() {
         // A resumed upload commits under a new lease.
         let (resumed, _) = begin_upload(node.objects(), actor()).await.unwrap();
         let op = put_op(root, ONE_LEAF, resumed);
-        Box::pin(refer(node.objects(), actor(), new_request(node.env()), op)).await.unwrap();
+        Box::pin(refer(node.objects(), actor(), new_request(node.env()), op, None)).await.unwrap();
         assert_eq!(stored(cluster, root), [0, 3]);
         for lease in [upload, resumed] {
             end_upload(node.objects(), actor(), lease).await.unwrap();

@@ -38,7 +38,6 @@ impl Step<'_> {
                 UnmetClass::Replicas { .. } => (before.check(coding).is_ok(), "keep the count"),
                 // Peers are given their zones one at a time, starting from a single zone.
                 UnmetClass::Zones { .. } => (zones(&after) < zones(&before), "add a peer first"),
-                _ => (before.check(coding).is_ok(), "keep the present layout"),
             };
             if is_worse {
                 let buckets = self.buckets_in(coding)?;

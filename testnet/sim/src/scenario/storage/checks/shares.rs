@@ -52,7 +52,6 @@ fn may_begin(change: &Change<'_>, share: &Share) -> bool {
         Scope::Folder(_) => change.before.granted(&share.creator, &share.bucket).is_some(),
         // The permission check covers each upload.
         Scope::DropBox { .. } => true,
-        _ => false,
     };
     may_read && sender.user == Some(&share.creator) && is_unblocked(change, share)
 }

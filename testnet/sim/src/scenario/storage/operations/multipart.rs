@@ -58,7 +58,7 @@ pub(super) async fn complete_multipart(mut client: Client) -> Result<(), Fault> 
     let (id, upload) = client.pick(uploads)?;
     let is_sealed = upload.object.attributes.sealed_key().is_some();
     let (staged, manifest) =
-        Box::pin(s3::assemble_as(client.node.objects(), &upload.parts, is_sealed)).await?;
+        Box::pin(s3::assemble(client.node.objects(), &upload.parts, is_sealed)).await?;
     let contents = upload.parts.iter().map(|part| client.ledger.content(&part.root));
     if let Some(contents) = contents.collect::<Option<Vec<_>>>() {
         client.ledger.record_content(staged.root(), contents.concat().into());

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use node_peer::UploadOptions;
 use node_peer::objects::s3::Staged;
 use node_peer::objects::{
-    Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object,
-    refer_with_base, upload_part_for,
+    Base, Change, Description, EditAt, begin_upload, edit_object, end_upload, put_object, refer,
+    upload_part_for,
 };
 use protocol_base::{Cid, Fault, OwnerId};
 use protocol_metadata::metadata::s3::{Attributes, Condition, NewObject, Origin, PutObject, S3Op};
@@ -172,7 +172,7 @@ pub(super) async fn reuse_blocks(mut client: Client) -> Result<(), Fault> {
         precondition,
         create_bucket: false,
     };
-    let result = Box::pin(refer_with_base(&objects, actor.clone(), request, op, base)).await;
+    let result = Box::pin(refer(&objects, actor.clone(), request, op, base)).await;
     if result.is_ok() {
         expect_current(&client, &to, root);
     }
@@ -206,7 +206,7 @@ pub(super) async fn leased_put(mut client: Client) -> Result<(), Fault> {
         precondition,
         create_bucket: false,
     };
-    let result = Box::pin(refer_with_base(&objects, actor.clone(), request, op, None)).await;
+    let result = Box::pin(refer(&objects, actor.clone(), request, op, None)).await;
     if result.is_ok() {
         expect_current(&client, &name, root.cid);
     }
