@@ -3,11 +3,8 @@
 //! The state is a log of frames. A frame is a little-endian `u32` length, the first 8 bytes of the
 //! payload's SHA-256, and a payload of [`Record`]s in the encoding of `protocol_base::format`.
 //!
-//! Version 0.4 may sync the same directory, and refuses a record that it does not know. A newer
-//! record is therefore stored as the end of an intent for an impossible path, which changes nothing
-//! there. That path is a NUL followed by the record in Base64. Version 0.5 decodes those paths and
-//! is as strict, so the records that it does not know begin with a slash instead. Every release
-//! without [`Base::version`] skips a path of `./` and a number, which gives the preceding record its version.
+//! The end of an intent for an impossible path carries other data. A path of `./` and a number gives
+//! the preceding record its [`Base::version`]. In older logs, a path of a NUL or a slash wraps a record in Base64.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -131,6 +128,7 @@ pub enum Record {
     Folder(String, bool),
     RemoteIntent(String, RemoteIntent),
     LocalIntent(String, Option<LocalIntent>),
+    /// Occurs only in older logs, and has no effect.
     Deletions(DeletionCount),
     FolderIntent(String, FolderIntent),
     /// Sets the identity of a synced folder's directory.
@@ -162,7 +160,6 @@ pub struct Ledger {
     pub remote_intents: BTreeMap<String, Vec<RemoteIntent>>,
     pub local_intents: BTreeMap<String, LocalIntent>,
     pub folder_intents: BTreeMap<String, FolderIntent>,
-    pub deletions: DeletionCount,
     /// The roots of the groups in transit, each with the seals under which this computer may write.
     pub claims: BTreeMap<String, Vec<u64>>,
     pub burst: BTreeMap<String, BurstFile>,
@@ -241,7 +238,7 @@ impl Ledger {
                 intents.push(intent);
             }
             Record::LocalIntent(path, intent) => set(&mut self.local_intents, path, intent),
-            Record::Deletions(count) => self.deletions = count,
+            Record::Deletions(_) => {}
             Record::NoFolderId(path) => drop(self.folder_ids.remove(&path)),
             Record::ForgetDeletions => {
                 self.files.values_mut().for_each(|base| base.was_ignored = true);
@@ -270,7 +267,6 @@ impl Ledger {
         let header = [
             Record::Restart { location: self.location.clone() },
             Record::Cursor(self.cursor.clone()),
-            Record::Deletions(self.deletions),
         ];
         let files = self.files.iter().map(|(path, base)| Record::File(path.clone(), Some(**base)));
         let folders = self.folders.iter().map(|path| Record::Folder(path.clone(), true));
@@ -331,28 +327,6 @@ impl Record {
         Some(&mut base.version)
     }
 
-    fn into_stored(self) -> io::Result<Self> {
-        let is_released = matches!(
-            self,
-            Self::Revision(_)
-                | Self::Restart { .. }
-                | Self::Cursor(_)
-                | Self::File(..)
-                | Self::Folder(..)
-                | Self::RemoteIntent(..)
-                | Self::LocalIntent(..)
-                | Self::Deletions(_)
-                | Self::FolderIntent(..)
-                | Self::FolderId(..)
-        );
-        if is_released && !matches!(self, Self::LocalIntent(_, Some(LocalIntent::Follow { .. }))) {
-            return Ok(self);
-        }
-        let bytes = encode("sync state", &self, FRAME_BYTES_MAX).map_err(io::Error::other)?;
-        let mark = if matches!(self, Self::Origin(..)) { '/' } else { '\0' };
-        Ok(Self::LocalIntent(format!("{mark}{}", BASE64_STANDARD.encode(bytes)), None))
-    }
-
     fn from_stored(stored: Self) -> io::Result<Self> {
         let Self::LocalIntent(path, None) = &stored else { return Ok(stored) };
         let Some(text) = path.strip_prefix(['\0', '/']) else { return Ok(stored) };
@@ -369,7 +343,7 @@ pub fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
     let mut stored = Vec::new();
     for mut record in records.iter().cloned() {
         let version = record.version_mut().copied().filter(|version| *version > 0);
-        stored.push(record.into_stored()?);
+        stored.push(record);
         stored.extend(version.map(|it| Record::LocalIntent(format!("{VERSION_MARK}{it}"), None)));
     }
     let payload = encode("sync state", &stored, FRAME_BYTES_MAX).map_err(io::Error::other)?;

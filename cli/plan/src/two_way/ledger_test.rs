@@ -1,5 +1,7 @@
 //! Tests that the stored state keeps its format, and that damage only ever removes whole commits.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use protocol_base::format::encode;
 use protocol_base::{Cid, Codec};
 
 use super::base::{Base, DeletionCount, LocalFile};
@@ -49,10 +51,24 @@ fn records() -> Vec<Record> {
     ]
 }
 
+/// Returns a frame whose records are wrapped in Base64, as in an older log.
+fn wrapped_frame(mark: char, records: &[Record]) -> Vec<u8> {
+    let wrap = |record: &Record| {
+        let text = BASE64_STANDARD.encode(encode("sync state", record, 1024).unwrap());
+        Record::LocalIntent(format!("{mark}{text}"), None)
+    };
+    let bytes = frame(&Vec::from_iter(records.iter().map(wrap))).unwrap();
+    let plain = replay(&frame(records).unwrap()[..]).unwrap();
+    assert_eq!(replay(&bytes[..]).unwrap().ledger, plain.ledger);
+    bytes
+}
+
 #[test]
 fn the_format_is_stable_and_a_snapshot_has_every_record() {
     let bytes = frame(&records()).unwrap();
-    assert_eq!(replay(&bytes[..]).unwrap().ledger.snapshot().collect::<Vec<_>>(), records());
+    let mut expected = records();
+    expected.retain(|record| !matches!(record, Record::Deletions(_)));
+    assert_eq!(replay(&bytes[..]).unwrap().ledger.snapshot().collect::<Vec<_>>(), expected);
     assert_eq!(
         Cid::of(Codec::Raw, &bytes).to_string(),
         "bafkreietck4ghwnqor63c2ssyzhhadsb75fihgv6rdekfgudytkcxxxvtu"
@@ -84,9 +100,9 @@ fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
         Record::Rules([("e".into(), "f".into())].into()),
         Record::Flag(Flag::RemoteRules, true),
     ];
-    let bytes = frame(&records).unwrap();
+    let bytes = wrapped_frame('\0', &records);
     let snapshot = Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot());
-    assert_eq!(snapshot[3..records.len()], records[3..]);
+    assert_eq!(snapshot[2..records.len() - 1], records[3..]);
     assert_eq!(
         Cid::of(Codec::Raw, &bytes).to_string(),
         "bafkreidv2kcew7uchwzdf4d5budks5pmv4iuvogib5ds36rvrtvj6jyyhe"
@@ -97,7 +113,7 @@ fn what_waits_keeps_its_format_and_is_in_a_snapshot() {
 fn an_origin_keeps_its_format_and_is_in_a_snapshot() {
     let origin = Origin::new("a", Cid::of(Codec::Raw, b"a"), Some(1));
     let record = Record::Origin("b".into(), Some(origin));
-    let bytes = frame(std::slice::from_ref(&record)).unwrap();
+    let bytes = wrapped_frame('/', std::slice::from_ref(&record));
     assert!(replay(&bytes[..]).unwrap().ledger.snapshot().any(|it| it == record));
     assert_eq!(
         Cid::of(Codec::Raw, &bytes).to_string(),
@@ -106,7 +122,7 @@ fn an_origin_keeps_its_format_and_is_in_a_snapshot() {
 }
 
 #[test]
-fn versions_are_stored_in_records_that_older_clients_skip() {
+fn versions_are_stored_in_records_of_their_own() {
     let Record::File(_, Some(base)) = records()[3] else { panic!("the fourth record is a base") };
     let (old, base) = (frame(&records()[3..4]).unwrap(), Base { version: 12, ..base });
     let records = [
@@ -116,9 +132,9 @@ fn versions_are_stored_in_records_that_older_clients_skip() {
     ];
     let bytes = frame(&records).unwrap();
     assert!(bytes.ends_with(b"\x06\x04./12\x00"), "{bytes:?}");
-    assert_eq!(Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot())[3..6], records);
-    let after_older_client = replay(&[bytes, old].concat()[..]).unwrap().ledger;
-    assert_eq!(after_older_client.files["a/b"].version, 0);
+    assert_eq!(Vec::from_iter(replay(&bytes[..]).unwrap().ledger.snapshot())[2..5], records);
+    let unversioned = replay(&[bytes, old].concat()[..]).unwrap().ledger;
+    assert_eq!(unversioned.files["a/b"].version, 0);
 }
 
 #[test]
