@@ -51,7 +51,7 @@ pub(super) struct ModelBucket {
 }
 
 impl ModelBucket {
-    pub(super) fn new(level: FeatureLevel) -> Self {
+    pub(super) fn new() -> Self {
         let mut model = Self::default();
         let first = Member {
             raft_id: 1,
@@ -72,6 +72,7 @@ impl ModelBucket {
             grace_ms: GRACE_MS,
         });
         model.system(Op::OpenSession { raft_id: 1, ttl_ms: 1000 });
+        let level = FeatureLevel::LATEST;
         model.system(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
         model.system(Op::CreateUser { name: owner(), role: Role::User });
         model.user(Op::CreateBucket { name: bucket() }).unwrap();

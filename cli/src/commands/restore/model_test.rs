@@ -11,8 +11,9 @@ use std::task::{Context, Poll, Waker};
 
 use protocol_api::{RestoreCheck, RestoreForecast};
 use protocol_base::fault_injection::{Bug, inject};
+use protocol_base::limits::RESTORE_OBJECTS_FACTOR;
 use protocol_base::{Cid, Fault, Kind, Prng, WallTime};
-use protocol_metadata::metadata::{FeatureLevel, Op, QuotaOp};
+use protocol_metadata::metadata::{Op, QuotaOp};
 
 use super::model_bucket::{KEYS, ModelBucket, Tree, bucket, op_of, owner};
 use super::procedure::{Change, RestoreMode, RestoreResult, RestoreSite, restore};
@@ -157,7 +158,10 @@ fn set_quotas(model: &mut ModelBucket, [bytes, objects, user_bytes]: [Option<u64
         owner: None,
         keep_versions: None,
         quota_bytes: Some(bytes.map(|margin| (used.bytes + margin).max(1))),
-        quota_objects: Some(objects.map(|margin| (used.objects + margin).max(1))),
+        // A restore may reach a multiple of this quota.
+        quota_objects: Some(
+            objects.map(|margin| ((used.objects + margin) / RESTORE_OBJECTS_FACTOR).max(1)),
+        ),
     });
     let bytes = Some(user_bytes.map(|margin| used.bytes + margin));
     model.system(Op::Quota(QuotaOp::Set { user: owner(), bytes, buckets: None }));
@@ -222,9 +226,7 @@ fn check_run(site: ModelSite<'_>, goal: &Goal, events: &mut Events) -> Result<()
 fn run_seed(seed: u64, events: &mut Events) -> Vec<&'static str> {
     let mut violations = Vec::new();
     let prng = &mut Prng::new(seed);
-    // Byte quotas refuse a restore only below level 5.
-    let level = if seed.is_multiple_of(2) { FeatureLevel::LATEST } else { FeatureLevel::FILES };
-    let model = &mut ModelBucket::new(level);
+    let model = &mut ModelBucket::new();
     let mut past = Vec::new();
     for _ in 0..ROUNDS {
         model.keep_versions(pick(prng, &[None, Some(2), Some(2), Some(3)]));
@@ -292,11 +294,12 @@ fn the_model_finds_the_injected_bugs() {
     }
 }
 
-/// Below level 4 a revert still trims, so the restore must not start.
+/// If a revert would trim that version, the restore must not start.
 #[test]
 fn restoring_one_file_keeps_the_version_that_another_needs() {
-    for level in [FeatureLevel::DATA_SAFETY, FeatureLevel::FILES] {
-        let model = &mut ModelBucket::new(level);
+    for trims in [true, false] {
+        let _bug = inject(trims.then_some(Bug::TrimOnRevert));
+        let model = &mut ModelBucket::new();
         model.keep_versions(Some(3));
         model.put("b", None).unwrap();
         model.put("a", None).unwrap();
@@ -306,7 +309,7 @@ fn restoring_one_file_keeps_the_version_that_another_needs() {
         let before = retained(model);
         let end = ModelSite::new(model, Prng::new(1), false).run(&goal, false).unwrap();
         assert_eq!(retained(model), before);
-        assert_eq!(end.is_ok(), level == FeatureLevel::FILES);
+        assert_eq!(end.is_ok(), !trims);
         assert_eq!(model.tree() == goal.tree, end.is_ok());
     }
 }
