@@ -9,12 +9,6 @@ pub fn time(rfc3339: &str) -> String {
         .map_or_else(|_| rfc3339.to_owned(), |time| relative(&time, &Local::now()))
 }
 
-/// Like [`time`], for milliseconds since the Unix epoch.
-pub fn time_of_millis(millis: u64) -> String {
-    let time = i64::try_from(millis).ok().and_then(DateTime::from_timestamp_millis);
-    time.map_or_else(|| "never".to_owned(), |time| relative(&time, &Local::now()))
-}
-
 /// Like [`time`], for text that is read on another day: `3 Jan 2025 07:35`.
 pub fn date_and_time(rfc3339: &str) -> String {
     let local = DateTime::parse_from_rfc3339(rfc3339).map(|time| time.with_timezone(&Local));

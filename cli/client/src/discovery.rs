@@ -55,14 +55,11 @@ impl Discovery {
     }
 }
 
-/// Asks the first peer that responds. An older peer reports no endpoints.
+/// Asks the first peer that responds.
 pub async fn discover(endpoints: &Endpoints) -> Result<Discovery, Fault> {
     let mut found = Discovery { trust: endpoints.trust().clone(), ..Discovery::default() };
     let request = ApiRequest::get("endpoints", "list the peers' endpoints");
-    let listing: protocol_api::Endpoints = match request.send(endpoints).await {
-        Err(fault) if fault.kind == Kind::NotFound => return Ok(found),
-        listing => listing?,
-    };
+    let listing: protocol_api::Endpoints = request.send(endpoints).await?;
     let source = endpoints.last_used().url_of("");
     found.names = lasting_names(&source, &listing, is_this_machine(&source));
     if let Some(fingerprint) = listing.ca_fingerprint.filter(|_| source.scheme() == "https")
@@ -145,18 +142,15 @@ pub fn base_text(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_owned()
 }
 
-/// Reads the cluster's options. Returns `None` if the peer predates them.
-pub async fn options(endpoints: &Endpoints) -> Result<Option<ClusterOptions>, Fault> {
+/// Reads the cluster's options.
+pub async fn options(endpoints: &Endpoints) -> Result<ClusterOptions, Fault> {
     let request = ApiRequest::get("cluster/options", "read the settings").no_unavailable_retries();
-    match request.send::<ClusterOptions>(endpoints).await {
-        Err(fault) if fault.kind == Kind::NotFound => Ok(None),
-        found => found.map(Some),
-    }
+    request.send(endpoints).await
 }
 
 /// Returns the base of links for other people: the cluster's URL, or else the endpoint in use.
 pub async fn link_base(endpoints: &Endpoints) -> Url {
-    let mut configured = options(endpoints).await.ok().flatten().and_then(|options| options.url);
+    let mut configured = options(endpoints).await.ok().and_then(|options| options.url);
     if configured.is_none()
         && endpoints.uses_socket()
         && let Ok(Snapshot { status, .. }) = status::fetch(endpoints).await
@@ -198,9 +192,11 @@ mod tests {
 
     #[test]
     fn a_profile_learns_the_names_of_the_cluster_over_https() {
-        let mut listing = protocol_api::Endpoints::default();
-        listing.local_name = Some("h.local".into());
-        listing.ca_fingerprint = Some(String::new());
+        let mut listing = protocol_api::Endpoints {
+            local_name: Some("h.local".into()),
+            ca_fingerprint: Some(String::new()),
+            ..Default::default()
+        };
         for (given, url, is_member, expected) in [
             ("https://a:1", "https://h.local:1", false, "https://h.local:1 b"),
             ("https://a", "https://h.example", false, "https://h.local https://h.example b"),

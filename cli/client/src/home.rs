@@ -15,11 +15,7 @@ pub async fn fetch(endpoints: &Endpoints, create: bool) -> Result<Home, Fault> {
         true => ApiRequest::write(Method::POST, "home", "create your home"),
         false => ApiRequest::get("home", "find your home"),
     };
-    match Box::pin(request.send::<Home>(endpoints)).await {
-        // Earlier versions lack the route.
-        Err(fault) if fault.kind == Kind::NotFound => Ok(Home::default()),
-        home => home,
-    }
+    Box::pin(request.send(endpoints)).await
 }
 
 /// Refuses another cluster's bucket, `Home`, and a missing bucket `home` or `shared`, which an

@@ -15,33 +15,31 @@ pub struct EditBase {
     pub version: u64,
 }
 
-/// Returns the last version in which `key` had the content `root`, or 0 if none is recorded. Returns
-/// `None` if the peer is too old to tell.
+/// Returns the last version in which `key` had the content `root`, or 0 if none is recorded.
 pub async fn base_version(
     endpoints: &Endpoints,
     bucket: &str,
     key: &str,
     root: &str,
-) -> Result<Option<u64>, Fault> {
+) -> Result<u64, Fault> {
     let name = Name { bucket: bucket.to_owned(), key: key.to_owned() };
     let request = ApiRequest::get(name.path("whereabouts"), format!("find where {name} went"));
-    let found = request.parameter("root", root).send_if_routed::<Value>(endpoints).await?;
+    let found = Box::pin(request.parameter("root", root).send::<Value>(endpoints)).await?;
     let invalid = || Fault::new(Kind::Internal, format!("the peer gave no version for {name}"));
-    let version = |found: Value| found["version"].as_str()?.parse().ok();
-    found.map(|found| version(found).ok_or_else(invalid)).transpose()
+    found["version"].as_str().and_then(|version| version.parse().ok()).ok_or_else(invalid)
 }
 
 /// Asks where the file is now, and whether the edit would gain readers at `target`. That defaults to
-/// the file's key, or else its old one. Returns `None` if the peer is too old to tell.
+/// the file's key, or else its old one.
 pub async fn whereabouts(
     endpoints: &Endpoints,
     bucket: &str,
     base: &EditBase,
     target: Option<&str>,
-) -> Result<Option<Whereabouts>, Fault> {
+) -> Result<Whereabouts, Fault> {
     let name = Name { bucket: bucket.to_owned(), key: base.key.clone() };
     let request = ApiRequest::get(name.path("whereabouts"), format!("find where {name} went"))
         .parameter("version", base.version)
         .parameter_if("target", target);
-    request.send_if_routed(endpoints).await
+    Box::pin(request.send(endpoints)).await
 }

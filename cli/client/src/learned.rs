@@ -1,7 +1,7 @@
 //! Stores the user, endpoints and root certificate that a login learns, beside `profiles.toml`.
 //!
-//! Older clients share that file and reject unknown keys, so these go to `learned.toml`. The root is
-//! also written to a PEM file, which the profile names as its `ca-cert` for those clients.
+//! They are in `learned.toml`, and apply only while the profile is unchanged. The root is also written
+//! to a PEM file, which the profile names as its `ca-cert`, so that an edited profile still trusts it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,12 +23,12 @@ const ROOTS: &str = "learned-roots";
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 struct Learned {
-    /// The digest of the profile. An older client may have replaced it with a login to another
+    /// The digest of the profile. The user may have edited it to log in to another
     /// cluster, whose token must not go to these endpoints.
     profile: String,
     endpoints: Vec<String>,
     cluster_ca: Option<ClusterRoot>,
-    /// Whether the profile's `ca-cert` is only there for older clients.
+    /// Whether the profile's `ca-cert` is the PEM file of `cluster_ca`.
     has_root_file: bool,
     user: Option<String>,
 }
@@ -49,7 +49,7 @@ pub(crate) fn load(
 ) -> Result<(), Fault> {
     for (name, learned) in read_tables::<Learned>(&directory.join(FILE))? {
         let Some(profile) = profiles.get_mut(&name) else { continue };
-        // Version 0.4 writes both to the profile itself, and they are then the newer ones.
+        // Version 0.4 stored both in the profile itself, and they are then the newer ones.
         let has_own = profile.cluster_ca.is_some() || !profile.learned_endpoints.is_empty();
         if !has_own && profile_digest(profile) == learned.profile {
             profile.learned_endpoints = learned.endpoints;
@@ -63,7 +63,7 @@ pub(crate) fn load(
     Ok(())
 }
 
-/// Saves what the profiles have learned, and sets their `ca-cert` for older clients. If the caller
+/// Saves what the profiles have learned, and sets their `ca-cert` to the root's file. If the caller
 /// then fails to write `profiles.toml`, the previous profiles still work through their `ca-cert`.
 pub(crate) fn save(directory: &Path, profiles: &mut BTreeMap<String, Profile>) -> io::Result<()> {
     let mut tables = BTreeMap::new();

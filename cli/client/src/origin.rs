@@ -1,6 +1,4 @@
 //! Names the object that a block request is for. A restricted user cannot read by CID alone.
-//!
-//! The name travels in headers, which older peers ignore. They would reject a query parameter.
 
 use cli_base::target::{Name, segment, split_cluster};
 use protocol_api::{OBJECT_HEADER, VERSION_HEADER};

@@ -23,8 +23,8 @@ pub const DEFAULT: &str = "default";
 
 /// One saved login.
 ///
-/// Older clients reject unknown keys, so `profiles.toml` must gain none. The last three fields are saved
-/// by [`learned`]. Two of them are read here only from the files of version 0.4.
+/// Released clients reject unknown keys, so `profiles.toml` must gain none. The last three fields are
+/// saved by [`learned`]. Two of them are read here only from the files of version 0.4.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[serde(expecting = "a table with endpoints and token")]
@@ -39,7 +39,7 @@ pub struct Profile {
     pub learned_endpoints: Vec<String>,
     #[serde(skip_serializing)]
     pub cluster_ca: Option<ClusterRoot>,
-    /// The token's user, unless an older client saved the profile.
+    /// The token's user, if the login has recorded it.
     #[serde(skip)]
     pub user: Option<String>,
 }

@@ -31,7 +31,7 @@ const REQUEST_HEADER: &str = "x-shoal-request";
 pub struct Preconditions {
     pub if_match: Option<Match>,
     pub if_none_match: Option<Match>,
-    /// The write fails if this edit would gain readers. Older peers reject the request.
+    /// The write fails if this edit would gain readers.
     pub edit_of: Option<EditBase>,
 }
 
@@ -221,20 +221,6 @@ impl ApiRequest {
     /// Sends the request with failover, and returns the JSON body.
     pub async fn send<T: DeserializeOwned>(&self, endpoints: &Endpoints) -> Result<T, Fault> {
         self.send_with_status(endpoints).await.map(|(_, response)| response)
-    }
-
-    /// Like [`Self::send`], but returns `None` if the peer is too old to have the route.
-    pub async fn send_if_routed<T: DeserializeOwned>(
-        &self,
-        endpoints: &Endpoints,
-    ) -> Result<Option<T>, Fault> {
-        match Box::pin(self.send(endpoints)).await {
-            // Only the error for an unknown route quotes the request's path.
-            Err(fault) if fault.kind == Kind::NotFound && fault.detail.contains("/api/v1/") => {
-                Ok(None)
-            }
-            response => response.map(Some),
-        }
     }
 
     /// Sends the request with failover, and ignores the response body.

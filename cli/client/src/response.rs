@@ -28,8 +28,7 @@ const DETAIL_CHARS_MAX: usize = 800;
 const DETAIL_WITH_REPLY_CHARS_MAX: usize = 5_000;
 
 /// The remedy for a request that a peer does not understand.
-pub const OLDER_PEER: &str =
-    "this peer runs an older version, so upgrade it or use another endpoint";
+const OLDER_PEER: &str = "this peer runs an older version, so upgrade it or use another endpoint";
 
 static ONE_SITE_WRITES: AtomicU64 = AtomicU64::new(0);
 

@@ -17,11 +17,8 @@ pub async fn received_with_buckets(
     endpoints: &Endpoints,
 ) -> Result<(Vec<SharedItem>, Vec<SharedBucket>), Fault> {
     let request = ApiRequest::get("shared", "list what is shared with you");
-    match Box::pin(request.send::<SharedList>(endpoints)).await {
-        // Earlier versions lack the route.
-        Err(fault) if fault.kind == Kind::NotFound => Ok((Vec::new(), Vec::new())),
-        list => list.map(|list| (with_highest_access(list.shared), list.buckets)),
-    }
+    let list: SharedList = Box::pin(request.send(endpoints)).await?;
+    Ok((with_highest_access(list.shared), list.buckets))
 }
 
 /// Marks a share as writable if it is inside a writable one.

@@ -7,9 +7,8 @@ use protocol_base::Fault;
 use crate::endpoint::Endpoints;
 use crate::request::ApiRequest;
 
-/// Returns `None` if the peer is too old to tell.
-pub async fn space(endpoints: &Endpoints, bucket: &str) -> Result<Option<Space>, Fault> {
+pub async fn space(endpoints: &Endpoints, bucket: &str) -> Result<Space, Fault> {
     let path = format!("space/{}", segment(bucket));
     let request = ApiRequest::get(path, format!("read the free space of {bucket}"));
-    request.no_unavailable_retries().send_if_routed(endpoints).await
+    Box::pin(request.no_unavailable_retries().send(endpoints)).await
 }

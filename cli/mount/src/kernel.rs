@@ -152,7 +152,7 @@ impl Mount {
             && let Some(Ok(found)) =
                 self.volume.if_prompt(space(&remote.link.endpoints, &bucket)).await
         {
-            self.last_space.set(found);
+            self.last_space.set(Some(found));
         }
         self.last_space.get().unwrap_or(UNKNOWN_SPACE)
     }

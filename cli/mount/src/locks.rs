@@ -248,7 +248,7 @@ impl Mount {
         let request =
             ApiRequest::write(Method::POST, name.path("file-locks"), format!("lock {name}"));
         match self.volume.cluster.link.send::<LockAnswer>(&request.json(&body)).await {
-            // The user may not write the file, or the peer is too old.
+            // The user may not write the file, or can no longer see its bucket.
             Err(error) if error.is(Kind::Denied) || error.is(Kind::NotFound) => {
                 Err(Error::Local(Errno::NOLCK, error.to_string()))
             }

@@ -170,7 +170,7 @@ fn describe(
         "suspended" => {
             "suspended: a write or a delete replaces the version written since the suspension, and keeps older ones"
         }
-        "" => "unknown: the peer runs an older version, or a policy hides the mode",
+        "" => "unknown: a policy hides the mode",
         other => other,
     };
     let yes_no = |applies: bool, detail: &str| {
@@ -215,7 +215,7 @@ fn describe(
     fields.extend(bucket.counted_bytes.map(|bytes| ("quota used", output::bytes_text(bytes))));
     fields.extend(bucket.public_folders.iter().map(|folder| ("public folder", folder.clone())));
     fields.extend(settings);
-    fields.extend((!bucket.class.is_empty()).then(|| ("class", bucket.class.clone())));
+    fields.push(("class", bucket.class.clone()));
     fields.extend(bucket.conversion.as_ref().map(|it| ("conversion", class::describe(it))));
     fields.extend(bucket.lifecycle.iter().map(|rule| ("lifecycle rule", rule_text(rule))));
     fields.push(("contents", indexing));

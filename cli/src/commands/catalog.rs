@@ -21,7 +21,7 @@ pub(crate) async fn run(
         return output::json(&found);
     }
     if output::is_terminal() {
-        // Older peers have no friends.
+        // The list is of use without the names of friends.
         let friends = super::friend::fetch(endpoints).await.map(|list| list.friends);
         return show(&found, &friends.unwrap_or_default());
     }

@@ -12,8 +12,6 @@ use protocol_api::{Bucket, ClassList, ClassPreview, Conversion};
 use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
 
-use crate::commands::settings::explain_missing_route;
-
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Lists the classes that the cluster can use, or describes one.
@@ -46,9 +44,6 @@ pub(crate) async fn list(
 }
 
 /// Returns what a class would give.
-///
-/// # Errors
-/// [`Kind::NotFound`] if the peer predates storage classes.
 pub(crate) async fn preview(
     endpoints: &Endpoints,
     class: StorageClass,
@@ -60,7 +55,7 @@ pub(crate) async fn preview(
 
 async fn fetch(endpoints: &Endpoints) -> Result<ClassList, Fault> {
     let request = ApiRequest::get("classes", "read the storage classes");
-    request.send(endpoints).await.map_err(explain_missing_route)
+    request.send(endpoints).await
 }
 
 /// Waits until no version of a bucket is left to convert.
@@ -82,11 +77,6 @@ pub(crate) async fn wait(
             Ok(info) => info,
             Err(fault) => break Err(fault),
         };
-        if info.class.is_empty() {
-            let detail =
-                format!("cannot wait for bucket {name}: the peer reports no storage class");
-            break Err(explain_missing_route(Fault::new(Kind::NotFound, detail)));
-        }
         let Some(conversion) = &info.conversion else { break Ok(info) };
         if timeout.is_some_and(|timeout| started.elapsed() >= timeout) {
             let detail = format!("bucket {name} is still converting: {}", describe(conversion));

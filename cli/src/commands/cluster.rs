@@ -137,12 +137,13 @@ pub(crate) async fn run(
                 grace_ms: grace.map(millis),
                 timeouts: *timeouts,
             };
-            let mut options = SetClusterOptions::default();
-            options.url.clone_from(url);
-            options.degraded_writes = *degraded_writes;
-            options.wait_for_zones = *wait_for_zones;
-            options.audience = *audience;
-            options.list_people = *list_people;
+            let options = SetClusterOptions {
+                url: url.clone(),
+                degraded_writes: *degraded_writes,
+                wait_for_zones: *wait_for_zones,
+                audience: *audience,
+                list_people: *list_people,
+            };
             settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,
@@ -156,7 +157,7 @@ async fn read(endpoints: &Endpoints) -> Result<Cluster, Fault> {
     ApiRequest::get("cluster", "read the cluster status").send(endpoints).await
 }
 
-/// Returns the status for its figures on space and safety, unless the endpoint is too old or too slow.
+/// Returns the status for its figures on space and safety, unless the endpoint fails or is too slow.
 async fn detailed_status(endpoints: &Endpoints) -> Option<Status> {
     let request = ApiRequest::get("status", "read the usable space").timeout(CAPACITY_TIMEOUT);
     request.no_unavailable_retries().send::<Status>(endpoints).await.ok()

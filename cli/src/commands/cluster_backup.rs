@@ -22,8 +22,6 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
-use super::settings::explain_missing_route;
-
 const OPERATION: &str = "back up the metadata";
 
 /// Writes the backup to `path`, which appears only once it is complete, verified and synced.
@@ -50,8 +48,8 @@ pub(crate) async fn run(
     let fetch = async |peer: &Endpoint| {
         download(endpoints, peer, partial.as_file(), path, secret.as_ref()).await
     };
-    let header = endpoints.with_failover_within(Routing::InOrder, UNAVAILABLE_TIMEOUT, fetch).await;
-    let header = header.map_err(explain_missing_route)?;
+    let header =
+        endpoints.with_failover_within(Routing::InOrder, UNAVAILABLE_TIMEOUT, fetch).await?;
     partial.as_file().sync_all().map_err(failed)?;
     let saved = if force { partial.persist(path) } else { partial.persist_noclobber(path) };
     let bytes = saved.map_err(|error| failed(error.error))?.metadata().map_err(failed)?.len();

@@ -66,7 +66,7 @@ pub(super) async fn fetch_optional<T: DeserializeOwned>(
     let request = request.timeout(STATE_TIMEOUT).no_unavailable_retries();
     match Box::pin(request.send(endpoints)).await {
         Ok(found) => Some(found),
-        // Older peers lack the route.
+        // The object or the bucket has been removed meanwhile.
         Err(fault) if fault.kind == Kind::NotFound => None,
         Err(fault) => {
             output::warning(&fault.detail);

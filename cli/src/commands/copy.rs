@@ -7,7 +7,7 @@ use cli_base::output;
 use cli_base::target::{BucketPrefix, Destination, Name};
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_object;
-use cli_client::moves::{ObjectMove, follow_folder};
+use cli_client::moves::{follow_folder, move_request};
 use cli_client::request::{ApiRequest, Preconditions};
 use cli_transfer::filter::Filter;
 use cli_transfer::remote::Folder;
@@ -90,12 +90,10 @@ impl Operation<'_> {
         {
             let pairs = stream::iter(batch.iter().take_while(|_| !report.is_stopped()));
             let requests = pairs.map(|(from, to, version)| async move {
-                if self.verb == "move" {
-                    let request = ObjectMove::new(from, version, to, &self.conditions);
-                    let send = async |_| Box::pin(request.send(endpoints)).await;
-                    return folder.retrying(endpoints, report, send).await;
-                }
-                let request = self.request(from, to);
+                let request = match self.verb {
+                    "move" => move_request(from, version, to, &self.conditions),
+                    _ => self.request(from, to),
+                };
                 folder
                     .retrying(endpoints, report, async |_| request.send::<Object>(endpoints).await)
                     .await

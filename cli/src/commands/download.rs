@@ -52,14 +52,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Download, json: bool) -> R
         |reason: String| usage_fault(&format!("cannot download {:?}: {reason}", args.target));
     let is_other_cluster =
         args.target.parse::<BucketPrefix>().is_ok_and(|it| split_cluster(&it.bucket).is_some());
-    if args.preserve {
-        if is_other_cluster {
-            return Err(invalid(
-                "other clusters publish no modes or times for --preserve".to_owned(),
-            )
-            .into());
-        }
-        preserve::check_supported(endpoints).await?;
+    if args.preserve && is_other_cluster {
+        let reason = "other clusters publish no modes or times for --preserve";
+        return Err(invalid(reason.to_owned()).into());
     }
     let source = args.target.parse::<Target>();
     if args.takes_folder() && !matches!(source, Ok(Target::Content(_))) {

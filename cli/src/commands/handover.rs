@@ -104,7 +104,7 @@ async fn given_by(endpoints: &Endpoints, user: &str) -> Result<Vec<GivenShare>, 
     Ok(unless_refused(request.send::<GivenShares>(endpoints).await)?.unwrap_or_default().shares)
 }
 
-/// Earlier versions lack the route, and the change itself explains a wrong name or a lack of rights.
+/// The change itself explains a wrong name or a lack of rights.
 fn unless_refused<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
     match result {
         Err(fault) if matches!(fault.kind, Kind::NotFound | Kind::Denied) => Ok(None),

@@ -149,7 +149,7 @@ async fn learn_endpoints(endpoints: &Endpoints, profile: &mut Profile) {
     found.refresh(profile);
     if !found.urls.is_empty() && !found.missing.is_empty() {
         output::warning(&format!(
-            "learned no endpoint for {} (offline, or an older version); run `shoal login` again later",
+            "learned no endpoint for {}, which may be offline; run `shoal login` again later",
             found.missing.join(", ")
         ));
     }

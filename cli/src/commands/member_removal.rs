@@ -25,8 +25,7 @@ pub(super) async fn remove(
         Err(fault) if fault.kind == Kind::Unavailable && is_removed(endpoints, peer_id).await => {}
         result => result?,
     }
-    // Earlier versions lack the route.
-    if let Some(fault) = file.as_ref().err().filter(|fault| fault.kind != Kind::NotFound) {
+    if let Err(fault) = &file {
         output::warning(&format!("a token on {name} may still work: {}", fault.detail));
     }
     let file = file.unwrap_or_default();

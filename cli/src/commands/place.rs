@@ -70,7 +70,7 @@ async fn first<T: Page>(endpoints: &Endpoints, request: ApiRequest) -> Result<Op
     loop {
         match Box::pin(pages.next::<T>()).await {
             Ok(Some(page)) if page.row_count() == 0 => {}
-            // A policy may allow only the folder, and an older peer may lack the trash.
+            // A policy may allow only the folder, and the bucket may not exist.
             Err(fault) if matches!(fault.kind, Kind::Denied | Kind::NotFound) => return Ok(None),
             page => return page,
         }

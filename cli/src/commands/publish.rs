@@ -41,7 +41,7 @@ pub(crate) async fn run(
     let report = &Report::new(false);
     let (rows, public_by_policy) = (json.then(Vec::new), BTreeMap::new());
     let audience = match is_public {
-        true => options(endpoints).await.ok().flatten().and_then(|options| options.audience),
+        true => options(endpoints).await.ok().and_then(|options| options.audience),
         false => None,
     };
     let is_for_friends = audience == Some(Audience::Friends);

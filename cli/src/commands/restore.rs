@@ -10,7 +10,6 @@ mod model_test;
 mod procedure;
 mod selection;
 
-use std::sync::Once;
 use std::time::Duration;
 
 use cli_base::failure::Failure;
@@ -57,8 +56,7 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
     let totals = (!json && !args.dry_run && !output::shows_ids())
         .then(|| [Totals::of("Restored"), Totals::of("Deleted")]);
     let has_totals = totals.is_some();
-    let mut runner =
-        Runner { endpoints, args, json, report: Report::new(true), totals, warned: Once::new() };
+    let mut runner = Runner { endpoints, args, json, report: Report::new(true), totals };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
     drop(runner.totals.take());
@@ -127,8 +125,6 @@ struct Runner<'a> {
     report: Report,
     /// The restored and the deleted files. On a terminal, they take the place of a line for each.
     totals: Option<[Totals; 2]>,
-    /// Limits the warning about a peer that cannot check a restore.
-    warned: Once,
 }
 
 const fn verb(change: &Change) -> &'static str {
@@ -149,18 +145,7 @@ impl RestoreSite for Runner<'_> {
         let path = format!("restore-check/{}", segment(&target.bucket));
         let request =
             ApiRequest::write(Method::POST, path, format!("check the restore of {target}"));
-        match request.json(body).timeout(CHECK_TIMEOUT).send(self.endpoints).await {
-            // The bucket has just been listed, so it is the route that is missing.
-            Err(fault) if fault.kind == Kind::NotFound => {
-                let warning =
-                    "this peer runs an older version, which cannot check a restore in advance";
-                self.warned.call_once(|| output::warning(warning));
-                let mut forecast = RestoreForecast::default();
-                forecast.steps.resize_with(body.changes.len(), Default::default);
-                Ok(forecast)
-            }
-            response => response,
-        }
+        request.json(body).timeout(CHECK_TIMEOUT).send(self.endpoints).await
     }
 
     async fn apply(&self, change: &Change) -> Result<(), Fault> {

@@ -25,15 +25,15 @@ const WARNINGS_PER_STATE_MAX: usize = 3;
 pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Result<(), Failure> {
     let mut all = SearchPage::default();
     let mut after = args.after.clone();
-    let mut contents = (args.contents || args.names_only).then_some(args.contents);
+    let contents = (args.contents || args.names_only).then_some(args.contents);
     // Scripts expect every word to match, and every copy as a hit of its own.
     let is_for_person = !json && output::is_terminal();
-    let mut is_best = args.best.unwrap_or(is_for_person);
-    let mut folds = args.fold.unwrap_or(is_for_person && args.folder.is_none());
+    let is_best = args.best.unwrap_or(is_for_person);
+    let folds = args.fold.unwrap_or(is_for_person && args.folder.is_none());
+    let query = query(args, is_best)?;
     loop {
-        let query = query(args, is_best)?;
         let left = args.limit.saturating_sub(all.hits.len() as u64).min(SEARCH_HITS_MAX as u64);
-        // Errors leave out the query, which can be long and can contain the name of a parameter.
+        // Errors leave out the query, which can be long.
         let request = ApiRequest::get("search", "search")
             .parameter("q", &query)
             .parameter("limit", left)
@@ -45,33 +45,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             .parameter_if("after", after.as_ref());
         let is_local = args.local || args.folder.is_some();
         let request = if is_local { request.flag("local") } else { request };
-        let page = match request.send::<SearchPage>(endpoints).await {
-            // A peer names the first unknown parameter and lists the known ones, so `mode` goes first.
-            Err(fault) if is_best && rejects(&fault, "mode") => {
-                output::warning(
-                    "the peer is too old for --best; every term must match, and an administrator's search includes all homes",
-                );
-                is_best = false;
-                // After a failover, earlier pages are in another order.
-                all = SearchPage::default();
-                after.clone_from(&args.after);
-                continue;
-            }
-            Err(fault) if folds && rejects(&fault, "fold") => {
-                folds = false;
-                continue;
-            }
-            Err(fault) if contents.is_some() && rejects(&fault, "contents") => {
-                if args.contents {
-                    output::warning(
-                        "the peer is too old to search inside documents; searching only names and tags",
-                    );
-                }
-                contents = None;
-                continue;
-            }
-            page => page?,
-        };
+        let page: SearchPage = request.send(endpoints).await?;
         after = page.next.clone();
         let took_ms = all.took_ms + page.took_ms;
         let mut hits = std::mem::take(&mut all.hits);
@@ -128,7 +102,7 @@ async fn name_friends(endpoints: &Endpoints, found: &mut SearchPage) {
     if found.clusters_total <= 1 {
         return;
     }
-    // Older peers have no friends, and the results are of use without these names.
+    // The results are of use without these names.
     let Ok(list) = friend::fetch(endpoints).await else { return };
     for friend in list.friends {
         for part in found.clusters.iter_mut().filter(|part| part.id == friend.id) {
@@ -145,12 +119,6 @@ async fn unindexed_bucket(endpoints: &Endpoints) -> Option<String> {
     let page: Buckets = ApiRequest::get("buckets", "list buckets").send(endpoints).await.ok()?;
     let mut buckets = page.buckets.into_iter();
     Some(buckets.find(|it| !it.index_contents && it.objects > 0 && it.access == "manage")?.name)
-}
-
-/// Returns whether the peer is too old to know a parameter. The wording of the error
-/// depends on its version.
-fn rejects(fault: &Fault, parameter: &str) -> bool {
-    fault.kind == Kind::Invalid && fault.detail.contains(parameter)
 }
 
 /// Joins the words and `--tag` options into one query.

@@ -8,12 +8,11 @@ use cli_base::output;
 use cli_client::discovery;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use cli_client::response::OLDER_PEER;
 use protocol_api::{
     Audience, Cluster, ClusterEncryption, ClusterOptions, ClusterSettings, Exposure,
     SetClusterOptions, SetClusterSettings, SetEncryption, SetGc,
 };
-use protocol_base::{Fault, Kind};
+use protocol_base::Fault;
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -26,10 +25,9 @@ const VERSIONS_TIMEOUT: Duration = Duration::from_secs(5);
 struct Config<'a> {
     #[serde(flatten)]
     settings: &'a ClusterSettings,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    encryption: Option<&'a ClusterEncryption>,
+    encryption: &'a ClusterEncryption,
     #[serde(flatten)]
-    options: Option<&'a ClusterOptions>,
+    options: &'a ClusterOptions,
 }
 
 /// Applies a change, if there is one, and prints the settings.
@@ -44,7 +42,7 @@ pub(crate) async fn config(
     let encryption = encryption(endpoints, require_encryption).await?;
     let options = options(endpoints, options_change).await?;
     let replicas_before = match change.replicas {
-        Some(_) => Some(send(endpoints, &read()).await?.replicas),
+        Some(_) => Some(read().send::<ClusterSettings>(endpoints).await?.replicas),
         None => None,
     };
     let request = if *change == SetClusterSettings::default() {
@@ -52,7 +50,7 @@ pub(crate) async fn config(
     } else {
         ApiRequest::write(Method::PATCH, "cluster/settings", "change the settings").json(change)
     };
-    let settings = send(endpoints, &request).await?;
+    let settings: ClusterSettings = request.send(endpoints).await?;
     if let Some(before) = replicas_before.filter(|before| *before > settings.replicas) {
         output::warning(&format!(
             "warning: existing data goes from {before} copies to {}, and peers will delete the \
@@ -66,7 +64,7 @@ pub(crate) async fn config(
             settings.members.len()
         ));
     }
-    print(&settings, encryption.as_ref(), options.as_ref(), json)?;
+    print(&settings, &encryption, &options, json)?;
     if options_change.audience == Some(Audience::Friends) {
         let request = ApiRequest::get("cluster/exposure", "list what remains open");
         let Exposure { open } = request.send(endpoints).await?;
@@ -76,34 +74,30 @@ pub(crate) async fn config(
     Ok(())
 }
 
-/// Applies a change to the options. Returns `None` if it is empty and the peer predates them.
+/// Applies a change to the options, if there is one, and returns them.
 async fn options(
     endpoints: &Endpoints,
     change: &SetClusterOptions,
-) -> Result<Option<ClusterOptions>, Fault> {
+) -> Result<ClusterOptions, Fault> {
     if *change == SetClusterOptions::default() {
         return discovery::options(endpoints).await;
     }
     let request = ApiRequest::write(Method::PATCH, "cluster/options", "change the settings");
-    request.json(change).send(endpoints).await.map(Some).map_err(explain_missing_route)
+    request.json(change).send(endpoints).await
 }
 
-/// Sets whether encryption is required, if `required` is given. Returns `None` if nothing was to be
-/// set and the peer predates encryption.
+/// Sets whether encryption is required, if `required` is given.
 async fn encryption(
     endpoints: &Endpoints,
     required: Option<bool>,
-) -> Result<Option<ClusterEncryption>, Fault> {
+) -> Result<ClusterEncryption, Fault> {
     const PATH: &str = "cluster/encryption";
     let request = match required {
         Some(required) => ApiRequest::write(Method::PUT, PATH, "change the encryption setting")
             .json(&SetEncryption { required }),
         None => ApiRequest::get(PATH, "read the settings"),
     };
-    match request.send(endpoints).await {
-        Err(fault) if fault.kind == Kind::NotFound && required.is_none() => Ok(None),
-        found => found.map(Some).map_err(explain_missing_route),
-    }
+    request.send(endpoints).await
 }
 
 fn encryption_text(ClusterEncryption { required, members }: &ClusterEncryption) -> String {
@@ -119,7 +113,7 @@ fn encryption_text(ClusterEncryption { required, members }: &ClusterEncryption) 
 /// Raises the feature level.
 pub(crate) async fn upgrade(endpoints: &Endpoints, json: bool) -> Result<(), Failure> {
     let request = ApiRequest::write(Method::POST, "cluster/upgrade", "upgrade the cluster");
-    let settings = send(endpoints, &request).await?;
+    let settings: ClusterSettings = request.send(endpoints).await?;
     if json {
         return output::json(&settings);
     }
@@ -136,7 +130,7 @@ pub(crate) async fn pause_gc(
     let operation = format!("{} garbage collection", if paused { "pause" } else { "resume" });
     let request = ApiRequest::write(Method::PUT, "cluster/gc", operation).json(&SetGc { paused });
     let request = request.parameter_if("give_up_newer_names", gives_up_names.then_some(true));
-    let settings = send(endpoints, &request).await?;
+    let settings: ClusterSettings = request.send(endpoints).await?;
     if json {
         return output::json(&settings);
     }
@@ -158,20 +152,8 @@ pub(crate) async fn with_versions(endpoints: &Endpoints, cluster: &Cluster) -> V
     document
 }
 
-/// Explains the 404 of a peer that predates a route.
-pub(crate) fn explain_missing_route(mut fault: Fault) -> Fault {
-    if fault.kind == Kind::NotFound && !fault.detail.contains(OLDER_PEER) {
-        fault.detail += &format!("; {OLDER_PEER}");
-    }
-    fault
-}
-
 fn read() -> ApiRequest {
     ApiRequest::get("cluster/settings", "read the settings")
-}
-
-async fn send(endpoints: &Endpoints, request: &ApiRequest) -> Result<ClusterSettings, Fault> {
-    request.send(endpoints).await.map_err(explain_missing_route)
 }
 
 const fn gc_state(settings: &ClusterSettings) -> &'static str {
@@ -180,8 +162,8 @@ const fn gc_state(settings: &ClusterSettings) -> &'static str {
 
 fn print(
     settings: &ClusterSettings,
-    encryption: Option<&ClusterEncryption>,
-    options: Option<&ClusterOptions>,
+    encryption: &ClusterEncryption,
+    options: &ClusterOptions,
     json: bool,
 ) -> Result<(), Failure> {
     if json {
@@ -197,17 +179,15 @@ fn print(
         ("Garbage collection", gc_state(settings).to_owned()),
         ("Feature level", settings.feature_level.to_string()),
         ("Versions", versions.collect::<Vec<_>>().join(", ")),
+        ("Encryption", encryption_text(encryption)),
+        ("URL", options.url.as_deref().unwrap_or("none").to_owned()),
+        ("Degraded writes", options.degraded_writes.to_string()),
     ];
-    fields.extend(encryption.map(|encryption| ("Encryption", encryption_text(encryption))));
-    if let Some(options) = options {
-        fields.push(("URL", options.url.as_deref().unwrap_or("none").to_owned()));
-        fields.push(("Degraded writes", options.degraded_writes.to_string()));
-        fields.extend(options.wait_for_zones.map(|waits| ("Wait for zones", waits.to_string())));
-        fields.extend(options.audience.map(|audience| match audience {
-            Audience::Everyone => ("Audience", "everyone".to_owned()),
-            Audience::Friends => ("Audience", "friends".to_owned()),
-        }));
-        fields.extend(options.list_people.map(|is_on| ("List people", is_on.to_string())));
-    }
+    fields.extend(options.wait_for_zones.map(|waits| ("Wait for zones", waits.to_string())));
+    fields.extend(options.audience.map(|audience| match audience {
+        Audience::Everyone => ("Audience", "everyone".to_owned()),
+        Audience::Friends => ("Audience", "friends".to_owned()),
+    }));
+    fields.extend(options.list_people.map(|is_on| ("List people", is_on.to_string())));
     output::fields(&fields)
 }

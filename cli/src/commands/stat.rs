@@ -10,7 +10,7 @@ use cli_base::target::{Name, Target};
 use cli_base::{human, output};
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
-use cli_client::metadata::{cid_of, read_bucket};
+use cli_client::metadata::cid_of;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_transfer::dag::{dag_fault, links_of};
@@ -46,10 +46,7 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
         }
         Target::Name(name) => {
             let object: Object = ApiRequest::object_metadata(name, version).send(endpoints).await?;
-            let mut status = object.status.clone();
-            // Older peers report this only for the bucket.
-            status.public_bucket |=
-                object.current && is_bucket_public(endpoints, &name.bucket).await?;
+            let status = object.status.clone();
             let text = match object.current && object.cid.is_some() {
                 true => contents::text_info(endpoints, name).await.map(Box::new),
                 false => None,
@@ -70,20 +67,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Stat, json: bool) -> Resul
     if json { output::json(&row) } else { show(&row) }
 }
 
-async fn is_bucket_public(endpoints: &Endpoints, name: &str) -> Result<bool, Fault> {
-    match read_bucket(endpoints, name).await {
-        Err(fault) if fault.kind == Kind::NotFound => Ok(false),
-        info => Ok(info?.public),
-    }
-}
-
 async fn is_cid_public(endpoints: &Endpoints, cid: Cid) -> Result<bool, Fault> {
     let request = ApiRequest::get(format!("content/{cid}"), format!("read {cid}")).flag("meta");
-    match request.send::<ContentInfo>(endpoints).await {
-        // Older peers reject the parameter.
-        Err(fault) if matches!(fault.kind, Kind::Invalid | Kind::NotFound) => Ok(false),
-        info => Ok(info?.public_cid),
-    }
+    Ok(request.send::<ContentInfo>(endpoints).await?.public_cid)
 }
 
 async fn describe_object(

@@ -13,7 +13,6 @@ use cli_sync::two_way::TwoWay;
 use cli_sync::{Side, termination};
 use cli_transfer::filter::Filter;
 use cli_transfer::jobs::Jobs;
-use cli_transfer::preserve;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use cli_transfer::share_binding::{BindOptions, OnReplacement};
@@ -100,16 +99,13 @@ async fn one_way(
     let (source, destination);
     let route = match sides {
         Sides::AllBuckets { endpoints, root } => {
-            if args.preserve {
-                preserve::check_supported(endpoints).await?;
-            }
             let sync = AllBuckets { endpoints, root, preserve: args.preserve, options: shared };
             Box::pin(sync.run()).await?;
             return report.summarize(json).map(ControlFlow::Break);
         }
         Sides::Push { directory, to } => {
             destination = bind(to, directory, args).await?;
-            let sync = context(args, &to.endpoints, directory, &destination, shared).await?;
+            let sync = context(args, &to.endpoints, directory, &destination, shared)?;
             // A script's first upload creates the bucket, with the settings that scripts expect.
             if output::is_terminal() && !json && !args.dry_run && directory.is_dir() {
                 let side = Side { endpoints: &to.endpoints, folder: &destination };
@@ -123,7 +119,7 @@ async fn one_way(
         }
         Sides::Pull { from, directory } => {
             source = bind(from, directory, args).await?;
-            Route::Pull(context(args, &from.endpoints, directory, &source, shared).await?)
+            Route::Pull(context(args, &from.endpoints, directory, &source, shared)?)
         }
         Sides::Mirror { from, to } => {
             let as_path = |remote: &Remote| Path::new("/").join(remote.location.to_string());
@@ -217,7 +213,7 @@ async fn two_way(
 }
 
 /// Checks the arguments of a sync between a directory and a remote folder.
-async fn context<'a>(
+fn context<'a>(
     args: &SyncArgs,
     endpoints: &'a Endpoints,
     directory: &'a Path,
@@ -230,10 +226,6 @@ async fn context<'a>(
             directory.display()
         );
         return Err(Fault::new(Kind::Invalid, detail));
-    }
-    // A watch checks this in its passes, so that it can start during an outage.
-    if args.preserve && !args.continuous.watch {
-        preserve::check_supported(endpoints).await?;
     }
     Ok(SyncContext { endpoints, directory, folder, preserve: args.preserve, options })
 }

@@ -13,6 +13,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::home;
 use cli_client::metadata::{cid_of, read_for_update};
 use cli_client::request::Preconditions;
+use cli_transfer::JOBS_DEFAULT;
 use cli_transfer::filter::Filter;
 use cli_transfer::ordered::in_order;
 use cli_transfer::report::Report;
@@ -21,7 +22,6 @@ use cli_transfer::upload::options::Labels;
 use cli_transfer::upload::source::Source;
 use cli_transfer::upload::store::{Uploader, with_live_file};
 use cli_transfer::upload::tree::{self, TreeObject};
-use cli_transfer::{JOBS_DEFAULT, preserve};
 use futures::stream::{self, StreamExt};
 use protocol_base::{Codec, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
@@ -34,9 +34,6 @@ use crate::render::{self, ObjectRow};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
-    if args.labels.preserve {
-        preserve::check_supported(endpoints).await?;
-    }
     let report = &Report::new(args.keep_going);
     let (labels, conditions) =
         (&Labels::from(&args.labels), &Preconditions::from(&args.conditions));

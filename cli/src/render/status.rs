@@ -14,9 +14,7 @@ pub(crate) fn print(status: &Status) -> Result<(), Failure> {
     if output::shows_ids() {
         cluster += &format!(" ({})", status.cluster_id);
     }
-    if status.feature_level > 0 {
-        cluster += &format!(", feature level {}", status.feature_level);
-    }
+    cluster += &format!(", feature level {}", status.feature_level);
     if status.gc_paused {
         cluster += ". Garbage collection is paused; resume it with `shoal gc --resume`.";
     }
@@ -94,12 +92,7 @@ pub(crate) fn block_sizes(status: &Status) -> Option<[u64; 2]> {
 }
 
 fn version(member: &PeerStatus) -> &str {
-    match &member.stats {
-        Some(stats) => &stats.version,
-        // Only 0.1.0 responds without statistics.
-        None if member.rtt_ms.is_some() => "0.1.0",
-        None => "-",
-    }
+    member.stats.as_ref().map_or("-", |stats| &stats.version)
 }
 
 pub(crate) fn zone(peer: &Peer) -> &str {

@@ -163,7 +163,7 @@ fn shares_and_pins_are_copied_and_outlast_their_sources() {
 #[test]
 fn a_file_without_a_recorded_time_gets_that_of_its_upload() {
     for (metadata, time) in [(json!({}), 1_767_323_045), (json!({ "mtime": "1000" }), 1000)] {
-        let f = crate::preserve::fixture(2, &metadata);
+        let f = crate::preserve::fixture(&metadata);
         serve(&f, &BTreeMap::new());
         reply(&f, "buckets?", &json!({ "buckets": [summary("b", 0)] }));
         reply(&f, "buckets/b", &summary("b", 0));

@@ -63,15 +63,6 @@ fn an_invalid_or_refused_class_fails() {
 }
 
 #[test]
-fn an_older_peer_is_not_sent_a_class() {
-    let f = Fixture::new();
-    assert_exit(&f.run("bucket create b --class 2+1"), 3, "older version");
-    assert_eq!(f.peer.requests_with("PUT"), 0);
-    f.peer.script("GET /api/v1/buckets/b", &[(200, &bucket("", 0, None))]);
-    assert_exit(&f.run("bucket wait b"), 3, "older version");
-}
-
-#[test]
 fn only_usable_classes_are_listed() {
     let f = cluster();
     assert_eq!(

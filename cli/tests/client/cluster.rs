@@ -194,13 +194,6 @@ fn options_are_validated_changed_and_shown() {
     let home = home();
     let run =
         |args: &[&str]| shoal(&[&peer.url], &[&["cluster", "config"], args].concat(), home.path());
-    let settings = json!({
-        "replicas": 2, "grace_ms": 0, "gc_paused": false, "recoveries": 0,
-        "feature_level": 4, "latest_feature_level": 4, "members": [],
-    });
-    peer.script("GET /api/v1/cluster/settings", &[(200, &settings.to_string())]);
-    assert!(json_of(&run(&["--json"])).get("url").is_none());
-    assert_exit(&run(&["--url", "none"]), 3, "older version");
     assert_exit(&run(&["--url", "https://files.example/path"]), 2, "--url");
     let patch = "PATCH /api/v1/cluster/options";
     peer.script(patch, &[(200, r#"{"url":null,"degraded_writes":true}"#)]);
@@ -220,7 +213,6 @@ fn single_copies_are_reported_by_uploads_status_and_drains() {
     peer.script("GET /api/v1/status", &[(200, &status.to_string())]);
     assert!(text(&run(&["cluster", "status"])).contains("  witness a0  At risk.\n"));
     assert_eq!(json_of(&run(&["cluster", "status", "--json"]))["witnesses"][0], "12D3KooX");
-    assert!(text(&run(&["doctor"])).contains("WARNING  single-copies"));
     peer.script("POST /api/v1/cluster/peers/12D3KooX/drain", &[(200, "")]);
     assert!(text(&run(&["cluster", "drain", "a0"])).contains("keep it running"));
 

@@ -373,9 +373,10 @@ fn json_output_matches_the_documented_schema() {
     assert_eq!(run(&["rm", cid, "--json"])[0]["cid"], cid);
     assert_exit(&shoal(&[&peer.url], &["rm", cid], home.path()), 3, "no peer has it");
 
-    let expected: Value = serde_json::from_str(fake::CLUSTER).unwrap();
-    assert_eq!(run(&["cluster", "status", "--json"]), expected);
+    let mut expected: Value = serde_json::from_str(fake::CLUSTER).unwrap();
     assert_eq!(run(&["cluster", "peers", "--json"]), expected["peers"]);
+    (expected["feature_level"], expected["peers"][0]["version"]) = (7.into(), Value::Null);
+    assert_eq!(run(&["cluster", "status", "--json"]), expected);
     let table = text(&shoal(&[&peer.url], &["cluster", "status"], home.path()));
     assert!(table.contains("12D3KooX") && table.contains("peers alive 1 of 1"), "{table}");
     assert!(!table.contains('\x1b'), "a peer cannot write to the terminal");

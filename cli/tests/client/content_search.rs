@@ -1,4 +1,4 @@
-//! Tests the commands for search inside documents, against current and older peers.
+//! Tests the commands for search inside documents.
 
 use protocol_api::Status;
 use serde_json::{Value, json};
@@ -80,10 +80,10 @@ fn stat_says_why_a_file_was_skipped() {
     let f = Fixture::new();
     respond(&f, "GET objects/b/k?meta", &version(&f, "k", &json!({})));
     respond(&f, "GET versions/b/k", &json!({ "versions": [] }));
-    let from_older_peer = f.run("stat b/k");
-    assert!(from_older_peer.status.success() && from_older_peer.stderr.is_empty());
+    let without_state = f.run("stat b/k");
+    assert!(without_state.status.success() && without_state.stderr.is_empty());
     respond(&f, "GET text-status/b/k", &json!({ "state": "off" }));
-    assert_eq!(f.run("stat b/k"), from_older_peer);
+    assert_eq!(f.run("stat b/k"), without_state);
 
     let skipped = json!({ "state": "skipped", "reason": "password", "message": "it is locked" });
     respond(&f, "GET text-status/b/k", &skipped);
@@ -161,22 +161,10 @@ fn an_empty_result_says_which_contents_were_not_searched() {
 }
 
 #[test]
-fn an_older_peer_searches_names_and_is_reported_as_too_old() {
+fn a_peer_that_lacks_a_parameter_a_route_or_a_field_is_reported_as_older() {
     let f = Fixture::new();
-    respond(&f, "GET search", &page(&[hit()], &Value::Null));
-    let unknown = refused(400, "invalid", r#"unknown query parameter \"contents\""#);
-    refuse(&f, "GET search?q=rent&limit=20&contents=", unknown);
-    assert_eq!(f.run("search rent --names-only"), f.run("search rent"));
-    assert_exit(&f.run("search rent --contents"), 0, "too old");
-    let unknown = refused(400, "invalid", r#"unknown query parameter \"mode\" (supported: fold)"#);
-    refuse(&f, "GET search?q=rent&limit=20&mode=", unknown);
-    let fallback = f.run("search rent --best --all-homes --fold");
-    assert_exit(&fallback, 0, "too old for --best");
-    assert_eq!(fallback.stdout, f.run("search rent").stdout);
-    assert_eq!(f.peer.requests_with("limit=20&fold=true"), 1);
-    refuse(&f, "GET search?q=modern", refused(400, "invalid", "too long"));
-    assert_exit(&f.run("search modern --best"), 2, "too long");
-    assert_eq!(f.peer.requests_with("q=modern"), 1);
+    refuse(&f, "GET search", refused(400, "invalid", r#"unknown query parameter \"mode\""#));
+    assert_exit(&f.run("search rent --best"), 2, "older version");
     refuse(&f, "GET text/", refused(404, "not_found", "no route matches /api/v1/text/b/k"));
     assert_exit(&f.run("cat --text b/k"), 3, "older version");
     refuse(&f, "PATCH buckets/b", refused(422, "invalid", "unknown field `index_contents`"));
@@ -258,15 +246,8 @@ fn a_sync_on_a_terminal_creates_a_searchable_bucket_or_says_that_it_is_not() {
     assert!(f.run(&line).status.success());
     on_terminal(&f, &format!("{line} --dry-run"));
     assert!(f.peer.recorded("PUT /api/v1/buckets").is_empty());
-    for (level, setting) in [(3, Value::Null), (4, json!(true))] {
-        let settings = json!({
-            "replicas": 1, "grace_ms": 1, "gc_paused": false, "recoveries": 0, "members": [],
-            "feature_level": level, "latest_feature_level": level,
-        });
-        respond(&f, "GET cluster/settings", &settings);
-        assert!(on_terminal(&f, &line).contains("created bucket b"));
-        assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], setting);
-    }
+    on_terminal(&f, &line);
+    assert_eq!(f.peer.last_body("PUT /api/v1/buckets")["index_contents"], true);
     respond(&f, "GET buckets/b", &bucket(&json!({ "access": "manage" })));
     assert!(on_terminal(&f, &line).contains("shoal bucket set b --index-contents true"));
     assert!(!String::from_utf8_lossy(&f.run(&line).stderr).contains("not searched"));

@@ -281,6 +281,22 @@ impl FakePeer {
             ("POST", ("uploads", "")) => (201, br#"{"upload":"u/1","expires_in_ms":60000}"#.into()),
             ("DELETE", ("uploads", "u%2F1")) | ("PUT", ("content", _)) => (204, Vec::new()),
             ("GET", ("cluster", "")) => (200, CLUSTER.into()),
+            ("GET", ("cluster", "settings")) => (200, settings(0).into()),
+            ("GET", ("cluster", "encryption")) => {
+                (200, r#"{"required":false,"members":[]}"#.into())
+            }
+            ("GET", ("cluster", "options")) => {
+                (200, r#"{"url":null,"degraded_writes":false}"#.into())
+            }
+            ("GET", ("buckets", setting)) if setting.contains('/') => (200, "null".into()),
+            ("GET", ("content", _)) if query == "meta" => {
+                (200, r#"{"cid":"","public_cid":false}"#.into())
+            }
+            ("GET", ("cluster", "admin-token")) => (200, r#"{"peer_ids":[],"bound":false}"#.into()),
+            ("GET", ("shared", "")) => (200, r#"{"shared":[]}"#.into()),
+            ("POST", ("block-lookup", "")) => (200, r#"{"held":[]}"#.into()),
+            ("GET", ("endpoints" | "home", ""))
+            | ("POST", ("shares", "follow" | "end" | "restore")) => (200, "{}".into()),
             _ => missing(),
         };
         Some(response)
@@ -340,6 +356,15 @@ pub(crate) fn object(
         "bucket": bucket, "key": key, "cid": stored["cid"], "size": stored["size"], "version": "7",
         "content_type": content_type, "owner": "admin", "tags": {"a": "1"},
         "modified": "2026-01-02T03:04:05Z", "public": false, "current": true, "deleted": false
+    })
+    .to_string()
+}
+
+/// Returns the settings of a cluster that has been recovered this many times.
+pub(crate) fn settings(recoveries: u64) -> String {
+    serde_json::json!({
+        "replicas": 3, "grace_ms": 3_600_000, "gc_paused": false, "recoveries": recoveries,
+        "members": [], "feature_level": 7, "latest_feature_level": 7,
     })
     .to_string()
 }

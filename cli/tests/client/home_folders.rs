@@ -18,6 +18,7 @@ fn with_home() -> Fixture {
 #[test]
 fn mkdir_creates_the_home_and_says_where_the_folder_is() {
     let f = Fixture::new();
+    f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":null}"#)]);
     assert_exit(&f.run("mkdir Family"), 3, "feature level 4");
     f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":"b"}"#)]);
     f.peer.script("PUT /api/v1/objects/", &[(201, "{}")]);

@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use protocol_base::{Cid, Codec};
 
-use crate::fake::{LOST, OnContent, object, refused};
+use crate::fake::{LOST, OnContent, refused};
 use crate::folders::Fixture;
 use crate::{MIB, assert_exit, command, names_in, text};
 
@@ -49,25 +49,6 @@ fn content_is_verified_before_it_is_committed() {
             .iter()
             .all(|recorded| recorded.body == r#"{"op":"set"}"#)
     );
-}
-
-#[test]
-fn an_older_peer_gets_a_digest_instead_of_a_cid() {
-    for refusal in [r#"there is no query parameter \"cid\""#, r#"unknown query parameter \"cid\""#]
-    {
-        let f = Fixture::new();
-        f.write("short", "hello");
-        let cid = Cid::of(Codec::Raw, b"hello").to_string();
-        let stored = object("b", "k", &serde_json::json!({ "cid": cid, "size": 5 }), "text/plain");
-        let refusal = refused(400, "invalid", refusal).1;
-        f.peer.script("PUT /api/v1/objects/b/k", &[(400, &refusal), (201, &stored)]);
-        assert_exit(&f.run("upload short --to b/k"), 0, "");
-        let [first, second] = &f.peer.recorded("PUT")[..] else { panic!("expected two requests") };
-        let digest = "sha-256=:LPJNul+wow4m6DsqxbninhsWHlwfp0JecwQzYpOLmCQ=:";
-        assert_eq!(second.headers["content-digest"], digest);
-        assert!(first.cid.is_some() && second.cid.is_none());
-        assert_eq!(second.headers["x-shoal-request"], first.headers["x-shoal-request"]);
-    }
 }
 
 #[test]

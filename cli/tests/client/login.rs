@@ -157,7 +157,7 @@ fn learned_endpoints_are_used_only_during_an_outage() {
     assert_exit(&run(&["cluster", "peers"]), 0, "");
     assert_eq!(last_token(&other).unwrap(), "secret");
 
-    // An older client replaces the login. Its token must not go to the endpoints of the previous one.
+    // The user edits the login. Its token must not go to the endpoints of the previous one.
     let file = home.path().join(FILE);
     fs::write(&file, fs::read_to_string(&file).unwrap().replace("secret", "another")).unwrap();
     assert!(!text(&run(&["profiles"])).contains(&other.url));

@@ -16,8 +16,7 @@ fn lost_page() -> String {
 }
 
 fn status_with_disk(state: DiskState) -> String {
-    let mut disk = DiskStatus::default();
-    (disk.path, disk.state) = ("/mnt/hdd".into(), state);
+    let disk = DiskStatus { path: "/mnt/hdd".into(), state, ..DiskStatus::default() };
     let stats = Some(PeerStats { disks: vec![disk], ..PeerStats::default() });
     let peers = vec![PeerStatus { stats, ..PeerStatus::default() }];
     json!(Status { peers, ..Status::default() }).to_string()

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use protocol_api::{Health, Moved, Peer, PeerStatus, Queue, RepairStatus, Status};
+use protocol_api::{Health, Moved, Peer, PeerStatus, Queue, RepairStatus, Status, doctor};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
@@ -23,12 +23,13 @@ fn peer(cluster_id: &str, summary: &str) -> FakePeer {
         raft: "learner".into(),
         ..Peer::default()
     };
-    let status = Status {
+    let mut status = Status {
         cluster_id: cluster_id.into(),
         health: Health { summary: summary.into(), quorum: true, ..Health::default() },
         peers: vec![PeerStatus { peer, reachable: true, ..PeerStatus::default() }],
         ..Status::default()
     };
+    doctor::assess(&mut status, &doctor::Facts::default());
     let fake = FakePeer::start();
     fake.script("GET /api/v1/status", &[(200, &json!(status).to_string())]);
     fake
@@ -223,19 +224,4 @@ fn the_exit_status_of_doctor_reflects_its_worst_finding() {
         }
     }
     assert_exit(&shoal(&[&own.url], &["doctor", "--strict"], home.path()), 8, "");
-}
-
-#[test]
-#[ignore = "needs script"]
-fn a_peer_without_the_status_route_is_still_assessed() {
-    let (peer, home) = (FakePeer::start(), home());
-    peer.script("GET /api/v1/cluster", &[(200, &CLUSTER.replace("null", "\"12D3KooX\""))]);
-    let shown = Terminal::start(&[&peer.url], "cluster status", home.path()).finish("");
-    assert!(shown.starts_with("Healthy") && shown.contains("assumes"), "{shown}");
-    peer.script("GET /readyz", &[(503, "")]);
-    let checked = shoal(&[&peer.url], &["doctor"], home.path());
-    assert_exit(&checked, 8, "");
-    for part in ["FAILURE  quorum", "unknown  clock-skew", "WARNING  versions"] {
-        assert!(text(&checked).contains(part), "{}", text(&checked));
-    }
 }

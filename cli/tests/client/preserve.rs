@@ -8,14 +8,9 @@ use crate::assert_exit;
 use crate::fake::object;
 use crate::folders::Fixture;
 
-/// Returns a peer at a feature level that lists `b/p/f` with this user metadata.
-pub(crate) fn fixture(level: u32, metadata: &Value) -> Fixture {
+/// Returns a peer that lists `b/p/f` with this user metadata.
+pub(crate) fn fixture(metadata: &Value) -> Fixture {
     let f = Fixture::new();
-    let settings = json!({
-        "replicas": 1, "grace_ms": 0, "gc_paused": false, "recoveries": 0, "members": [],
-        "feature_level": level, "latest_feature_level": 2,
-    });
-    f.peer.script("GET /api/v1/cluster/settings", &[(200, &settings.to_string())]);
     list(&f, metadata);
     f
 }
@@ -37,7 +32,7 @@ fn attributes(f: &Fixture, path: &str) -> (u32, i64, i64) {
 
 #[test]
 fn attributes_are_restored_without_set_id_bits_even_if_the_content_is_unchanged() {
-    let f = fixture(2, &json!({ "mode": "106750", "mtime": "1000.05" }));
+    let f = fixture(&json!({ "mode": "106750", "mtime": "1000.05" }));
     assert_exit(&f.run("sync --preserve shoal://b/p out"), 0, "");
     assert_eq!(attributes(&f, "out/f"), (0o750, 1000, 50_000_000));
     list(&f, &json!({ "mode": "4600", "mtime": "-1.25" }));
@@ -51,7 +46,7 @@ fn attributes_are_restored_without_set_id_bits_even_if_the_content_is_unchanged(
 
 #[test]
 fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
-    let f = fixture(2, &json!({ "mode": "100640", "mtime": "1000.5" }));
+    let f = fixture(&json!({ "mode": "100640", "mtime": "1000.5" }));
     assert_exit(&f.run("sync --preserve shoal://b/p in"), 0, "");
     assert_exit(&f.run("sync --preserve in shoal://b/p"), 0, "");
     assert!(f.peer.recorded("POST /api/v1/objects/").is_empty());
@@ -63,23 +58,18 @@ fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
 }
 
 #[test]
-fn malformed_attributes_and_level_1_fail_without_writing() {
+fn malformed_attributes_fail_without_writing() {
     for metadata in [json!({ "mode": "33261" }), json!({ "mtime": "1e9" }), json!({ "mtime": "" })]
     {
-        let f = fixture(2, &metadata);
+        let f = fixture(&metadata);
         assert_exit(&f.run("download --preserve b/p/f"), 2, "metadata");
         assert!(!f.path("f").exists());
-    }
-    let f = fixture(1, &json!({}));
-    f.write("in/f", "x");
-    for line in ["upload in --to b/p", "download b/p/f", "sync in shoal://b/p"] {
-        assert_exit(&f.run(&format!("{line} --preserve")), 4, "shoal cluster upgrade");
     }
 }
 
 #[test]
 fn a_restore_without_the_option_says_that_it_drops_the_dates() {
-    let f = fixture(2, &json!({ "mtime": "1000" }));
+    let f = fixture(&json!({ "mtime": "1000" }));
     assert_exit(&f.run("sync shoal://b/p out"), 0, "--preserve restores");
     assert!(f.run("sync shoal://b/p out").stderr.is_empty());
 }

@@ -14,11 +14,7 @@ const PULL: &str = "sync shoal://b/p in --delete";
 const MIRROR_BACK: &str = "sync shoal://b/q shoal://b/p --delete";
 
 pub(crate) fn set_recoveries(f: &Fixture, recoveries: u64) {
-    let settings = json!({
-        "replicas": 1, "grace_ms": 3_600_000, "gc_paused": false, "recoveries": recoveries,
-        "members": [], "feature_level": 3, "latest_feature_level": 3,
-    });
-    f.peer.script("GET /api/v1/cluster/settings", &[(200, &settings.to_string())]);
+    f.peer.script("GET /api/v1/cluster/settings", &[(200, &crate::fake::settings(recoveries))]);
 }
 
 fn row(f: &Fixture, key: &str, content: &str) -> Value {

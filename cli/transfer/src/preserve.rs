@@ -10,28 +10,11 @@ use cli_client::endpoint::Endpoints;
 use cli_client::metadata::cid_of;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
-use protocol_api::{
-    ClusterSettings, FileAttributes, InvalidAttribute, Object, ObjectOp, ObjectRequest,
-};
+use protocol_api::{FileAttributes, InvalidAttribute, Object, ObjectOp, ObjectRequest};
 use protocol_base::{Cid, Fault, Kind};
-use protocol_metadata::metadata::FeatureLevel;
 use reqwest::Method;
 
 use crate::upload::lease::{Lease, commit_timeout};
-
-/// Fails unless the cluster can store user metadata.
-pub async fn check_supported(endpoints: &Endpoints) -> Result<(), Fault> {
-    let request = ApiRequest::get("cluster/settings", "read the feature level");
-    let level = match request.send::<ClusterSettings>(endpoints).await {
-        Ok(settings) => FeatureLevel(settings.feature_level),
-        // Version 0.1.0 has no such route.
-        Err(fault) if fault.kind == Kind::NotFound => FeatureLevel::RELEASED,
-        Err(fault) => return Err(fault),
-    };
-    let explain =
-        |fault: Fault| Fault::new(fault.kind, format!("cannot use --preserve: {}", fault.detail));
-    level.require(FeatureLevel::ACCESS_CONTROL).map_err(explain)
-}
 
 pub fn of_file(metadata: &Metadata) -> FileAttributes {
     let FileFacts { mode, modified: (seconds, nanos), .. } = FileFacts::of(metadata);

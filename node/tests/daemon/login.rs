@@ -124,7 +124,7 @@ fn saved_logins_follow_a_replaced_ca_but_its_link_ends() {
 }
 
 #[test]
-fn a_login_works_with_only_the_keys_that_older_clients_know() {
+fn a_login_works_without_its_learned_entry() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), "true", &["--tls", "auto"]);
     let laptop = Laptop::new();

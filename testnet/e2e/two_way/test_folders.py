@@ -22,7 +22,7 @@ def register(computer: Computer, *flags: str) -> None:
 def test_added_again(fixture: Fixture) -> None:
     laptop, desktop = fixture.pair(numbered(6))
     files = numbered(6) | {"file5": b"edit"}
-    # This is the state in which an older client leaves a removed folder.
+    # A folder that is no longer registered may still have its state.
     laptop.delete("file0")
     laptop.write({"file5": b"edit"})
     register(laptop)

@@ -84,8 +84,6 @@ pub struct Endpoints {
     last: AtomicUsize,
     block_requests: Semaphore,
     pub download_window: DownloadWindow,
-    /// Whether a peer was too old to verify a body by its CID.
-    pub needs_digest: AtomicBool,
     bandwidth: Bandwidth,
     token: Token,
     trust: Trust,
@@ -142,7 +140,6 @@ impl Endpoints {
             last,
             block_requests,
             download_window: DownloadWindow::default(),
-            needs_digest: AtomicBool::new(false),
             bandwidth: Bandwidth::default(),
             token: token.clone(),
             trust: trust.clone(),

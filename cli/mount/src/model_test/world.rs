@@ -325,8 +325,8 @@ impl Cluster for Link {
         self.request(|world| world.check_room(path, size)).await
     }
 
-    async fn locate(&self, base: &BaseName, _: Option<&str>) -> Result<Option<Location>> {
-        self.request(|world| Ok(Some(world.locate(base)))).await
+    async fn locate(&self, base: &BaseName, _: Option<&str>) -> Result<Location> {
+        self.request(|world| Ok(world.locate(base))).await
     }
 
     async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>> {

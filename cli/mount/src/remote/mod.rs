@@ -269,23 +269,23 @@ impl Cluster for Remote {
         let request =
             ApiRequest::get(name.path("room"), format!("write {name}")).parameter("size", size);
         match self.link.send::<()>(&request).await {
-            // Older peers lack the route.
+            // The write itself creates a missing bucket, or reports it.
             Err(error) if error.is(Kind::NotFound) => Ok(()),
             checked => checked,
         }
     }
 
-    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Option<Location>> {
+    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Location> {
         let (folder, base) = (self.folder(), self.edit_base(base));
         let BucketPrefix { bucket, prefix } = folder.location();
         let target = target.map(|path| self.name(path).key);
         let ask =
             async || whereabouts(&self.link.endpoints, bucket, &base, target.as_deref()).await;
         let found = Box::pin(self.link.with_retries(ask)).await?;
-        Ok(found.map(|found| Location {
+        Ok(Location {
             path: found.key.and_then(|key| key.strip_prefix(prefix).map(str::to_owned)),
             gains_readers: found.gains_readers,
-        }))
+        })
     }
 
     async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>> {
@@ -369,7 +369,6 @@ impl Cluster for Remote {
         }));
         let send = async || move_objects(&self.link.endpoints, &bucket, &batch).await;
         let results = Box::pin(self.link.with_retries(send)).await?;
-        let results = results.unwrap_or_else(|| vec![Default::default(); moves.len()]);
         let moved = moves.iter().zip(results).map(|(Move { source, .. }, result)| {
             let (version, written) = (result.version?.parse().ok()?, nanos_of(&result.modified?));
             let mut entry = Entry { version, written, ..*source };

@@ -40,12 +40,14 @@ impl Remote {
             None => share.access == GrantAccess::Write,
         };
         let request = ApiRequest::get(name.path("reach"), format!("check the symlink {name}"));
-        let answer = request.send_if_routed::<WriterReach>(endpoints).await?;
-        let answer = answer.filter(|it| !is_moved && Some(&it.version) == object.version.as_ref());
-        let readable = match answer {
-            Some(answer) => answer.prefix,
-            None => (!is_moved && self.owns_bucket_or_share(&object.owner, &name).await?)
-                .then(String::new),
+        let answer: WriterReach = Box::pin(request.send(endpoints)).await?;
+        let readable = if is_moved {
+            None
+        } else if Some(&answer.version) == object.version.as_ref() {
+            answer.prefix
+        } else {
+            // The link has changed between the two requests, so the answer is about another writer.
+            self.owns_bucket_or_share(&object.owner, &name).await?.then(String::new)
         };
         let is_followed =
             readable.is_some() || shares.iter().any(|it| it.state == "active" && admits_author(it));
@@ -58,7 +60,7 @@ impl Remote {
         Ok((is_followed && reach != Some(path)).then(|| reach.unwrap_or_default().to_owned()))
     }
 
-    /// Shows that `user` can read the whole bucket, if the peer is too old to tell. Giving a share needs that access.
+    /// Shows that `user` can read the whole bucket. Giving a share needs that access.
     async fn owns_bucket_or_share(
         &self,
         user: &str,

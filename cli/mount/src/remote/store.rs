@@ -91,11 +91,7 @@ impl Remote {
             let request = upload(Method::PATCH, &name, draft.attributes, bytes)
                 .parameter("offset", range.start);
             let request = guarded(with_digest(request, *cid.digest()), &name, replaces);
-            match self.commit(&name, request, unsent).await {
-                // An older peer cannot keep the attributes in an edit.
-                Err(error) if error.is(Kind::Invalid) => {}
-                edited => return edited.map_err(as_race),
-            }
+            return self.commit(&name, request, unsent).await.map_err(as_race);
         }
         let labels = match replaces {
             Some(_) => Some(Box::pin(self.object(&name)).await.map_err(as_race)?),

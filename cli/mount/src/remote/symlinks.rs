@@ -15,7 +15,7 @@ use crate::state::Symlink;
 #[derive(Debug)]
 pub(super) struct Identity {
     pub(super) user: String,
-    /// The user's key in the cluster. Older peers have none, and the mount then signs with its own.
+    /// The user's key in the cluster. If the cluster has no signing key, the mount signs with its own.
     key: Option<String>,
 }
 

@@ -26,13 +26,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             }
             None => BaseName { path: unsent.path.clone(), version: base.version },
         };
-        let Some(found) = self.cluster.locate(&name, None).await? else {
-            return if unsent.draft.held_base.is_some() {
-                Err(held(&unsent.path))
-            } else {
-                Ok(unsent)
-            };
-        };
+        let found = self.cluster.locate(&name, None).await?;
         // A move to a backup name is a step of a save, and a move to a desktop's trash is a deletion.
         let is_followed = |path: &String| {
             !is_scratch_for(path, &name.path)
@@ -42,7 +36,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             Some(path) => (path, found.gains_readers),
             None => {
                 let here = self.cluster.locate(&name, Some(&unsent.path)).await?;
-                (unsent.path.clone(), here.is_none_or(|here| here.gains_readers))
+                (unsent.path.clone(), here.gains_readers)
             }
         };
         if gains_readers {
@@ -62,7 +56,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     pub(super) async fn require_no_new_readers(&self, path: &str, program: Program) -> Result<()> {
         let bases = self.seen.borrow().bases_of(program, path);
         for base in bases.iter().filter(|base| self.occupant(&base.path).is_none()) {
-            if self.cluster.locate(base, Some(path)).await?.is_some_and(|it| it.gains_readers) {
+            if self.cluster.locate(base, Some(path)).await?.gains_readers {
                 let detail = format!(
                     "cannot save {}: the file was moved or deleted elsewhere, and more people could now read it here; save it in another folder",
                     base.path

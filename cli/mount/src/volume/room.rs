@@ -27,8 +27,6 @@ const DROP_LEAVES_MIN: usize = 4;
 pub(super) struct Room {
     credit_bytes: Cell<u64>,
     credited_at: Cell<i64>,
-    /// Whether the cluster returns the blocks of an upload, once that is known. Older peers do not.
-    can_read_back: Cell<Option<bool>>,
 }
 
 impl<C: Cluster, L: Computer> Volume<C, L> {
@@ -77,7 +75,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     }
 
     /// Drops sent leaves while the disk is near its reserve. Fails if the file would take too much of the reserve.
-    pub(super) async fn check_disk(&self, ino: Ino) -> Result<()> {
+    pub(super) fn check_disk(&self, ino: Ino) -> Result<()> {
         if self.computer.make_room() >= LOW_SPACE_BYTES {
             return Ok(());
         }
@@ -86,7 +84,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
             // The caller holds the turn of `ino`.
             let turn = self.contents.try_take(&[&file.to_string()]);
             if turn.is_some() || file == ino {
-                Box::pin(self.drop_sent(file, DROP_LEAVES_MIN)).await;
+                self.drop_sent(file, DROP_LEAVES_MIN);
             }
         }
         if self.computer.make_room() > 0
@@ -102,22 +100,13 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
     }
 
     /// Drops the sent leaves of a file, if it has at least `leaves_min`.
-    pub(super) async fn drop_sent(&self, ino: Ino, leaves_min: usize) -> Option<()> {
-        let (upload, cid) = {
-            let draft = self.draft(ino).filter(|it| {
-                it.stream.droppable.len() >= leaves_min
+    pub(super) fn drop_sent(&self, ino: Ino, leaves_min: usize) -> Option<()> {
+        let (id, is_saved, leaves) = {
+            let mut draft = self.draft(ino).filter(|it| {
+                it.stream.upload.is_some()
+                    && it.stream.droppable.len() >= leaves_min
                     && it.stream.is_confirmed(self.computer.now())
             })?;
-            (draft.stream.upload.clone()?, *draft.stream.sent.values().next()?)
-        };
-        if self.room.can_read_back.get().is_none() {
-            let read = self.cluster.read_leaf(&upload.lease, cid).await;
-            let is_known = read.as_ref().err().is_none_or(|error| error.is(Kind::Invalid));
-            self.room.can_read_back.set(is_known.then_some(read.is_ok()));
-        }
-        let (id, is_saved, leaves) = {
-            let mut draft =
-                self.draft(ino).filter(|_| self.room.can_read_back.get() == Some(true))?;
             (draft.id, draft.is_saved, std::mem::take(&mut draft.stream.droppable))
         };
         // With the earlier record, the next mount would read zeros from the journal.

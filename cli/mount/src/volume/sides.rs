@@ -54,7 +54,7 @@ pub(crate) trait Uploads {
 
     async fn send_leaf(&self, lease: &str, path: &str, bytes: Vec<u8>) -> Result<Cid>;
 
-    /// Returns verified bytes. An older peer fails with `Kind::Invalid`.
+    /// Returns verified bytes.
     async fn read_leaf(&self, lease: &str, cid: Cid) -> Result<Bytes>;
 
     async fn renew_upload(&self, lease: &str) -> Result<()>;
@@ -93,9 +93,8 @@ pub(crate) trait Cluster: Uploads {
     /// Fails if the user may not write `size` bytes to a path.
     async fn check_room(&self, path: &str, size: u64) -> Result<()>;
 
-    /// Finds a base, and says whether its edit would gain readers at `target`, or else where the base is. Returns `None` if
-    /// the peer is too old.
-    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Option<Location>>;
+    /// Finds a base, and says whether its edit would gain readers at `target`, or else where the base is.
+    async fn locate(&self, base: &BaseName, target: Option<&str>) -> Result<Location>;
 
     /// Returns a version of a file that has the given content.
     async fn find_version(&self, path: &str, content: Cid) -> Result<Option<Entry>>;

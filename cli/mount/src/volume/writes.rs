@@ -73,14 +73,14 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
         let mut written = self.write_draft(ino, start, bytes).await;
         if is_disk_full(&written) {
             Box::pin(self.send_remaining(ino)).await?;
-            Box::pin(self.drop_sent(ino, 1)).await;
+            self.drop_sent(ino, 1);
             written = self.write_draft(ino, start, bytes).await;
         }
         let only_grows = |node: RefMut<'_, Node>| {
             let draft = node.draft.as_ref().filter(|draft| draft.size > 0);
             !node.is_rewriting && draft.is_some_and(|draft| !draft.overwrites_base())
         };
-        // If nothing could be dropped, as with an older peer, a growing file is committed in parts.
+        // If dropping the sent leaves has freed too little, a growing file is committed in parts.
         if is_disk_full(&written) && only_grows(self.node(ino)?) {
             Box::pin(self.commit_in_turn(ino, true)).await?;
             written = self.write_draft(ino, start, bytes).await;
@@ -90,7 +90,7 @@ impl<C: Cluster, L: Computer> Volume<C, L> {
 
     async fn write_draft(&self, ino: Ino, start: u64, bytes: &[u8]) -> Result<()> {
         let (size, end) = (self.node(ino)?.size(), start + bytes.len() as u64);
-        self.check_disk(ino).await?;
+        self.check_disk(ino)?;
         self.restore_dropped(ino, start.min(size)..end).await?;
         let mut node = self.node(ino)?;
         let id = node.draft.as_ref().map_or_else(|| self.computer.new_id(), |draft| draft.id);

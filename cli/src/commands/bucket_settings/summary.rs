@@ -11,7 +11,7 @@ use super::setting::{BLOCK, CORS, NOTIFICATION, POLICY, Setting, SettingName, WE
 
 type Describe = fn(&Value) -> String;
 
-/// Returns a label and a line for each setting that the peer has.
+/// Returns a label and a line for each setting.
 pub(in crate::commands) async fn summary(
     endpoints: &Endpoints,
     bucket: &String,
@@ -29,8 +29,6 @@ pub(in crate::commands) async fn summary(
             Ok(Value::Null) => "none".to_owned(),
             Ok(document) => describe(&document),
             Err(fault) if fault.kind == Kind::Denied => "not shown: permission denied".to_owned(),
-            // Older peers lack the route.
-            Err(fault) if fault.kind == Kind::NotFound => continue,
             Err(fault) => return Err(fault),
         };
         fields.push((label, text));

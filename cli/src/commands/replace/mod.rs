@@ -102,7 +102,7 @@ pub(super) async fn run(
 
 /// Returns the status of a peer that has a quorum. A removed peer may still respond without one.
 async fn observe(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
-    let snapshot = endpoints
+    endpoints
         .with_failover(Routing::InOrder, async |peer| {
             let snapshot = status::fetch_from(endpoints, peer).await?;
             if snapshot.status.health.quorum {
@@ -111,15 +111,7 @@ async fn observe(endpoints: &Endpoints) -> Result<Snapshot, Fault> {
             let detail = format!("{peer}: {}", snapshot.status.health.summary);
             Err(EndpointError::Response(Fault::new(Kind::Unavailable, detail)))
         })
-        .await?;
-    if snapshot.status.safety.is_none() {
-        let detail = format!(
-            "{} runs an older version; upgrade it, or use `shoal cluster invite`, `drain` and `remove`",
-            snapshot.endpoint
-        );
-        return Err(Fault::new(Kind::NotFound, detail));
-    }
-    Ok(snapshot)
+        .await
 }
 
 impl ReplaceCommand {

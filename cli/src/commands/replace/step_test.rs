@@ -87,9 +87,7 @@ fn a_reused_name_means_the_old_peer_and_an_id_selects_its_successor() {
 #[test]
 fn a_disk_is_replaced_once_it_is_gone_or_works_again() {
     let with_disk = |path: &str, state: DiskState| {
-        let mut disk = DiskStatus::default();
-        disk.path = path.into();
-        disk.state = state;
+        let disk = DiskStatus { path: path.into(), state, ..DiskStatus::default() };
         let mut snapshot = cluster();
         snapshot.status.peers[0].stats =
             Some(PeerStats { disks: vec![disk], ..PeerStats::default() });

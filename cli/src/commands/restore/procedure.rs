@@ -169,7 +169,7 @@ async fn rehearse<S: RestoreSite>(
             let detail = format!(
                 "nothing was changed, because the earlier version of {} would be gone before its \
                  turn; run the command again, and if this repeats, raise the bucket's \
-                 --keep-versions or run `shoal cluster upgrade`",
+                 --keep-versions",
                 change.key
             );
             return Err(Fault::new(Kind::Conflict, detail));

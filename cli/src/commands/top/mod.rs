@@ -1,6 +1,6 @@
 //! `shoal top`: a live view of cluster health and peer load.
 //!
-//! It polls the status route, which gives it the client's usual failover and works with older peers.
+//! It polls the status route, which gives it the client's usual failover.
 #![expect(clippy::disallowed_methods, reason = "the client is not simulated")]
 
 mod view;

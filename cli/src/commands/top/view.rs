@@ -83,7 +83,7 @@ impl View {
         let details = members.get(self.selected).map(details).unwrap_or_default();
         let mut footer = Text::from_iter(wrap(&details, area.width.into()));
         footer.push_line("q quit   ↑↓ select a peer".dim());
-        let chart_height = if area.height < 20 || self.snapshot.is_legacy { 0 } else { 6 };
+        let chart_height = if area.height < 20 { 0 } else { 6 };
         let heights = [
             Length(cells(header.height())),
             Length(chart_height),
@@ -98,7 +98,7 @@ impl View {
     }
 
     fn header(&self, width: usize) -> Text<'static> {
-        let Snapshot { endpoint, status, .. } = &self.snapshot;
+        let Snapshot { endpoint, status } = &self.snapshot;
         let summary = status.health.summary.clone();
         let (health, color) = match (&self.error, status.health.state) {
             (Some(error), _) => {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli_base::failure::io_fault;
 use cli_transfer::report::Report;
-use cli_transfer::{cache, is_transient, preserve};
+use cli_transfer::{cache, is_transient};
 use protocol_base::{Fault, Kind};
 
 use super::baseline::{Baseline, Layout, ROOT};
@@ -123,9 +123,6 @@ impl Watch<'_> {
         let is_full = job.scope.is_none();
         let mut anchor = self.anchors.load();
         self.prepare_directory(job, anchor.as_ref()).await?;
-        if let Some(sync) = self.route.local().filter(|sync| sync.preserve && is_full) {
-            preserve::check_supported(sync.endpoints).await?;
-        }
         let identity = self.route.identify().await?;
         if anchor.is_none() && self.is_replaced_since_last_sync(&identity).await? {
             let distrusted = Anchor { identity: identity.clone(), is_trusted: false };

@@ -133,8 +133,7 @@ impl<T: Transport> Execution<'_, T> {
             keys.extend(in_other_passes.iter().flatten().map(String::as_str));
             keys.sort_unstable();
             keys.dedup();
-            lost = unreadable::among(source, &keys, self.options.report, self.options.jobs.slots)
-                .await?;
+            lost = unreadable::among(source, &keys, self.options.jobs.slots).await?;
         }
         state.inspection = Some(Inspection { lost, doubt: self.lineage.inspect(state).await? });
         Ok(())

@@ -106,7 +106,7 @@ impl<'a> Lineage<'a> {
             if side.endpoints.stale_reads() != self.stale_reads_before {
                 return Ok(Some(Doubt::Stale));
             }
-            let recoveries = settings.map_or(0, |settings| settings.recoveries);
+            let recoveries = settings.recoveries;
             let record = load(self.source, self.destination);
             let is_known = match self.required_identity {
                 // `Folder::check_share` has verified a share since the listing.

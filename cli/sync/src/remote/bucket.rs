@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use cli_base::output;
 use cli_base::target::segment;
+use cli_client::home;
 use cli_client::metadata::read_bucket;
 use cli_client::request::{ApiRequest, millis};
-use cli_client::{home, new_bucket};
-use protocol_api::{Bucket, BucketUpdate, CreatedBucket, User};
+use protocol_api::{Bucket, BucketUpdate, User};
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::FeatureLevel;
 use protocol_metadata::metadata::home::preferred_name;
 use reqwest::Method;
 
@@ -25,22 +24,14 @@ impl Side<'_> {
         if Box::pin(self.create_home(name)).await? {
             return Ok(());
         }
-        let cluster = self.cluster_settings().await?;
-        let can_index = cluster.is_some_and(|it| it.feature_level >= FeatureLevel::FILES.0);
         let settings = BucketUpdate {
             keep_deleted_ms: Some(millis(TRASH_PERIOD)),
-            index_contents: can_index.then_some(true),
+            index_contents: Some(true),
             ..BucketUpdate::default()
         };
         let path = format!("buckets/{}", segment(name));
         let request = ApiRequest::write(Method::PUT, path, format!("create bucket {name}"));
-        Box::pin(request.json(&settings).execute(self.endpoints)).await?;
-        // An older peer does not report the bucket.
-        let mut created = CreatedBucket::default();
-        created.name.clone_from(name);
-        created.trash_period_ms = millis(TRASH_PERIOD);
-        new_bucket::announce(&created);
-        Ok(())
+        Box::pin(request.json(&settings).execute(self.endpoints)).await
     }
 
     /// Creates the user's home if it would get this name. Returns whether the bucket is their home.

@@ -32,13 +32,9 @@ impl Side<'_> {
         }
     }
 
-    /// Returns `None` for version 0.1.0, which has neither this route nor disaster recovery.
-    pub(crate) async fn cluster_settings(self) -> Result<Option<ClusterSettings>, Fault> {
+    pub(crate) async fn cluster_settings(self) -> Result<ClusterSettings, Fault> {
         let request = ApiRequest::get("cluster/settings", "read the cluster's settings");
-        match Box::pin(request.send(self.endpoints)).await {
-            Err(fault) if fault.kind == Kind::NotFound => Ok(None),
-            settings => settings.map(Some),
-        }
+        Box::pin(request.send(self.endpoints)).await
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cli_base::target::segment;
 use cli_client::listing::Pages;
 use cli_client::request::ApiRequest;
-use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::Listing;
 use protocol_base::{Cid, Fault, Kind};
@@ -19,34 +18,15 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The most keys to check with one request each, instead of checking the whole folder.
 const SINGLE_CHECKS_MAX: usize = 1000;
 
-/// Returns the CIDs and sizes of the unreadable objects in the folder.
-pub(crate) async fn in_folder(
-    side: Side<'_>,
-    report: &Report,
-) -> Result<BTreeMap<Cid, u64>, Fault> {
-    if let Some(lost) = list(side).await? {
-        return Ok(lost);
-    }
-    if side.cluster_settings().await?.is_some_and(|it| it.recoveries > 0)
-        && side.folder.probe(side.endpoints).await.is_ok()
-    {
-        report.warn(&format!(
-            "the peers of {} are too old to report lost objects, so those count as unchanged; upgrade them, or run `shoal fsck`",
-            side.folder
-        ));
-    }
-    Ok(BTreeMap::new())
-}
-
-/// Like [`in_folder`], but returns `None` if the bucket is missing or the peer is older than the route.
-pub(crate) async fn list(side: Side<'_>) -> Result<Option<BTreeMap<Cid, u64>>, Fault> {
+/// Returns the CIDs and sizes of the unreadable objects in the folder. A missing bucket has none.
+pub(crate) async fn in_folder(side: Side<'_>) -> Result<BTreeMap<Cid, u64>, Fault> {
     let mut pages = Pages::new(side.endpoints, request(side, ""), None, None);
     let mut lost = BTreeMap::new();
     loop {
         match Box::pin(pages.next::<Listing>()).await {
             Ok(Some(page)) => lost.extend(cids(&page)),
-            Ok(None) => return Ok(Some(lost)),
-            Err(fault) if fault.kind == Kind::NotFound => return Ok(None),
+            Ok(None) => return Ok(lost),
+            Err(fault) if fault.kind == Kind::NotFound => return Ok(BTreeMap::new()),
             Err(fault) => return Err(fault),
         }
     }
@@ -56,11 +36,10 @@ pub(crate) async fn list(side: Side<'_>) -> Result<Option<BTreeMap<Cid, u64>>, F
 pub(crate) async fn among(
     side: Side<'_>,
     keys: &[&str],
-    report: &Report,
     jobs: usize,
 ) -> Result<BTreeMap<Cid, u64>, Fault> {
     if keys.len() > SINGLE_CHECKS_MAX {
-        return in_folder(side, report).await;
+        return in_folder(side).await;
     }
     let checks = stream::iter(keys).map(|key| async move {
         // A key is the first of the keys that start with it.

@@ -165,7 +165,7 @@ impl<'a> Bucket<'a> {
         let request = ApiRequest::get(name.path("room"), format!("upload {name}"));
         match request.parameter("size", size).execute(self.side.endpoints).await {
             Err(fault) if fault.kind == Kind::Full || is_transient(&fault) => Err(fault),
-            // Older peers lack the route.
+            // The upload itself reports any other refusal.
             Ok(()) | Err(_) => Ok(()),
         }
     }
@@ -197,9 +197,8 @@ impl<'a> Bucket<'a> {
     ) -> Result<Preconditions, Fault> {
         let mut conditions = replacing(version.map(|it| it.to_string()).as_deref());
         if let Some(origin) = origin {
-            // After a failover to an older peer, the next round holds the edit.
-            let judged = Box::pin(versions::judge_edit(self.side, origin, path)).await?;
-            conditions.edit_of = Some(judged.ok_or_else(|| changed(path))?.1);
+            let (_, base) = Box::pin(versions::judge_edit(self.side, origin, path)).await?;
+            conditions.edit_of = Some(base);
         }
         Ok(conditions)
     }
@@ -331,12 +330,8 @@ impl RemoteSide for Bucket<'_> {
         Box::pin(versions::find_outdated(self, files)).await
     }
 
-    async fn judge_edit(
-        &self,
-        origin: &late_edits::Origin,
-        path: &str,
-    ) -> Result<Option<LateEdit>, Fault> {
-        Ok(Box::pin(versions::judge_edit(self.side, origin, path)).await?.map(|(edit, _)| edit))
+    async fn judge_edit(&self, origin: &late_edits::Origin, path: &str) -> Result<LateEdit, Fault> {
+        Ok(Box::pin(versions::judge_edit(self.side, origin, path)).await?.0)
     }
 
     async fn recorded_rename(

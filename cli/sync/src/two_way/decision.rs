@@ -28,7 +28,7 @@ pub enum Decision {
 #[serde(default)]
 pub(super) struct Answer {
     pub(super) remote: String,
-    /// The question about the whole folder that `decision` answers. Older clients know no other.
+    /// The question about the whole folder that `decision` answers.
     pub(super) hold: Option<Hold>,
     pub(super) decision: Option<Decision>,
     /// The decisions by [`Waiting::id`].

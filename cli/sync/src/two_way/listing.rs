@@ -107,13 +107,7 @@ impl<'a> LiveListing<'a> {
             return Ok(false);
         }
         let feed = match Feed::start(endpoints, folder.location()).await {
-            Err(fault) if fault.kind == Kind::NotFound && saved.is_empty() => {
-                let detail = format!(
-                    "cannot sync {folder} both ways: the peers have no change feed; upgrade them"
-                );
-                return Err(Fault::new(Kind::Invalid, detail));
-            }
-            Err(fault) if fault.kind == Kind::NotFound => return Ok(false),
+            Err(fault) if fault.kind == Kind::NotFound && !saved.is_empty() => return Ok(false),
             feed => feed?,
         };
         if !saved.is_empty()
@@ -187,7 +181,7 @@ impl<'a> LiveListing<'a> {
     /// Applies the feed up to the present and returns its cursor, or `None` if it has a gap.
     async fn catch_up(&self) -> Result<Option<String>, Fault> {
         if self.checks_losses.get() {
-            let lost = unreadable::list(self.side).await?.unwrap_or_default();
+            let lost = unreadable::in_folder(self.side).await?;
             for (key, object) in self.objects.borrow_mut().iter_mut() {
                 if object.is_lost != lost.contains_key(&object.cid) {
                     object.is_lost = !object.is_lost;

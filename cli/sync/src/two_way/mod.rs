@@ -86,7 +86,7 @@ impl<'a> TwoWay<'a> {
         }
         sync.check_first_use().await?;
         let session = Session::open(sync, None).await?;
-        // An older client leaves no mark when it removes a folder.
+        // A folder that was synced without being registered has no mark of a removal.
         session.engine.forget_deletions()?;
         if !Box::pin(session.engine.refresh()).await? {
             session.round(&|_| false).await?;

@@ -170,7 +170,7 @@ impl<'a> Session<'a> {
             return Box::pin(self.engine.forget_base()).await.map(|()| Round::Acted);
         }
         let waiting = self.sync.waiting(&self.engine);
-        // An older client names deletions only by their number.
+        // A decision or a status that version 0.4 stored names deletions only by their number.
         let by_number = answer.decision.filter(|_| answer.hold == held_deletions(&waiting));
         for (reason, group) in waiting {
             let by_id = answer.groups.iter().find(|(id, it)| group.is_answered_by(id, **it));

@@ -184,8 +184,8 @@ pub(super) trait RemoteSide {
     /// Returns those of the paths that had this content earlier, before an edit, deletion or move.
     async fn had_content(&self, files: &BTreeMap<String, Cid>) -> Result<BTreeSet<String>, Fault>;
 
-    /// Judges the late edit at `path`. Returns `None` if the peer is too old for that.
-    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<Option<LateEdit>, Fault>;
+    /// Judges the late edit at `path`.
+    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<LateEdit, Fault>;
 
     /// Returns the new path of the folder that held this version of `member`, if the cluster has
     /// recorded its rename.

@@ -82,7 +82,6 @@ pub struct FolderStatus {
 /// Unsent work that has followed a move, or could not.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct MoveNotice {
     /// Where the work is now.
     pub path: String,
@@ -115,7 +114,6 @@ impl MoveNotice {
 /// The paths that wait for one reason, while the rest of the folder syncs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Waiting {
     /// The reason, a digest of `folder` unless that is empty, and a digest of all the paths.
     pub id: String,

@@ -91,35 +91,33 @@ pub(super) async fn deleted_keys(side: Side<'_>) -> Result<BTreeMap<String, Opti
 }
 
 /// Judges the late edit at `path`, and returns the base with which a write repeats that check.
-/// Returns `None` if the peer is too old.
 pub(super) async fn judge_edit(
     side: Side<'_>,
     origin: &Origin,
     path: &str,
-) -> Result<Option<(LateEdit, EditBase)>, Fault> {
+) -> Result<(LateEdit, EditBase), Fault> {
     let Side { endpoints, folder } = side;
     let Name { bucket, key } = folder.name(&origin.path)?;
     let target = folder.name(path)?.key;
     let version = match origin.version {
         0 => base_version(endpoints, &bucket, &key, &origin.cid.to_string()).await?,
-        version => Some(version),
+        version => version,
     };
-    let Some(mut base) = version.map(|version| EditBase { key, version }) else { return Ok(None) };
-    let found = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
-    let Some(mut found) = found else { return Ok(None) };
+    let mut base = EditBase { key, version };
+    let mut found = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
     // The user has moved the file without seeing its new content, which may be unrelated, like the
     // next scan. It is therefore judged as a new file, which has no version, whoever wrote it.
     if found.key.as_ref() == Some(&base.key) && target != base.key {
         base.version = 0;
         let as_new = whereabouts(endpoints, &bucket, &base, Some(&target)).await?;
-        found.gains_readers |= as_new.is_none_or(|it| it.gains_readers);
+        found.gains_readers |= as_new.gains_readers;
     }
     let relative = found.key.as_deref().and_then(|it| it.strip_prefix(&folder.location().prefix));
     let current_path = relative.map(str::to_owned);
-    Ok(Some((
+    Ok((
         LateEdit { origin: origin.clone(), current_path, gains_readers: found.gains_readers },
         base,
-    )))
+    ))
 }
 
 pub(super) async fn recorded_rename(

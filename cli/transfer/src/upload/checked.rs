@@ -1,7 +1,5 @@
 //! Has a peer verify a request body before it commits.
 
-use std::sync::atomic::Ordering;
-
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cli_client::endpoint::{Endpoint, Endpoints};
 use cli_client::request::ApiRequest;
@@ -20,26 +18,6 @@ pub async fn hashable(endpoints: &Endpoints, source: &Source) -> Result<Option<S
         return Ok(None);
     }
     source.spooled().await.map(Some)
-}
-
-/// Calls `send` with `request` and the CID that its body must have, which the peer computes anyway.
-/// An older peer rejects that parameter, and gets the body's `sha256` instead.
-pub async fn send_checked<T>(
-    endpoints: &Endpoints,
-    request: ApiRequest,
-    cid: Cid,
-    sha256: impl AsyncFnOnce() -> Result<Digest, Fault>,
-    send: impl AsyncFn(ApiRequest) -> Result<T, Fault>,
-) -> Result<T, Fault> {
-    if !endpoints.needs_digest.load(Ordering::Relaxed) {
-        match send(request.clone().parameter("cid", cid)).await {
-            Err(fault) if is_unknown_parameter(&fault) => {
-                endpoints.needs_digest.store(true, Ordering::Relaxed);
-            }
-            sent => return sent,
-        }
-    }
-    send(with_digest(request, sha256().await?)).await
 }
 
 /// Sends a file under the CID that an earlier read found, or else under its current one. Returns `None` if the peer
@@ -70,11 +48,6 @@ pub(super) async fn send_current<T>(
 /// Adds the SHA-256 that the body must have.
 pub fn with_digest(request: ApiRequest, sha256: Digest) -> ApiRequest {
     request.header("content-digest", format!("sha-256=:{}:", BASE64_STANDARD.encode(sha256)))
-}
-
-/// The message of every release has these words.
-fn is_unknown_parameter(fault: &Fault) -> bool {
-    fault.kind == Kind::Invalid && fault.detail.contains("query parameter \"cid\"")
 }
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ impl Uploader<'_> {
         }
         let staged = resumable::stage_except(self, source, Some(name), &reused, operation).await;
         let staged = match staged {
-            // The short lease of an older peer can expire while unchanged blocks are hashed.
+            // The lease can expire meanwhile, as when the computer sleeps.
             Err(fault) if fault.kind == Kind::Conflict && !source.has_changed() => return Ok(None),
             staged => staged?,
         };

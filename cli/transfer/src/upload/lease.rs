@@ -7,7 +7,7 @@ use cli_client::endpoint::{BLOCK_TIMEOUT, Endpoints};
 use cli_client::request::ApiRequest;
 use protocol_api::{BUCKET_HEADER, UploadBegun};
 use protocol_base::dag::{Block, Root};
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Fault};
 use reqwest::Method;
 
 use super::journal::RESUME_WINDOW;
@@ -52,13 +52,9 @@ impl Lease {
         ttl: Option<Duration>,
     ) -> Result<Self, Fault> {
         let ttl = ttl.or(endpoints.has_upload_limit().then_some(RESUME_WINDOW));
-        let request = ApiRequest::write(Method::POST, "uploads", operation);
-        let with_ttl = request.clone().parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
-        let response: UploadBegun = match with_ttl.send(endpoints).await {
-            // Older peers reject the parameter.
-            Err(fault) if fault.kind == Kind::Invalid => request.send(endpoints).await?,
-            response => response?,
-        };
+        let request = ApiRequest::write(Method::POST, "uploads", operation)
+            .parameter_if("ttl_ms", ttl.map(|ttl| ttl.as_millis()));
+        let response: UploadBegun = request.send(endpoints).await?;
         Ok(Self::with_id(response.upload))
     }
 

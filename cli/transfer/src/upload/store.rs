@@ -18,7 +18,7 @@ use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 use serde_json::Value;
 
-use super::checked::{hashable, send_checked, send_current};
+use super::checked::{hashable, send_current};
 pub use super::delta::Basis;
 use super::lease::{Lease, commit_timeout};
 use super::resumable;
@@ -117,10 +117,8 @@ impl Uploader<'_> {
         if hashable.is_none() {
             return send(request).await;
         }
-        let send_as = async |cid: Cid| {
-            let sha256 = async || source.sha256().await;
-            send_checked(endpoints, request.clone(), cid, sha256, &send).boxed_local().await
-        };
+        // The peer computes the CID anyway, and refuses a body that has another.
+        let send_as = async |cid: Cid| send(request.clone().parameter("cid", cid)).await;
         let hash = async || source.hash(storage.chunker).await.map(|root| root.cid);
         let sent = send_current(source.known_cid(storage.chunker), hash, send_as).await?;
         sent.ok_or_else(|| source.changed())

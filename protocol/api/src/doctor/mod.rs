@@ -57,8 +57,6 @@ pub use space::FullDisks;
 pub struct Snapshot {
     pub endpoint: String,
     pub status: Status,
-    /// Whether the peer is too old to report statistics and its replication factor.
-    pub is_legacy: bool,
 }
 
 impl Snapshot {

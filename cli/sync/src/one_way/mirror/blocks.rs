@@ -11,7 +11,7 @@ use cli_transfer::walk::{Dag, Link, Walk};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use protocol_api::{BlockLookup, HeldBlocks};
 use protocol_base::dag::Block;
-use protocol_base::{Cid, Codec, Fault, Kind};
+use protocol_base::{Cid, Codec, Fault};
 use reqwest::Method;
 use tokio::sync::Semaphore;
 
@@ -90,10 +90,6 @@ impl BlockCopy<'_> {
 pub(super) async fn held(endpoints: &Endpoints, cids: &[Cid]) -> Result<BTreeSet<Cid>, Fault> {
     let lookup = BlockLookup { cids: cids.iter().map(Cid::to_string).collect() };
     let request = ApiRequest::write(Method::POST, "block-lookup", "look up blocks").json(&lookup);
-    match request.send::<HeldBlocks>(endpoints).await {
-        Ok(found) => Ok(found.held.iter().filter_map(|cid| cid.parse().ok()).collect()),
-        // Older peers have no such route.
-        Err(fault) if fault.kind == Kind::NotFound => Ok(BTreeSet::new()),
-        Err(fault) => Err(fault),
-    }
+    let found: HeldBlocks = request.send(endpoints).await?;
+    Ok(found.held.iter().filter_map(|cid| cid.parse().ok()).collect())
 }

@@ -6,12 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli_base::output::Progress;
 use cli_base::target::Name;
 use cli_base::value::Match;
-use cli_client::endpoint::{BLOCK_REQUESTS_MAX, BLOCK_TIMEOUT, Routing};
+use cli_client::endpoint::{BLOCK_REQUESTS_MAX, BLOCK_TIMEOUT, Endpoint, Routing};
 use cli_client::metadata::{cid_of, customer_key_fault};
 use cli_client::origin::Origin;
 use cli_client::request::{ApiRequest, Preconditions};
 use cli_client::response::json_body;
-use cli_transfer::upload::checked::send_checked;
 use cli_transfer::upload::journal::RESUME_WINDOW;
 use cli_transfer::upload::lease::{Lease, commit_timeout};
 use cli_transfer::upload::options::Storage;
@@ -252,15 +251,11 @@ impl<'a> Copier<'a> {
             }
         }
         let endpoints = self.mirror.destination.endpoints;
-        let send = async |request: ApiRequest| {
-            endpoints
-                .with_failover(Routing::InOrder, async |peer| {
-                    json_body(peer, &new.operation, endpoints.send_block(&request, peer).await?)
-                        .await
-                })
-                .await
+        let request = request.parameter("cid", cid);
+        let send = async |peer: &Endpoint| {
+            json_body(peer, &new.operation, endpoints.send_block(&request, peer).await?).await
         };
-        Box::pin(send_checked(endpoints, request, *cid, async || Ok(*cid.digest()), send)).await
+        Box::pin(endpoints.with_failover(Routing::InOrder, send)).await
     }
 
     /// Sends the missing blocks in an upload, and commits it.

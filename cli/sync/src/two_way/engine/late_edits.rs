@@ -27,8 +27,7 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         let mut lookups = lookups.buffered(self.settings.jobs.slots);
         while let Some((path, result)) = lookups.next().await {
             match result {
-                Ok(None) => {}
-                Ok(Some(edit)) => {
+                Ok(edit) => {
                     if edit.current_path.as_ref() != Some(path) || edit.origin.path != *path {
                         view.late_edits.insert(path.clone(), edit);
                     }
@@ -89,24 +88,21 @@ impl<L: LocalSide, R: RemoteSide> Engine<L, R> {
         origin: &Origin,
         path: &str,
         former_path: Option<&String>,
-    ) -> Result<Option<LateEdit>, Fault> {
+    ) -> Result<LateEdit, Fault> {
         let refused = self.agenda.borrow().refused_edits.get(path).cloned();
         if let Some(edit) = refused.filter(|edit| edit.origin == *origin) {
-            return Ok(Some(edit));
+            return Ok(edit);
         }
-        let mut answer = self.remote.judge_edit(origin, path).await?;
+        let mut edit = self.remote.judge_edit(origin, path).await?;
         // Without a version the cluster finds the file by its content, which is no reason to move it.
-        if let Some(edit) = answer.as_mut().filter(|_| origin.version == 0) {
+        if origin.version == 0 {
             edit.current_path.take_if(|current| current != path);
         }
         // The shares of a renamed folder reach its new name only after its files.
-        if let Some((edit, former_path)) = answer.as_mut().zip(former_path) {
+        if let Some(former_path) = former_path {
             let before = self.remote.judge_edit(origin, former_path).await?;
-            edit.gains_readers |= before.is_none_or(|it| it.gains_readers);
+            edit.gains_readers |= before.gains_readers;
         }
-        // A peer that is too old to judge must not release an edit that another one has seen.
-        let was_judged = self.ledger.borrow().origins.contains_key(path);
-        let held = || LateEdit { origin: origin.clone(), current_path: None, gains_readers: true };
-        Ok(answer.or(was_judged.then(held)))
+        Ok(edit)
     }
 }

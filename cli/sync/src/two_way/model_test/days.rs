@@ -224,11 +224,7 @@ fn day(run: &mut Run) -> Result<bool, Violation> {
 
 fn any_day(run: &mut Run) -> Result<(), Violation> {
     let mut world = run.world.borrow_mut();
-    match world.random.below(8) {
-        0 => world.lineage.has_old_peers = true,
-        1 => world.lineage.keeps_no_records = true,
-        _ => {}
-    }
+    world.lineage.keeps_no_records = world.random.chance(1, 8);
     drop(world);
     day(run).map(drop)
 }

@@ -46,7 +46,7 @@ pub(super) struct Lineage {
     racing_link: Option<&'static str>,
     /// The content that no link may serve. Only the oracle reads it.
     private: BTreeSet<Cid>,
-    pub(super) has_old_peers: bool,
+    pub(super) ignores_lookups: bool,
     /// As in an unversioned bucket, or after the records have expired.
     pub(super) keeps_no_records: bool,
     pub(super) ignores_guards: bool,
@@ -120,7 +120,7 @@ impl World {
     }
 
     pub(super) fn recorded_rename(&self, folder: &str, version: u64) -> Option<String> {
-        let Lineage { trails, arrivals, has_old_peers, keeps_no_records, .. } = &self.lineage;
+        let Lineage { trails, arrivals, keeps_no_records, .. } = &self.lineage;
         let trail = trails.iter().find(|it| it.versions.contains_key(&version))?;
         let mut name = folder.to_owned();
         for (version, (key, _)) in trail.versions.range(version..) {
@@ -136,8 +136,7 @@ impl World {
                 return None;
             }
         }
-        (trail.key.is_some() && name != folder && !has_old_peers && !keeps_no_records)
-            .then_some(name)
+        (trail.key.is_some() && name != folder && !keeps_no_records).then_some(name)
     }
 
     pub(super) fn judge(&self, origin: &Origin, target: &str) -> LateEdit {
@@ -298,7 +297,7 @@ fn an_offline_edit_reaches_a_new_link_only_with_consent() {
 #[test]
 fn the_oracle_finds_an_edit_that_is_sent_without_a_lookup_or_a_guard() {
     let without_lookup: History = |run| {
-        run.world.borrow_mut().lineage.has_old_peers = true;
+        run.world.borrow_mut().lineage.ignores_lookups = true;
         edit_beside_a_new_link(run)
     };
     let without_guard: History = |run| {
@@ -309,12 +308,4 @@ fn the_oracle_finds_an_edit_that_is_sent_without_a_lookup_or_a_guard() {
         let mut results = (0..SEEDS).map(|seed| simulate(seed, false, history));
         assert!(results.any(|it| matches!(it, Err((Violation::Exposed, _)))));
     }
-}
-
-#[test]
-fn computers_converge_through_peers_that_know_no_late_edits() {
-    check(super::QUICK_SEEDS, false, |run| {
-        run.world.borrow_mut().lineage.has_old_peers = true;
-        super::random_edits(run)
-    });
 }

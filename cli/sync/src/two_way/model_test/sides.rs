@@ -274,10 +274,14 @@ impl RemoteSide for ModelSide {
         Ok(found.map(|(key, _)| key.clone()).collect())
     }
 
-    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<Option<LateEdit>, Fault> {
+    async fn judge_edit(&self, origin: &Origin, path: &str) -> Result<LateEdit, Fault> {
         self.connect().await?;
         let world = self.world.borrow();
-        Ok((!world.lineage.has_old_peers).then(|| world.judge(origin, path)))
+        if world.lineage.ignores_lookups {
+            let current_path = Some(path.to_owned());
+            return Ok(LateEdit { origin: origin.clone(), current_path, gains_readers: false });
+        }
+        Ok(world.judge(origin, path))
     }
 
     async fn recorded_rename(

@@ -1,7 +1,5 @@
 //! `shoal doctor`: prints the cluster's findings, after checking what only this client can see.
 
-mod older_peer;
-
 use cli_base::failure::Failure;
 use cli_base::layout::wrap;
 use cli_base::output::{self, prose_width};
@@ -9,6 +7,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::error::EndpointError;
 use cli_client::status::{self, Snapshot};
 use futures::future::join_all;
+use protocol_api::Status;
 use protocol_api::doctor::{Check, Finding, SEE_DOCTOR, Severity};
 use protocol_base::{Fault, Kind};
 use serde_json::json;
@@ -34,15 +33,10 @@ pub(crate) async fn run(endpoints: &Endpoints, strict: bool, json: bool) -> Resu
         snapshots.extend(join_all(requests).await.into_iter().flatten());
     }
     let mut findings = check_endpoints(&snapshots, &errors, endpoints.uses_socket());
-    // During a partition or an upgrade, use the best-informed peer.
-    let mut best = snapshots
-        .into_iter()
-        .min_by_key(|snapshot| (!snapshot.status.health.quorum, snapshot.is_legacy));
+    // During a partition, use a peer that has a quorum.
+    let mut best = snapshots.into_iter().min_by_key(|snapshot| !snapshot.status.health.quorum);
     if let Some(snapshot) = &mut best {
-        if snapshot.status.findings.is_none() {
-            Box::pin(older_peer::assess(endpoints, snapshot)).await;
-        }
-        findings.extend(check_version(snapshot));
+        findings.extend(check_version(&snapshot.status));
         findings.append(&mut snapshot.status.notes);
         findings.extend(snapshot.status.findings.take().unwrap_or_default());
     }
@@ -100,14 +94,11 @@ fn check_endpoints(snapshots: &[Snapshot], errors: &[Fault], uses_socket: bool) 
     check.findings
 }
 
-fn check_version(Snapshot { endpoint, status, is_legacy }: &Snapshot) -> Vec<Finding> {
+fn check_version(status: &Status) -> Vec<Finding> {
     let mut check = Check::new("versions");
     let client = env!("CARGO_PKG_VERSION");
     let versions = || status.peers.iter().filter_map(|it| Some(&it.stats.as_ref()?.version));
-    if *is_legacy {
-        let message = format!("{endpoint} runs an older version than this client");
-        check.report(Severity::Warning, message, "Upgrade the older peers, one at a time.");
-    } else if let Some(version) = versions().next().filter(|_| versions().all(|it| it != client)) {
+    if let Some(version) = versions().next().filter(|_| versions().all(|it| it != client)) {
         let message = format!("versions differ: {client} on this client; {version} on the peers");
         check.report(Severity::Warning, message, "Install the same version of shoal and shoald.");
     }
