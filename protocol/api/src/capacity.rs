@@ -70,13 +70,7 @@ impl Capacity {
     /// Assesses a cluster that keeps `copies` replicas. Returns `None` if it has too few storage
     /// peers for a write.
     #[must_use]
-    pub fn assess(members: &[PeerStatus], copies: ReplicaCount) -> Option<Self> {
-        Self::assess_with(&Attendance::default(), members, copies)
-    }
-
-    /// Like [`Self::assess`], and leaves on the always-on members what placement assigns to them.
-    #[must_use]
-    pub fn assess_with(
+    pub fn assess(
         attendance: &Attendance,
         members: &[PeerStatus],
         copies: ReplicaCount,
@@ -129,13 +123,7 @@ impl Capacity {
 
     /// Adds the space in coded classes. The state stays, because uploads are always replicated.
     #[must_use]
-    pub fn with_codings(self, members: &[PeerStatus], codings: &[Coding]) -> Self {
-        self.with_codings_under(&Attendance::default(), members, codings)
-    }
-
-    /// Like [`Self::with_codings`], with the limit of [`Self::assess_with`].
-    #[must_use]
-    pub fn with_codings_under(
+    pub fn with_codings(
         mut self,
         attendance: &Attendance,
         members: &[PeerStatus],
@@ -284,7 +272,7 @@ mod tests {
     }
 
     fn assess(members: &[PeerStatus]) -> Capacity {
-        Capacity::assess(members, ReplicaCount::new(3).unwrap()).unwrap()
+        Capacity::assess(&Default::default(), members, ReplicaCount::new(3).unwrap()).unwrap()
     }
 
     #[test]
@@ -333,7 +321,7 @@ mod tests {
             attendance.0.entry(desktop.peer.peer_id.clone()).or_default().part_time = true;
             members.push(desktop);
         }
-        let capacity = Capacity::assess_with(&attendance, &members, ReplicaCount::new(3).unwrap());
+        let capacity = Capacity::assess(&attendance, &members, ReplicaCount::new(3).unwrap());
         assert_eq!(capacity.unwrap().usable_bytes, 150 * MIB);
     }
 

@@ -112,19 +112,9 @@ impl ClassFacts {
 impl ClassStatus {
     /// Returns how many more peers can be lost with all data still readable, in the weakest class.
     /// It is a lower bound, like that of [`super::Health::assess`], but ignores the quorum.
+    /// `attendance` tells how little of a block part-time members can hold.
     #[must_use]
     pub fn losses_tolerated(
-        &self,
-        peers: &[Peer],
-        copies: ReplicaCount,
-        repair: &RepairStatus,
-    ) -> u64 {
-        self.losses_tolerated_with(&Attendance::default(), peers, copies, repair)
-    }
-
-    /// Like [`Self::losses_tolerated`], and knows how little of a block part-time members can hold.
-    #[must_use]
-    pub fn losses_tolerated_with(
         &self,
         attendance: &Attendance,
         peers: &[Peer],
@@ -214,7 +204,7 @@ mod tests {
         let peers: Vec<Peer> = members.iter().map(|member| member.peer.clone()).collect();
         let repair = RepairStatus::default();
         let classes = facts.assess(&members);
-        Health::assess_with_classes(&peers, true, three(), &repair, &classes)
+        Health::assess(&peers, true, &repair, &classes, &crate::SafetyFacts::new(three()))
     }
 
     #[test]
@@ -258,8 +248,8 @@ mod tests {
     fn the_smallest_holder_limits_the_coded_capacity() {
         let (facts, mut members) = cluster("uuu", &["2+1"]);
         (members[2].peer.capacity, members[2].peer.used) = (100 << 20, 25 << 20);
-        let replicated = Capacity::assess(&members, three()).unwrap();
-        let capacity = replicated.with_codings(&members, facts.codings());
+        let replicated = Capacity::assess(&Default::default(), &members, three()).unwrap();
+        let capacity = replicated.with_codings(&Default::default(), &members, facts.codings());
         assert_eq!((capacity.usable_bytes, capacity.free_bytes), (100 << 20, 75 << 20));
         let coded = &capacity.coded[0];
         assert_eq!((coded.usable_bytes, coded.free_bytes), (200 << 20, 150 << 20));

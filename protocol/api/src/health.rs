@@ -1,7 +1,6 @@
 //! Assesses whether the cluster can serve requests, and how many more peers can fail.
 
 use protocol_base::WallTime;
-use protocol_base::topology::ReplicaCount;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -60,32 +59,10 @@ impl Health {
     /// leader backed by a majority has responded recently.
     ///
     /// The failure tolerance is a lower bound: an offline peer counts as a missing replica until it
-    /// returns or is removed, even if repair has replaced its blocks.
+    /// returns or is removed, even if repair has replaced its blocks. The weakest class in use and
+    /// degraded writes lower it.
     #[must_use]
     pub fn assess(
-        peers: &[Peer],
-        has_leader: bool,
-        copies: ReplicaCount,
-        repair: &RepairStatus,
-    ) -> Self {
-        Self::assess_with_classes(peers, has_leader, copies, repair, &ClassStatus::default())
-    }
-
-    /// Like [`Self::assess`], but the weakest class in use limits the failure tolerance.
-    #[must_use]
-    pub fn assess_with_classes(
-        peers: &[Peer],
-        has_leader: bool,
-        copies: ReplicaCount,
-        repair: &RepairStatus,
-        classes: &ClassStatus,
-    ) -> Self {
-        Self::assess_with_facts(peers, has_leader, repair, classes, &SafetyFacts::new(copies))
-    }
-
-    /// Like [`Self::assess_with_classes`], and takes degraded writes into account.
-    #[must_use]
-    pub fn assess_with_facts(
         peers: &[Peer],
         has_leader: bool,
         repair: &RepairStatus,
@@ -339,7 +316,11 @@ pub(super) fn list(mut names: Vec<String>, conjunction: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Health, HealthState, Peer, RepairStatus, ReplicaCount, WallTime, quorum_error};
+    use protocol_base::topology::ReplicaCount;
+
+    use super::{
+        ClassStatus, Health, HealthState, Peer, RepairStatus, SafetyFacts, WallTime, quorum_error,
+    };
 
     /// One letter per peer: `v` is a voter, `l` a learner; upper case is online.
     fn cluster(layout: &str) -> Vec<Peer> {
@@ -354,7 +335,8 @@ mod tests {
     }
 
     fn assess(peers: &[Peer], copies: u8) -> Health {
-        Health::assess(peers, true, ReplicaCount::new(copies).unwrap(), &RepairStatus::default())
+        let facts = SafetyFacts::new(ReplicaCount::new(copies).unwrap());
+        Health::assess(peers, true, &RepairStatus::default(), &ClassStatus::default(), &facts)
     }
 
     #[test]
@@ -395,7 +377,14 @@ mod tests {
         };
         let copies = ReplicaCount::new(3).unwrap();
         assert_eq!(
-            Health::assess(&cluster("VVVVV"), true, copies, &repair).summary,
+            Health::assess(
+                &cluster("VVVVV"),
+                true,
+                &repair,
+                &ClassStatus::default(),
+                &SafetyFacts::new(copies)
+            )
+            .summary,
             "Degraded: 7 blocks are under-replicated, and 1 peer can fail without interrupting service."
         );
     }

@@ -157,7 +157,7 @@ impl SafetyFacts {
         if !self.sole_holders.is_empty() {
             return 0;
         }
-        classes.losses_tolerated_with(&self.attendance, peers, self.copies, repair)
+        classes.losses_tolerated(&self.attendance, peers, self.copies, repair)
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn register(
         let copies = node.peers().view().placement().topology().copies();
         let help =
             "Peers that can still be lost with all data readable, in the weakest class in use";
-        let tolerated = classes.losses_tolerated_with(&attendance, peers, copies, repair);
+        let tolerated = classes.losses_tolerated(&attendance, peers, copies, repair);
         gauge(registry, "cluster_losses_tolerated", help, tolerated);
     }
 }

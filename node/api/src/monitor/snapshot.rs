@@ -60,8 +60,8 @@ pub(super) async fn take(
             node.env().within(PEER_TIMEOUT, node.conversion_shortage()).await.flatten();
     }
     let attendance = node.meta().read(Freshness::Local, Attendance::read).await?;
-    let mut capacity = Capacity::assess_with(&attendance, &peers, copies)
-        .map(|capacity| capacity.with_codings_under(&attendance, &peers, facts.codings()));
+    let mut capacity = Capacity::assess(&attendance, &peers, copies)
+        .map(|capacity| capacity.with_codings(&attendance, &peers, facts.codings()));
     if let Some(capacity) = &mut capacity {
         for PeerStatus { peer, stats, .. } in &peers {
             let stats = stats.as_ref().filter(|_| capacity.limited_by.contains(&peer.name));
@@ -92,12 +92,11 @@ pub(super) async fn take(
         safety_facts.counted = Box::pin(node.count_copies(&copy_reports)).await;
         peer_details.values_mut().for_each(|details| details.alert_ledger = None);
     }
-    let health =
-        Health::assess_with_facts(&cluster.peers, has_leader, &repair, &classes, &safety_facts)
-            .with_disks(&peers)
-            .with_clock(node.env().wall())
-            .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
-            .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
+    let health = Health::assess(&cluster.peers, has_leader, &repair, &classes, &safety_facts)
+        .with_disks(&peers)
+        .with_clock(node.env().wall())
+        .with_capacity(capacity.as_ref().unwrap_or(&Capacity::default()))
+        .with_lost_objects(lost.fold(node.lost_objects(), u64::max));
     let read = |state: &dyn Source| Ok((query::level(state)?.0, query::gc_paused(state)?));
     let (feature_level, gc_paused) = node.meta().read(Freshness::Local, read).await?;
     let status = Status {

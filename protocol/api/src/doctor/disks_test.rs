@@ -56,7 +56,7 @@ fn assessed(size: u8, change: impl FnOnce(&mut Status)) -> Status {
     }
     change(&mut status);
     let copies = ReplicaCount::new(size).unwrap();
-    status.capacity = Capacity::assess(&status.peers, copies);
+    status.capacity = Capacity::assess(&Default::default(), &status.peers, copies);
     let margin = Margin::new(u64::from(size) - 1, 0);
     let counted = Some(CopyCount { margin, target: margin, ..CopyCount::default() });
     let safety = SafetyFacts { is_verified: true, counted, ..SafetyFacts::new(copies) };

@@ -180,7 +180,8 @@ fn usable_space() {
         for (member, (capacity, used)) in status.peers.iter_mut().zip(sizes) {
             (member.peer.capacity, member.peer.used) = (capacity << 20, used << 20);
         }
-        status.capacity = Capacity::assess(&status.peers, ReplicaCount::new(3).unwrap());
+        status.capacity =
+            Capacity::assess(&Default::default(), &status.peers, ReplicaCount::new(3).unwrap());
     }
     assert!(problems(|s| resize(s, [(200, 10), (100, 10), (100, 10)])).is_empty());
     assert_finding(|s| resize(s, [(4000, 0), (100, 0), (30, 0)]), Warning, "limited by c");

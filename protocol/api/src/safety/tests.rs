@@ -56,9 +56,8 @@ impl TestCluster {
     fn check(&mut self, state: &str, tolerated: u64, words: &str) -> Safety {
         let status = &mut self.status;
         let peers: Vec<Peer> = status.peers.iter().map(|member| member.peer.clone()).collect();
-        status.health =
-            Health::assess_with_facts(&peers, true, &status.repair, &status.classes, &self.facts)
-                .with_lost_objects(status.health.lost_objects);
+        status.health = Health::assess(&peers, true, &status.repair, &status.classes, &self.facts)
+            .with_lost_objects(status.health.lost_objects);
         let degraded_writes = Some(self.facts.degraded_writes);
         let facts = Facts { safety: Some(self.facts.clone()), degraded_writes, ..Facts::default() };
         doctor::assess(status, &facts);
