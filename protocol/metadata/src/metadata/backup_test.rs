@@ -49,7 +49,7 @@ fn an_object_takes_little_more_than_its_hashes() {
     }
 
     let header = BackupHeader {
-        level: FeatureLevel::FILES,
+        level: FeatureLevel::LATEST,
         cluster: ClusterId::from_bytes([7; 16]),
         name: DisplayName::new("reef").unwrap(),
         index: world.index,

@@ -30,7 +30,7 @@ fn join(world: &mut World, raft_id: u8) -> Result<super::Outcome, Refusal> {
 
 #[test]
 fn the_level_rises_only_for_checked_members_and_never_falls() {
-    let (mut world, _) = World::founded();
+    let (mut world, _) = World::at_level(FeatureLevel(1));
     join(&mut world, 2).unwrap();
     let latest = FeatureLevel::LATEST;
     assert!(matches!(world.user("ann", raise(latest, &[1, 2])), Err(Refusal::Denied { .. })));
@@ -121,7 +121,6 @@ fn only_administrators_set_the_timeout_preset() {
     let (mut world, _) = World::founded();
     let set = |preset| Op::Control(ControlOp::SetTimeouts { preset });
     assert_eq!(set(Wan).required_level(), FeatureLevel::ACCESS_CONTROL);
-    world.system(raise(FeatureLevel::LATEST, &[1])).unwrap();
     assert!(matches!(world.user("ann", set(Wan)), Err(Refusal::Denied { .. })));
     assert_eq!(query::timeouts(&world.map), Ok(Lan));
     world.user("admin", set(Wan)).unwrap();

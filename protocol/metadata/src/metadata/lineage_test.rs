@@ -6,8 +6,7 @@ use super::clock::CHECKPOINT_INTERVAL_MS;
 use super::lineage::{Hold, Lineage, hold};
 use super::testing::{World, member, object, put, upload};
 use super::{
-    Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Precondition, RequestId,
-    StampedCommand, apply_stamped, keys, recovery_index,
+    Actor, Command, ControlOp, FeatureLevel, Op, Precondition, RequestId, keys, recovery_index,
 };
 use crate::backup::Rows;
 
@@ -23,8 +22,6 @@ impl History {
     fn new() -> Self {
         let (world, session) = World::founded();
         let mut history = Self { world, session, branch: 1 };
-        let (level, members) = (FeatureLevel::RESILIENCE, [1].into());
-        history.run(Actor::System, Op::Control(ControlOp::RaiseLevel { level, members }));
         history.put("first");
         history
     }
@@ -36,20 +33,9 @@ impl History {
     }
 
     fn run(&mut self, actor: Actor, op: Op) {
-        let World { map, index, at, .. } = &mut self.world;
-        *index += 1;
-        let request = RequestId((u128::from(self.branch) << 64 | u128::from(*index)).to_be_bytes());
-        let reading = Some(ClockReading { leader: 1, term: 1, millis: at.as_unix_millis() });
-        let command = Command { request, at: *at, actor, op };
-        let mut draft = Draft::new(&*map);
-        let entry = StampedCommand { command, reading, client: None };
-        apply_stamped(&mut draft, *index, &entry).unwrap().unwrap();
-        for (key, value) in draft.into_changes() {
-            match value {
-                Some(value) => map.insert(key, value),
-                None => map.remove(&key),
-            };
-        }
+        let (index, at) = (self.world.index + 1, self.world.at);
+        let request = RequestId((u128::from(self.branch) << 64 | u128::from(index)).to_be_bytes());
+        self.world.apply(&Command { request, at, actor, op }).unwrap();
     }
 
     fn put(&mut self, key: &str) {
@@ -74,7 +60,7 @@ impl History {
     fn recover(&mut self) {
         self.world.index = recovery_index(self.world.index, self.world.at) + 1_000;
         let survivor = super::Member { raft_id: 9, ..member(1) };
-        let op = ControlOp::Recover { survivor, level: FeatureLevel::RESILIENCE };
+        let op = ControlOp::Recover { survivor, level: FeatureLevel::LATEST };
         self.run(Actor::System, Op::Control(op));
     }
 

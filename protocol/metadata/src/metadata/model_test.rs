@@ -1,4 +1,5 @@
 //! Compares objects, versions, counters and uploads with a naive model under random commands.
+//! The model describes feature level 1, at which every log begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use super::precondition::{Match, Precondition, Tag};
 use super::random_test::Generator;
 use super::testing::{GRACE_MS, World, bucket, object, upload, user};
 use super::value::{Content, Due, DueEntry};
-use super::{Outcome, UploadState, query};
+use super::{FeatureLevel, Outcome, UploadState, query};
 
 #[derive(Clone, Debug, PartialEq)]
 struct ModelVersion {
@@ -562,7 +563,7 @@ proptest! {
     #[test]
     #[ignore = "long"]
     fn state_matches_the_model(seed: u64) {
-        let (mut world, session) = World::founded();
+        let (mut world, session) = World::at_level(FeatureLevel(1));
         let second = world.session();
         let mut generator = Generator::new(seed, session);
         generator.sessions.push(second);

@@ -13,7 +13,8 @@ use super::refusal::{Need, Quota};
 use super::testing::{GRACE_MS, World, bucket, content, key, object, put, upload, user};
 use super::value::{Due, Role};
 use super::{
-    Draft, Effect, LeaseId, Outcome, Refusal, Source, SourceError, UploadState, apply, query,
+    Draft, Effect, FeatureLevel, LeaseId, Outcome, Refusal, Source, SourceError, UploadState,
+    apply, query,
 };
 
 fn state(world: &World, id: protocol_base::OwnerId) -> UploadState {
@@ -286,21 +287,28 @@ fn a_move_is_atomic_and_fits_a_full_object_quota() {
 
 #[test]
 fn a_partial_purge_keeps_the_object_deleted() {
-    let (mut world, session) = World::founded();
-    let name = object("docs", "a");
-    for number in 0..1500 {
-        world.user("ann", put(&name, upload(session, number), Precondition::default())).unwrap();
+    // From level 4, a command removes fewer rows.
+    for (level, step) in [(FeatureLevel(3), 1024), (FeatureLevel::LATEST, 128)] {
+        let (mut world, session) = World::at_level(level);
+        let name = object("docs", "a");
+        for number in 0..1500 {
+            world
+                .user("ann", put(&name, upload(session, number), Precondition::default()))
+                .unwrap();
+        }
+        world.user("ann", delete(&name)).unwrap();
+        world.pass(GRACE_MS);
+        let entries = world.due();
+        for _ in 0..1501 / step {
+            let partial = world.system(Op::Purge { entries: entries.clone() });
+            assert_eq!(partial, Ok(Outcome::Purged { entries: 0, versions: step, more: true }));
+            assert_eq!(world.version(&name), None);
+            world.check();
+        }
+        let last = world.system(Op::Purge { entries });
+        assert_eq!(last, Ok(Outcome::Purged { entries: 1, versions: 1501 % step, more: false }));
+        world.check();
     }
-    world.user("ann", delete(&name)).unwrap();
-    world.pass(GRACE_MS);
-    let entries = world.due();
-    let first = world.system(Op::Purge { entries: entries.clone() });
-    assert_eq!(first, Ok(Outcome::Purged { entries: 0, versions: 1024, more: true }));
-    assert_eq!(world.version(&name), None);
-    world.check();
-    let second = world.system(Op::Purge { entries });
-    assert_eq!(second, Ok(Outcome::Purged { entries: 1, versions: 477, more: false }));
-    world.check();
 }
 
 #[test]
@@ -362,15 +370,10 @@ fn a_session_lease_or_reference_keeps_an_upload_alive() {
 #[test]
 fn from_level_3_an_ended_upload_does_not_wait_for_its_session() {
     use UploadState::{Dead, InProgress, Referenced};
-
-    use super::{ControlOp, FeatureLevel};
     for (level, ended) in
-        [(FeatureLevel::ACCESS_CONTROL, InProgress), (FeatureLevel::DATA_SAFETY, Dead)]
+        [(FeatureLevel(2), InProgress), (FeatureLevel(3), Dead), (FeatureLevel::LATEST, Dead)]
     {
-        let (mut world, session) = World::founded();
-        let members = query::members(&world.map, None, 10).unwrap();
-        let members = members.iter().map(|member| member.raft_id).collect();
-        world.system(Op::Control(ControlOp::RaiseLevel { level, members })).unwrap();
+        let (mut world, session) = World::at_level(level);
         let uploads = [1, 2, 3, 4].map(|number| upload(session, number));
         let [leased, streamed, committed, of_another_user] = uploads;
         world.user("ann", Op::BeginUpload { upload: leased, ttl_ms: 1000 }).unwrap();

@@ -17,7 +17,10 @@ use super::value::{
     Bucket, Content, DueEntry, Lease, Lock, LockWaiter, Member, MemberState, ObjectVersion, Pin,
     Role, Ticket, Token, Totals, Upload, User,
 };
-use super::{Draft, Effect, Outcome, Refusal, apply, keys, s3, table};
+use super::{
+    ClockReading, ControlOp, Draft, Effect, FeatureLevel, Outcome, Refusal, StampedCommand,
+    apply_stamped, keys, s3, table,
+};
 
 pub(super) const GRACE_MS: u64 = 1000;
 
@@ -104,14 +107,24 @@ pub(super) struct World {
     pub(super) map: BTreeMap<Bytes, Bytes>,
     pub(super) index: u64,
     pub(super) at: WallTime,
+    /// Whether commands carry clock readings, so that cluster time follows `at`.
+    has_clock: bool,
     /// The effects of the last command.
     pub(super) effects: Vec<Effect>,
 }
 
 impl World {
-    /// Returns a one-member cluster and an open session. The cluster has the users `ann` and `bob`,
-    /// and the bucket `docs`, which `ann` owns.
+    /// Returns a one-member cluster at the latest level with cluster time running, and an open
+    /// session. The cluster has the users `ann` and `bob`, and the bucket `docs`, which `ann` owns.
     pub(super) fn founded() -> (Self, u64) {
+        let (mut world, session) = Self::at_level(FeatureLevel::LATEST);
+        world.has_clock = true;
+        world.system(Op::Purge { entries: Vec::new() }).unwrap();
+        (world, session)
+    }
+
+    /// Like [`Self::founded`], at any level and without cluster time.
+    pub(super) fn at_level(level: FeatureLevel) -> (Self, u64) {
         let mut world = Self { at: WallTime::from_unix_millis(1_000_000), ..Self::default() };
         world.system(found()).unwrap();
         for name in ["ann", "bob"] {
@@ -119,6 +132,11 @@ impl World {
         }
         world.user("ann", Op::CreateBucket { name: bucket("docs") }).unwrap();
         let session = world.session();
+        if level > FeatureLevel(1) {
+            world
+                .system(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }))
+                .unwrap();
+        }
         (world, session)
     }
 
@@ -149,7 +167,10 @@ impl World {
     pub(super) fn apply(&mut self, command: &Command) -> Result<Outcome, Refusal> {
         self.index += 1;
         let mut draft = Draft::new(&self.map);
-        let answer = apply(&mut draft, self.index, command).unwrap();
+        let reading = ClockReading { leader: 1, term: 1, millis: self.at.as_unix_millis() };
+        let reading = self.has_clock.then_some(reading);
+        let entry = StampedCommand { command: command.clone(), reading, client: None };
+        let answer = apply_stamped(&mut draft, self.index, &entry).unwrap();
         self.effects = draft.take_effects();
         for (key, value) in draft.into_changes() {
             match value {
@@ -338,7 +359,7 @@ impl World {
             listed.filter(|at| at[1] == 0).map(|at| at.slice(2..)).collect();
         assert!(listed.is_superset(&due), "uploads without references are due");
         // From level 3, an upload that recently lost one of several references is also listed.
-        let is_exact = super::query::level(&self.map).unwrap() < super::FeatureLevel::DATA_SAFETY;
+        let is_exact = super::query::level(&self.map).unwrap() < FeatureLevel::DATA_SAFETY;
         assert!(!is_exact || listed == due, "referenced uploads are not due");
         // The two indexes of the due list agree.
         let entries: BTreeMap<Bytes, DueEntry> = self.all(keys::table::DUE);

@@ -18,7 +18,7 @@ mod trash;
 use protocol_base::{OwnerId, Prng};
 
 use super::testing::{World, bucket, object, upload, user};
-use super::{Actor, ControlOp, FeatureLevel, ObjectName, Op, Outcome, Refusal, UserName, query};
+use super::{Actor, FeatureLevel, ObjectName, Op, Outcome, Refusal, UserName, query};
 
 const USERS: [&str; 4] = ["admin", "ann", "bob", "eve"];
 const BUCKETS: [&str; 3] = ["docs", "pics", "temp"];
@@ -45,11 +45,8 @@ impl Generator {
     }
 
     fn start_at(seed: u64, level: FeatureLevel) -> (World, Self) {
-        let (mut world, session) = World::founded();
+        let (mut world, session) = World::at_level(level);
         if level > FeatureLevel::RELEASED {
-            world
-                .system(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }))
-                .unwrap();
             world.user("bob", s3_ops::create_bucket(bucket("pics"), true)).unwrap();
         }
         (world, Self::new(seed, session))
