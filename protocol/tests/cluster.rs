@@ -16,6 +16,8 @@ use protocol_metadata::metadata::{
 };
 use protocol_samples::ops;
 
+pub(crate) const LATEST: u32 = FeatureLevel::LATEST.0;
+
 pub(crate) type Applied = Result<Outcome, Refusal>;
 
 pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
@@ -80,8 +82,16 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Returns a cluster at level 1 with the users `admin` (token 1) and `bob`, who owns `docs`.
-    pub(crate) fn released() -> Self {
+    /// Returns a cluster at the latest level, with cluster time running. It has the users `admin`
+    /// (token 1), `bob`, who owns `docs`, and `ann`, who is restricted.
+    pub(crate) fn new() -> Self {
+        Self::at_level(LATEST)
+    }
+
+    /// Like [`Self::new`], for tests of how an old log replays. Level 1 has no `ann`.
+    ///
+    /// Golden rows contain log indexes, so the number of commands for each level must not change.
+    pub(crate) fn at_level(level: u32) -> Self {
         let mut cluster = Self::default();
         let first = Member {
             raft_id: 1,
@@ -105,30 +115,27 @@ impl Cluster {
         cluster.apply(Actor::System, Op::OpenSession { raft_id: 1, ttl_ms: 1000 }).unwrap();
         cluster.admin(Op::CreateUser { name: name("bob"), role: Role::User });
         cluster.run("bob", Op::CreateBucket { name: name("docs") }).unwrap();
+        if level >= 2 {
+            cluster.raise_level(2);
+            cluster.admin(create_restricted("ann"));
+        }
+        if level >= 3 {
+            cluster.raise_level(3);
+            cluster.admin(Op::Purge { entries: Vec::new() });
+        }
+        if level >= 4 {
+            cluster.raise_level(level);
+        }
         cluster
     }
 
-    /// Like [`Self::released`], at level 2 and with the restricted user `ann`.
-    pub(crate) fn new() -> Self {
-        let mut cluster = Self::released();
-        cluster.upgrade();
-        cluster.admin(create_restricted("ann"));
-        cluster
-    }
-
-    pub(crate) fn raise_level(&mut self, level: FeatureLevel) {
-        self.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
-    }
-
-    pub(crate) fn upgrade(&mut self) {
-        self.raise_level(FeatureLevel::ACCESS_CONTROL);
-    }
-
-    /// Raises the level to 3, where the leader starts to add clock readings.
-    pub(crate) fn start_cluster_time(&mut self) {
-        self.raise_level(FeatureLevel::DATA_SAFETY);
-        self.reading = Some(ClockReading { leader: 1, term: 1, millis: 0 });
-        self.admin(Op::Purge { entries: Vec::new() });
+    /// From level 3, the following commands carry clock readings, as a leader's do.
+    pub(crate) fn raise_level(&mut self, level: u32) {
+        let raise = ControlOp::RaiseLevel { level: FeatureLevel(level), members: [1].into() };
+        self.admin(Op::Control(raise));
+        if level >= 3 {
+            self.reading.get_or_insert(ClockReading { leader: 1, term: 1, millis: 0 });
+        }
     }
 
     pub(crate) fn apply(&mut self, actor: Actor, op: Op) -> Applied {

@@ -7,7 +7,7 @@ use protocol_federation::follow::{
     ComparisonCache, Counts, Plan, Planner, RemoteFile, Step, Terms, local_files, local_versions,
 };
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
-use protocol_metadata::metadata::{Actor, FeatureLevel, ObjectName, ObjectVersion, Op, query};
+use protocol_metadata::metadata::{Actor, ObjectName, ObjectVersion, Op, query};
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
@@ -46,8 +46,7 @@ fn folder() -> Folder {
 
 impl Follower {
     fn new(max_bytes: u64) -> Self {
-        let mut cluster = Cluster::released();
-        cluster.raise_level(FeatureLevel::RESILIENCE);
+        let mut cluster = Cluster::new();
         let (owner, quota_bytes, quota_objects) = Default::default();
         let keep_versions = Some(Some(1));
         cluster.admin(Op::SetBucket {
@@ -337,7 +336,6 @@ fn a_copy_that_its_user_unpublished_stays_private() {
 #[test]
 fn adopted_content_stays_private_under_any_name_until_it_is_approved() {
     let mut follower = Follower::new(9);
-    follower.cluster.raise_level(FeatureLevel::EVIDENCE);
     let restart = |follower: &mut Follower, adopts: bool| {
         let (origin, from, to, max_bytes, publish) = (ORIGIN, folder(), folder(), 999, true);
         follower.cluster.admin(FollowOp::Remove { id: follower.id }.into());

@@ -11,7 +11,7 @@ use crate::cluster::{
 #[test]
 fn encodings_are_unchanged() {
     let mut lines = Vec::new();
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     cluster.now = WallTime::from_unix_millis(300);
     cluster.pin("ann", "x");
     for op in [

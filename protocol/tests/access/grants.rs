@@ -22,10 +22,10 @@ fn writes(version: u64) -> Vec<Op> {
     vec![
         copy("mine/a", "docs/a"),
         ops::set_public(bucket(), key(), true),
-        rename("docs/a", "mine/b"),
-        rename("mine/a", "docs/a"),
         Op::Restore { bucket: bucket(), key: key(), version, precondition: any() },
         Op::DeleteVersion { bucket: bucket(), key: key(), version },
+        rename("docs/a", "mine/b"),
+        rename("mine/a", "docs/a"),
         Op::Delete { bucket: bucket(), key: key(), precondition: any() },
     ]
 }

@@ -202,11 +202,11 @@ fn visibility_follows_the_bucket_that_holds_the_content() {
 
 #[test]
 fn only_the_owner_changes_visibility_and_the_audit_log_records_it() {
-    assert!(Cluster::released().run("bob", set_public(true)).is_err(), "it needs level 2");
+    assert!(Cluster::at_level(1).run("bob", set_public(true)).is_err(), "it needs level 2");
     let mut cluster = Cluster::with_objects(0);
     cluster.owner(grant("docs", "ann", Access::Write));
     for op in [set_public(true), scan()] {
-        assert_eq!(op.required_level(), FeatureLevel::ACCESS_CONTROL);
+        assert_eq!(op.required_level(), FeatureLevel(2));
         assert!(matches!(cluster.run("ann", op), Err(Refusal::Denied { .. })));
     }
     cluster.owner(set_public(true));

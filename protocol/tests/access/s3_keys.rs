@@ -22,7 +22,7 @@ fn holds_secret(cluster: &Cluster) -> bool {
 
 #[test]
 fn a_key_needs_level_2_and_the_right_to_create_a_token() {
-    assert!(Cluster::released().run("bob", create("bob", None)).is_err());
+    assert!(Cluster::at_level(1).run("bob", create("bob", None)).is_err());
     let mut cluster = Cluster::new();
     assert!(matches!(cluster.run("bob", create("ann", None)), Err(Refusal::Denied { .. })));
     cluster.run("ann", create("ann", Some(5))).unwrap();

@@ -2,11 +2,13 @@
 
 use protocol_metadata::metadata::{Access, ListQuery, Op, Refusal, Role, query};
 
-use crate::cluster::{Cluster, create_restricted, grant, name, object, restrict, root, token};
+use crate::cluster::{
+    Cluster, LATEST, create_restricted, grant, name, object, restrict, root, token,
+};
 
 #[test]
 fn level_one_refuses_the_new_commands_and_writes_no_new_rows() {
-    let mut cluster = Cluster::released();
+    let mut cluster = Cluster::at_level(1);
     let new = [
         create_restricted("ann"),
         restrict("bob", true),
@@ -29,11 +31,11 @@ fn level_one_refuses_the_new_commands_and_writes_no_new_rows() {
 
 #[test]
 fn a_converted_user_keeps_their_buckets_and_pins() {
-    let mut cluster = Cluster::released();
+    let mut cluster = Cluster::at_level(1);
     cluster.put("admin", "vault/a").unwrap();
     cluster.pin("bob", "own");
     cluster.pin("admin", "other");
-    cluster.upgrade();
+    cluster.raise_level(LATEST);
     assert!(cluster.run("bob", restrict("bob", true)).is_err());
     assert!(cluster.run("admin", restrict("admin", true)).is_err());
     for (restricted, visible) in [(true, 1), (false, 2)] {

@@ -8,15 +8,13 @@ use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Access, Op, Refusal};
 
-use super::{
-    accept, add_member, bearer, cluster, create_group, grant_group, invite, open, set_password,
-};
-use crate::cluster::{assert_golden, name};
+use super::{accept, add_member, bearer, create_group, grant_group, invite, open, set_password};
+use crate::cluster::{Cluster, assert_golden, name};
 
 #[test]
 fn encodings_are_unchanged() {
     let (ann, team) = (|| name("ann"), || name("team"));
-    let mut cluster = cluster();
+    let mut cluster = Cluster::at_level(3);
     let mut client = RequestContext::default();
     client.source = "192.0.2.7".parse().ok();
     let now = WallTime::from_unix_millis(1 << 41);

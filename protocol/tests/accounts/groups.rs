@@ -4,12 +4,12 @@ use protocol_base::limits::{BUCKET_GROUPS_MAX, USER_GROUPS_MAX};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, GroupOp};
 use protocol_metadata::metadata::{Access, Op, Refusal};
 
-use super::{add_member, cluster, create_group, grant_group, row_count};
+use super::{add_member, create_group, grant_group, row_count};
 use crate::cluster::{Cluster, create_restricted, grant, name};
 
 /// Returns a cluster in which `ann` can read `docs` as a member of `team`.
 fn with_team() -> Cluster {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     cluster.admin(create_group("team"));
     cluster.admin(add_member("team", "ann"));
     cluster.run("bob", grant_group("docs", "team", Access::Read)).unwrap();
@@ -90,13 +90,15 @@ fn every_removal_ends_the_access_and_leaves_nothing_for_a_namesake() {
         }
         assert_eq!(access(&cluster), None, "{commands:?}");
         cluster.admin(Op::Group(GroupOp::Remove { group: team() }));
-        assert_eq!(row_count(&cluster), 0, "{commands:?}");
+        // One row reserves the name of a removed user.
+        let has_departed = accounts::query::has_departed(&cluster.state, &ann()).unwrap();
+        assert_eq!(row_count(&cluster), usize::from(has_departed), "{commands:?}");
     }
 }
 
 #[test]
 fn the_rows_of_a_permission_check_are_bounded() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     for number in 0..=USER_GROUPS_MAX.max(BUCKET_GROUPS_MAX) {
         let group = format!("g{number}");
         cluster.admin(create_group(&group));

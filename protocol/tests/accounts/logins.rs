@@ -4,7 +4,7 @@ use protocol_base::limits::{LOGIN_TTL_MS_MAX, USER_SESSIONS_MAX};
 use protocol_metadata::metadata::accounts::{self, AccountRefusal, LoginOp};
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, Refusal, query};
 
-use super::{HASH, accept, bearer, cluster, invite, open, row_count, set_password};
+use super::{HASH, accept, bearer, invite, open, row_count, set_password};
 use crate::cluster::{Applied, Cluster, create_restricted, name, token};
 
 fn refused(refusal: AccountRefusal) -> Applied {
@@ -29,9 +29,9 @@ fn session_ids(cluster: &Cluster) -> Vec<u64> {
 
 #[test]
 fn everything_waits_for_level_3() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     for op in [set_password("ann", None), invite("ann", 1), open(1, 1), super::create_group("g")] {
-        assert_eq!(op.required_level(), FeatureLevel::DATA_SAFETY);
+        assert_eq!(op.required_level(), FeatureLevel(3));
         assert!(matches!(cluster.apply(bearer("admin", 1), op), Err(Refusal::Invalid { .. })));
     }
     assert_eq!(row_count(&cluster), 0);
@@ -39,7 +39,7 @@ fn everything_waits_for_level_3() {
 
 #[test]
 fn a_user_needs_the_current_password_and_an_administrator_does_not() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     assert!(matches!(cluster.run("bob", set_password("ann", None)), Err(Refusal::Denied { .. })));
     cluster.run("ann", set_password("ann", None)).unwrap();
     let first = cluster.index;
@@ -55,7 +55,7 @@ fn a_user_needs_the_current_password_and_an_administrator_does_not() {
 
 #[test]
 fn a_password_change_ends_every_session_and_the_old_password_but_no_token() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let (password, token) =
         (cluster.admin(set_password("ann", None)), cluster.admin(token("ann", 1, None)));
     let ended = [
@@ -75,7 +75,7 @@ fn a_password_change_ends_every_session_and_the_old_password_but_no_token() {
 
 #[test]
 fn a_session_ends_with_its_token_and_creates_nothing_that_outlives_it() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let id = cluster.admin(token("admin", 1, Some(1000)));
     let session = sign_in(&mut cluster, "admin", id, 1);
     for op in [set_password("admin", None), set_password("ann", None), invite("ann", 1)] {
@@ -98,7 +98,7 @@ fn a_session_ends_with_its_token_and_creates_nothing_that_outlives_it() {
 
 #[test]
 fn only_its_user_and_administrators_can_end_a_session() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let password = cluster.admin(set_password("ann", None));
     let sessions = [1, 2, 3].map(|secret| sign_in(&mut cluster, "ann", password, secret));
     let ids = session_ids(&cluster);
@@ -116,7 +116,7 @@ fn only_its_user_and_administrators_can_end_a_session() {
 
 #[test]
 fn sessions_are_bounded_expire_and_are_purged() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let password = cluster.admin(set_password("ann", None));
     for ttl_ms in [0, LOGIN_TTL_MS_MAX + 1] {
         assert!(cluster.apply(bearer("ann", password), open(1, ttl_ms)).is_err());
@@ -138,7 +138,7 @@ fn sessions_are_bounded_expire_and_are_purged() {
 
 #[test]
 fn an_invitation_works_once_for_its_user_until_it_is_replaced_or_expires() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let invalid = refused(AccountRefusal::InvalidInvitation);
     cluster.admin(invite("ann", 1));
     cluster.admin(invite("ann", 2));
@@ -164,7 +164,7 @@ fn an_invitation_works_once_for_its_user_until_it_is_replaced_or_expires() {
 
 #[test]
 fn the_audit_log_stores_no_hashes() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     cluster.admin(set_password("ann", None));
     cluster.admin(invite("ann", 9));
     cluster.apply(Actor::System, accept("ann", 9)).unwrap();
@@ -182,21 +182,22 @@ fn the_audit_log_stores_no_hashes() {
 
 #[test]
 fn a_namesake_inherits_nothing_and_a_recovery_keeps_only_passwords() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let password = cluster.admin(set_password("ann", None));
     let session = sign_in(&mut cluster, "ann", password, 1);
     cluster.admin(invite("ann", 2));
 
     let mut recovered = cluster.clone();
     let member = query::member(&recovered.state, 1).unwrap().unwrap();
-    let (survivor, level) = (Member { raft_id: 2, ..member }, FeatureLevel::DATA_SAFETY);
+    let (survivor, level) = (Member { raft_id: 2, ..member }, FeatureLevel::LATEST);
     recovered.apply(Actor::System, Op::Control(ControlOp::Recover { survivor, level })).unwrap();
     assert!(!works(&recovered, &session) && works(&recovered, &bearer("ann", password)));
     assert!(recovered.apply(Actor::System, accept("ann", 2)).is_err());
     assert_eq!(row_count(&recovered), 2, "the password and the time of its change");
 
     cluster.admin(Op::RemoveUser { name: name("ann") });
-    assert_eq!(row_count(&cluster), 0);
+    assert_eq!(accounts::query::has_departed(&cluster.state, &name("ann")), Ok(true));
+    assert_eq!(row_count(&cluster), 1, "the reservation of the name");
     cluster.admin(create_restricted("ann"));
     assert!(!works(&cluster, &session) && !works(&cluster, &bearer("ann", password)));
 }

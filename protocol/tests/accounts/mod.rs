@@ -15,13 +15,6 @@ use crate::cluster::{Cluster, name};
 const HASH: PasswordHash =
     PasswordHash { memory_kib: 300, passes: 2, salt: [5; 16], digest: [6; 32] };
 
-/// Returns a cluster at level 3 with the restricted user `ann`, and `bob`, who owns `docs`.
-fn cluster() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
-    cluster
-}
-
 fn bearer(user: &str, id: u64) -> Actor {
     Actor::Bearer { user: name(user), token: id }
 }

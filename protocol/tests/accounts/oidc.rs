@@ -12,7 +12,7 @@ use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, FeatureLevel, Label, Op, Refusal, home, query};
 
 use super::{accept, add_member, bearer, create_group, invite, open, set_password};
-use crate::cluster::{Cluster, assert_golden, create_restricted, name, token};
+use crate::cluster::{Cluster, LATEST, assert_golden, create_restricted, name, token};
 
 const LIFETIME_MS: u64 = 60_000;
 const CLIENT_SECRET: &str = "hunter2";
@@ -36,13 +36,16 @@ fn configure(provider: OidcProvider) -> Op {
 }
 
 /// Returns a cluster whose provider has the revision 300 and maps `Staff` to `team`.
-fn cluster() -> Cluster {
-    let mut cluster = super::cluster();
-    cluster.raise_level(FeatureLevel::FILES);
+fn cluster_at(level: u32) -> Cluster {
+    let mut cluster = Cluster::at_level(level);
     cluster.admin(create_group("team"));
     cluster.index = 299;
     cluster.admin(configure(provider()));
     cluster
+}
+
+fn cluster() -> Cluster {
+    cluster_at(LATEST)
 }
 
 fn stored(cluster: &Cluster) -> OidcProvider {
@@ -118,7 +121,8 @@ fn only_the_issuer_and_the_subject_select_a_user() {
 
 #[test]
 fn an_invitation_creates_a_home_from_level_4() {
-    for (mut cluster, has_home) in [(super::cluster(), false), (cluster(), true)] {
+    for (level, has_home) in [(3, false), (4, true), (LATEST, true)] {
+        let mut cluster = Cluster::at_level(level);
         cluster.admin(invite("ann", 1));
         cluster.apply(Actor::System, accept("ann", 1)).unwrap();
         assert_eq!(home::of(&cluster.state, &name("ann")).unwrap().is_some(), has_home);
@@ -192,10 +196,11 @@ fn linking_needs_a_lasting_session_and_replaces_the_password() {
     let mut cluster = cluster();
     let password = cluster.admin(set_password("ann", None));
     let permanent = cluster.admin(token("ann", 1, None));
-    let expiring = cluster.admin(token("ann", 2, Some(1000)));
+    let expiring = cluster.admin(token("bob", 2, Some(1000)));
     let of_bob = cluster.admin(token("bob", 3, None));
     assert_eq!(link(&mut cluster, "admin", 1), Err(AccountRefusal::AdminStaysLocal.into()));
-    assert_eq!(link(&mut cluster, "ann", expiring), Err(AccountRefusal::LinkOutlivesToken.into()));
+    assert_eq!(link(&mut cluster, "ann", permanent), Err(AccountRefusal::LinkNeedsPassword.into()));
+    assert_eq!(link(&mut cluster, "bob", expiring), Err(AccountRefusal::LinkOutlivesToken.into()));
     let without_session = OidcSignIn { linking_session: Some(password), ..staff() };
     assert_eq!(sign_in(&mut cluster, without_session), Err(AccountRefusal::SessionEnded.into()));
 
@@ -213,6 +218,14 @@ fn linking_needs_a_lasting_session_and_replaces_the_password() {
 }
 
 #[test]
+fn below_level_5_a_token_links_a_user_who_has_a_password() {
+    let mut cluster = cluster_at(4);
+    cluster.admin(set_password("ann", None));
+    let permanent = cluster.admin(token("ann", 1, None));
+    assert_eq!(link(&mut cluster, "ann", permanent).unwrap(), "ann");
+}
+
+#[test]
 fn a_new_user_does_not_inherit_the_link_of_a_removed_one() {
     let mut cluster = cluster();
     sign_in(&mut cluster, staff()).unwrap();
@@ -226,8 +239,8 @@ fn a_new_user_does_not_inherit_the_link_of_a_removed_one() {
 #[test]
 fn invalid_and_unauthorized_commands_change_nothing() {
     let minimal = configure(OidcProvider::new("https://id.example", "shoal"));
-    assert_eq!(minimal.required_level(), FeatureLevel::FILES);
-    assert!(super::cluster().run("admin", minimal).is_err());
+    assert_eq!(minimal.required_level(), FeatureLevel(4));
+    assert!(Cluster::at_level(3).run("admin", minimal).is_err());
 
     let mut cluster = cluster();
     let valid = stored(&cluster);
@@ -278,7 +291,7 @@ fn only_the_providers_row_holds_the_client_secret() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(4);
     sign_in(&mut cluster, staff()).unwrap();
     cluster.admin(token("cy", 1, Some(1000)));
     let mut lines = Vec::new();

@@ -6,15 +6,18 @@ use protocol_metadata::metadata::accounts::maker::{self, DEPENDENT_TOKENS_MAX, I
 use protocol_metadata::metadata::accounts::{self, AccountOp, AccountRefusal, clean_display_name};
 use protocol_metadata::metadata::friends::{Audience, FriendOp, Roster};
 use protocol_metadata::metadata::s3::hex;
-use protocol_metadata::metadata::{Actor, FeatureLevel, Member, Op, Refusal, Role, query};
+use protocol_metadata::metadata::{Actor, Member, Op, Refusal, Role, query};
 
 use super::{accept, bearer, invite, open, row_count, set_password};
-use crate::cluster::{Cluster, assert_golden, command_line, name, token};
+use crate::cluster::{Cluster, LATEST, assert_golden, command_line, name, token};
 
-/// Returns a cluster at level 5 that also has the administrator `boss`.
 fn cluster() -> Cluster {
-    let mut cluster = super::cluster();
-    cluster.raise_level(FeatureLevel::RESILIENCE);
+    cluster_at(LATEST)
+}
+
+/// Returns a cluster that also has the administrator `boss`.
+fn cluster_at(level: u32) -> Cluster {
+    let mut cluster = Cluster::at_level(level);
     cluster.admin(Op::CreateUser { name: name("boss"), role: Role::Admin });
     cluster
 }
@@ -128,8 +131,7 @@ fn a_device_password_makes_only_as_many_keys_as_one_command_can_revoke() {
 
 #[test]
 fn nothing_is_recorded_below_level_5() {
-    let mut cluster = super::cluster();
-    cluster.raise_level(FeatureLevel::FILES);
+    let mut cluster = Cluster::at_level(4);
     cluster.run("admin", disable("ann")).unwrap_err();
     let id = cluster.admin(token("ann", 1, None));
     assert_eq!(maker::of(&cluster.state, Issued::Id(id)), Ok(None));
@@ -145,7 +147,7 @@ fn any_text_gives_a_valid_display_name() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(5);
     let phone = cluster.admin(device("boss", 1));
     let rename = Op::from(AccountOp::SetDisplayName { user: name("bob"), name: name("Bob") });
     let remove = Op::RemoveUser { name: name("ann") };

@@ -5,18 +5,18 @@ use protocol_metadata::metadata::accounts::{AccountOp, token_file};
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 
-use crate::cluster::{assert_golden, command_line, name, token};
+use crate::cluster::{Cluster, LATEST, assert_golden, command_line, name, token};
 
 #[test]
 fn a_bound_token_ends_when_its_peer_leaves_for_good() {
-    let mut plain = super::cluster();
+    let mut plain = Cluster::at_level(3);
     let first = query::members(&plain.state, None, 1).unwrap().remove(0);
     let peer = PeerId::from_public_key([2; 32]);
     let second = Member { raft_id: 2, peer, name: name("a1"), ..first.clone() };
     let bind = Op::from(AccountOp::BindTokenFile { token: 1, peer: first.peer });
     plain.apply(Actor::System, bind.clone()).unwrap_err();
-    let level = FeatureLevel::RESILIENCE;
-    plain.raise_level(level);
+    let level = FeatureLevel::LATEST;
+    plain.raise_level(LATEST);
     let expires = WallTime::from_unix_millis(1 << 41);
     plain.admin(Op::Invite { secret_hash: [2; 32], expires, label: name("") });
     plain.admin(Op::Join { secret_hash: [2; 32], member: second.clone() });

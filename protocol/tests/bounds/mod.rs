@@ -20,7 +20,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// Returns the variants of the enum that `T` expects where `probe` has a string, if it expects one.
-/// Most of these enums are not exhaustive, so a `match` could not find a new variant.
 fn variants<T: DeserializeOwned>(probe: Value) -> Vec<String> {
     let error = serde_json::from_value::<T>(probe).err().unwrap().to_string();
     let expected = error.strip_prefix("unknown variant `?`").unwrap_or_default();

@@ -8,7 +8,7 @@ use protocol_metadata::metadata::{
     FeatureLevel, ObjectName, Op, Outcome, Principal, meter, query, s3, share,
 };
 
-const LEVELS: [FeatureLevel; 2] = [FeatureLevel::DATA_SAFETY, FeatureLevel::FILES];
+const LEVELS: [FeatureLevel; 3] = [FeatureLevel(3), FeatureLevel(4), FeatureLevel::LATEST];
 
 /// Repeats a command while it reports more work, and returns how often it ran.
 fn steps(world: &mut World, op: &Op) -> usize {
@@ -56,7 +56,7 @@ fn a_denied_tag_on_one_old_version_still_stops_a_move_and_a_discard() {
 
 #[test]
 fn a_hundred_of_the_largest_versions_move_there_and_back() {
-    let mut world = World::new(FeatureLevel::FILES);
+    let mut world = World::new(FeatureLevel::LATEST);
     let large = world.large_object();
     let newest = world.write(&object(0), &large, KEEP_VERSIONS_MAX as usize);
     world.run(slow_policy(Subject::Name));
@@ -69,11 +69,11 @@ fn a_hundred_of_the_largest_versions_move_there_and_back() {
 
 #[test]
 fn a_history_that_is_too_long_to_move_stays_whole_and_can_be_discarded() {
-    for (level, expected) in LEVELS.into_iter().zip([1, 2]) {
+    for (level, expected) in LEVELS.into_iter().zip([1, 2, 2]) {
         let mut world = World::new(level);
         world.write(&object(0), &small_object(), 1_000);
         let moved = world.apply(owner(), move_op(object(0), object(1)));
-        assert_eq!(moved.is_ok(), level < FeatureLevel::FILES);
+        assert_eq!(moved.is_ok(), level < FeatureLevel(4));
         assert_eq!(versions(&world), 1_000);
         let name = object(usize::from(moved.is_ok()));
         let marker = world.run(delete_op(name.clone()));
@@ -84,7 +84,7 @@ fn a_history_that_is_too_long_to_move_stays_whole_and_can_be_discarded() {
 
 #[test]
 fn a_bucket_with_many_uploads_and_links_is_removed_in_steps() {
-    for (level, expected) in LEVELS.into_iter().zip([1, 7]) {
+    for (level, expected) in LEVELS.into_iter().zip([1, 7, 7]) {
         let mut world = World::new(level);
         for _ in 0..130 {
             world.run(create_multipart(&small_object()));
@@ -105,7 +105,7 @@ fn a_bucket_with_many_uploads_and_links_is_removed_in_steps() {
 
 #[test]
 fn an_expensive_policy_shortens_reads_and_hides_nothing() {
-    let mut world = World::new(FeatureLevel::FILES);
+    let mut world = World::new(FeatureLevel::LATEST);
     for number in 0..30 {
         world.write(&object(number), &small_object(), 1);
     }

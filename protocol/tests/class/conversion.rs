@@ -124,17 +124,23 @@ fn fragments_found_after_a_recovery_are_listed_and_converted() {
 
 #[test]
 fn an_edit_keeps_its_coding_in_use_until_it_commits_or_expires() {
-    let mut cluster = cluster(3);
-    let mut begin = || {
-        let upload = cluster.upload();
-        cluster.apply(Actor::System, mix(upload, "2+1")).unwrap();
-        upload
-    };
-    let (committed, abandoned) = (begin(), begin());
-    cluster.run("bob", put_op("docs/a", MIB, committed)).unwrap();
-    assert_eq!(pending(&cluster).len(), 1);
-    pass(&mut cluster, 25 * 3_600_000);
-    assert!(is_dead(&cluster, abandoned) && !is_dead(&cluster, committed));
-    settle(&mut cluster);
-    assert_eq!(class_rows(&cluster).count(), 0);
+    for level in [3, 4, LATEST] {
+        let mut cluster = cluster_at(level, 3);
+        let mut begin = || {
+            let upload = cluster.upload();
+            cluster.apply(Actor::System, mix(upload, "2+1")).unwrap();
+            upload
+        };
+        let (committed, abandoned) = (begin(), begin());
+        cluster.run("bob", put_op("docs/a", MIB, committed)).unwrap();
+        assert_eq!(pending(&cluster).len(), 1);
+        pass(&mut cluster, 25 * 3_600_000);
+        // From level 4, an upload expires only with its session.
+        assert_eq!([abandoned, committed].map(|it| is_dead(&cluster, it)), [level == 3, false]);
+        settle(&mut cluster);
+        cluster.apply(Actor::System, Op::CloseSession { session: 2 }).unwrap();
+        pass(&mut cluster, 3_600_000);
+        assert!(is_dead(&cluster, abandoned));
+        assert_eq!(class_rows(&cluster).count(), 0);
+    }
 }

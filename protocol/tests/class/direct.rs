@@ -8,7 +8,7 @@ use super::*;
 #[test]
 fn the_encoding_and_the_level_are_unchanged() {
     let op = announce(upload_in(2, 13), "4+2", true);
-    assert_eq!(op.required_level(), FeatureLevel::FILES);
+    assert_eq!(op.required_level(), FeatureLevel(4));
     let at = WallTime::from_unix_millis(300);
     let command = Command { request: RequestId([3; 16]), at, actor: Actor::System, op };
     assert_eq!(
@@ -20,7 +20,7 @@ fn the_encoding_and_the_level_are_unchanged() {
 #[test]
 fn a_version_is_pending_if_any_announcement_was_mixed() {
     for flags in [[false, false], [false, true], [true, false]] {
-        let mut cluster = upgraded_cluster(3);
+        let mut cluster = cluster(3);
         cluster.admin(set("docs", "2+1"));
         let upload = cluster.upload();
         for is_mixed in flags {
@@ -33,7 +33,7 @@ fn a_version_is_pending_if_any_announcement_was_mixed() {
 
 #[test]
 fn an_announcement_needs_a_peer_an_open_upload_and_a_coding_in_use() {
-    let mut cluster = upgraded_cluster(4);
+    let mut cluster = cluster(4);
     cluster.admin(set("docs", "2+1"));
     let upload = put(&mut cluster, "docs/a", MIB);
     let late = cluster.apply(Actor::System, announce(upload, "2+1", false));
@@ -45,7 +45,7 @@ fn an_announcement_needs_a_peer_an_open_upload_and_a_coding_in_use() {
 
 #[test]
 fn an_uncommitted_upload_keeps_its_coding_for_as_long_as_it_is_open() {
-    let mut cluster = upgraded_cluster(3);
+    let mut cluster = cluster(3);
     cluster.admin(set("docs", "2+1"));
     let upload = cluster.upload();
     cluster.apply(Actor::System, announce(upload, "2+1", true)).unwrap();

@@ -13,7 +13,7 @@ use crate::cluster::{assert_golden, command_line};
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_at(3, 3);
     let first = put(&mut cluster, "docs/a", MIB);
     put(&mut cluster, "docs/b", MIB);
     (0..CLASS_SCAN_STEP).for_each(|number| _ = put(&mut cluster, &format!("docs/c{number}"), 1));

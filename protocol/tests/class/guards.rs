@@ -13,7 +13,7 @@ fn set_member(raft_id: u64, zone: Option<&str>, capacity_bytes: Option<u64>) -> 
 #[test]
 fn a_class_needs_the_owner_the_level_and_enough_peers() {
     let mut cluster = cluster(3);
-    assert_eq!(set("docs", "2+1").required_level(), FeatureLevel::DATA_SAFETY);
+    assert_eq!(set("docs", "2+1").required_level(), FeatureLevel(3));
     assert!(cluster.run("ann", set("docs", "2+1")).is_err());
     assert!(is_conflict(&cluster.run("bob", set("docs", "4+2")), "needs 6 peers"));
     assert_eq!(class_rows(&cluster).count(), 0);

@@ -10,12 +10,12 @@ use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::topology::Zone;
 use protocol_base::{OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::{
-    Actor, ClassOp, Content, ContentType, ControlOp, FeatureLevel, Label, Member, MemberState,
-    ObjectName, Op, PendingVersion, Precondition, Refusal, UploadState, query,
+    Actor, ClassOp, Content, ContentType, FeatureLevel, Label, Member, MemberState, ObjectName, Op,
+    PendingVersion, Precondition, Refusal, UploadState, query,
 };
 use protocol_samples::ops;
 
-use crate::cluster::{Applied, Cluster, name, object, root};
+use crate::cluster::{Applied, Cluster, LATEST, name, object, root};
 
 const MIB: u64 = 1 << 20;
 
@@ -48,22 +48,17 @@ fn join(cluster: &mut Cluster, raft_id: u64, peer: PeerId, zone: &str) -> Applie
     cluster.apply(Actor::System, Op::Join { secret_hash, member })
 }
 
-/// Returns a cluster of `peers` in one zone at level 3, in which `bob` owns the native bucket `docs`
-/// and the unversioned bucket `box`.
 fn cluster(peers: u8) -> Cluster {
-    let mut cluster = Cluster::with_bucket(false);
-    cluster.start_cluster_time();
+    cluster_at(LATEST, peers)
+}
+
+/// Returns a cluster of `peers` in one zone, in which `bob` owns the native bucket `docs` and the
+/// unversioned bucket `box`.
+fn cluster_at(level: u32, peers: u8) -> Cluster {
+    let mut cluster = Cluster::at_level(level).with_bucket(false);
     for number in 2..=peers {
         join(&mut cluster, number.into(), PeerId::from_public_key([number; 32]), "z").unwrap();
     }
-    cluster
-}
-
-/// Like [`cluster`], at level 4.
-fn upgraded_cluster(peers: u8) -> Cluster {
-    let mut cluster = cluster(peers);
-    let members = (1..=u64::from(peers)).collect();
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level: FeatureLevel::FILES, members }));
     cluster
 }
 

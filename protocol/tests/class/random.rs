@@ -105,11 +105,12 @@ fn check(cluster: &Cluster) {
 #[ignore = "long"]
 fn the_tables_stay_consistent_and_end_empty() {
     for seed in 0..60 {
-        let is_upgraded = seed >= 40;
-        let mut cluster = if is_upgraded { upgraded_cluster(6) } else { cluster(6) };
+        // Level 3 has no direct uploads, and old logs must replay to consistent tables too.
+        let level = if seed < 20 { 3 } else { LATEST };
+        let mut cluster = cluster_at(level, 6);
         let mut prng = Prng::new(seed);
         for _ in 0..150 {
-            if is_upgraded && prng.chance(1, 8) {
+            if level > 3 && prng.chance(1, 8) {
                 put_direct(&mut cluster, &mut prng);
             }
             if let Some(op) = random_op(&cluster, &mut prng) {

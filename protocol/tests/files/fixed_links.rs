@@ -8,12 +8,11 @@ use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op, SettingOp};
 use protocol_samples::ops;
 
 use super::{Drive, MODES, in_box};
-use crate::cluster::{assert_golden, command_line, name, object, root};
+use crate::cluster::{LATEST, assert_golden, command_line, name, object, root};
 
 /// Returns a drive with the file `a`, and a link that is fixed to its text `first`.
 fn fixed(mode: Versioning) -> (Drive, u64) {
     let mut drive = Drive::new(mode);
-    drive.cluster.raise_level(FeatureLevel::EVIDENCE);
     drive.script("put a first");
     let id = drive.run(fix(&drive));
     (drive, id)
@@ -140,16 +139,13 @@ fn a_request_that_overlaps_its_revocation_gets_no_newer_version() {
 #[test]
 fn it_needs_level_6_and_a_file() {
     let drop_box = Scope::DropBox { prefix: String::new(), limit: Volume { bytes: 1, files: 1 } };
-    for (level, scope) in [
-        (FeatureLevel::RESILIENCE, Scope::File(name("a"))),
-        (FeatureLevel::EVIDENCE, Scope::Folder(String::new())),
-        (FeatureLevel::EVIDENCE, drop_box),
-    ] {
-        let mut drive = Drive::new(Versioning::Native);
-        drive.cluster.raise_level(level);
+    for (level, scope) in
+        [(5, Scope::File(name("a"))), (LATEST, Scope::Folder(String::new())), (LATEST, drop_box)]
+    {
+        let mut drive = Drive::at_level(level, Versioning::Native);
         drive.script("put a first");
         let op = drive.link_op(scope, true);
-        assert_eq!(op.required_level(), FeatureLevel::EVIDENCE);
+        assert_eq!(op.required_level(), FeatureLevel(6));
         assert_eq!(Fault::from(drive.cluster.run("bob", op).unwrap_err()).kind, Kind::Invalid);
         assert!(drive.cluster.state.keys().all(|row| row[0] != b'~'));
     }
@@ -157,7 +153,10 @@ fn it_needs_level_6_and_a_file() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let (drive, _) = fixed(Versioning::Native);
+    let mut drive = Drive::at_level(4, Versioning::Native);
+    drive.cluster.raise_level(6);
+    drive.script("put a first");
+    drive.run(fix(&drive));
     let mut lines = vec![command_line(fix(&drive))];
     let rows = drive.cluster.state.iter().filter(|(key, _)| key[0] == b'~' && key[1] >= 7);
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));

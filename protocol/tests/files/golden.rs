@@ -10,7 +10,8 @@ use crate::cluster::{assert_golden, name};
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut drive = Drive::new(Versioning::Native);
+    let mut drive = Drive::at_level(3, Versioning::Native);
+    drive.cluster.raise_level(4);
     drive.script("put old/a 1");
     drive.share_file("old/a");
     let op = follow(drive.share(Scope::Folder("old/".into())), "old/", Some("new/"));

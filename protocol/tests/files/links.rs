@@ -7,7 +7,7 @@ use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{Access, Op, files};
 
 use super::{Drive, MODES, follow, in_box};
-use crate::cluster::grant;
+use crate::cluster::{LATEST, grant};
 
 fn drop_box(prefix: &str) -> Scope {
     Scope::DropBox { prefix: prefix.to_owned(), limit: Volume { bytes: 9, files: 9 } }
@@ -116,7 +116,7 @@ fn a_move_opens_no_closed_name_to_its_user_or_to_the_creator_of_a_link() {
 
 #[test]
 fn older_links_are_bound_in_steps_and_a_move_takes_a_bounded_number_along() {
-    let mut drive = Drive::at_level_3(Versioning::Native);
+    let mut drive = Drive::at_level(3, Versioning::Native);
     drive.script("put a 1; put gone 2");
     let missing = drive.share_file("gone");
     let links =
@@ -124,7 +124,7 @@ fn older_links_are_bound_in_steps_and_a_move_takes_a_bounded_number_along() {
     drive.script("mv a b; put a 3; rm gone");
     assert_eq!(drive.destination(links[0]), "a", "level 3 is unchanged");
     assert!(!drive.cluster.state.keys().any(|key| key[0] == b'*'));
-    drive.upgrade();
+    drive.cluster.raise_level(LATEST);
     assert!(files::has_unbound_links(&drive.cluster.state).unwrap());
     drive.purge_after(1);
     assert!(!files::has_unbound_links(&drive.cluster.state).unwrap());

@@ -9,18 +9,20 @@ mod saves;
 
 use std::sync::Arc;
 
+use protocol_base::limits::HISTORY_MS_MIN;
 use protocol_base::{Cid, WallTime};
-use protocol_metadata::metadata::policy::{self, RequestContext};
+use protocol_metadata::metadata::policy;
 use protocol_metadata::metadata::s3::{BucketChange, S3Op, Versioning};
 use protocol_metadata::metadata::share::{self, NewShare, Scope, ShareOp, ShareSecret};
+use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    BucketSetting, Content, ContentType, ControlOp, FeatureLevel, Label, ObjectName, Op,
-    Precondition, SettingOp, Tags, query,
+    BucketSetting, Content, ContentType, Label, ObjectName, Op, Precondition, SettingOp, Tags,
+    query,
 };
 use protocol_samples::ops;
 use serde_json::json;
 
-use crate::cluster::{Cluster, name, object, root};
+use crate::cluster::{Cluster, LATEST, name, object, root};
 
 const MODES: [Versioning; 4] =
     [Versioning::Native, Versioning::Enabled, Versioning::Suspended, Versioning::Unversioned];
@@ -33,15 +35,11 @@ struct Drive {
 
 impl Drive {
     fn new(mode: Versioning) -> Self {
-        let mut drive = Self::at_level_3(mode);
-        drive.upgrade();
-        drive
+        Self::at_level(LATEST, mode)
     }
 
-    fn at_level_3(mode: Versioning) -> Self {
-        let mut cluster = Cluster::new();
-        cluster.start_cluster_time();
-        let mut drive = Self { cluster, user: "bob" };
+    fn at_level(level: u32, mode: Versioning) -> Self {
+        let mut drive = Self { cluster: Cluster::at_level(level), user: "bob" };
         drive.run(if mode == Versioning::Native {
             Op::CreateBucket { name: name("box") }
         } else {
@@ -57,15 +55,8 @@ impl Drive {
             let change = BucketChange::Versioning { enabled: mode == Versioning::Enabled };
             drive.run(Op::S3(S3Op::ConfigureBucket { name: name("box"), change }));
         }
+        drive.cluster.client.get_or_insert_default().mark_from_drive();
         drive
-    }
-
-    fn upgrade(&mut self) {
-        let raise = ControlOp::RaiseLevel { level: FeatureLevel::FILES, members: [1].into() };
-        self.cluster.admin(Op::Control(raise));
-        let mut context = RequestContext::default();
-        context.mark_from_drive();
-        self.cluster.client = Some(context);
     }
 
     /// Applies a command a millisecond after the previous one, and returns its log index.
@@ -179,9 +170,13 @@ impl Drive {
         }
     }
 
-    /// Counts the rows of the file table.
+    /// Counts the rows of the file table that outlast the records of moves, apart from those that
+    /// date a bucket.
     fn side_rows(&self) -> usize {
-        self.cluster.state.keys().filter(|key| key[0] == b'*').count()
+        let mut later = Self { cluster: self.cluster.clone(), ..*self };
+        later.pass(HISTORY_MS_MIN + 1);
+        later.cluster.admin(Op::Trash(TrashOp::ExpireHistory));
+        later.cluster.state.keys().filter(|key| key[0] == b'*' && key[1] != 6).count()
     }
 }
 

@@ -17,16 +17,10 @@ fn rows(drive: &Drive) -> Vec<String> {
     rows.map(|(_, value)| hex(value)).collect()
 }
 
-fn drive_at(level: FeatureLevel, mode: Versioning) -> Drive {
-    let mut drive = Drive::at_level_3(mode);
-    drive.cluster.raise_level(level);
-    drive
-}
-
 #[test]
 fn moves_keep_the_time_and_a_write_sets_it() {
     for mode in MODES {
-        let mut drive = drive_at(FeatureLevel::LATEST, mode);
+        let mut drive = Drive::new(mode);
         drive.script("put a 1");
         let [saved, _] = times(&drive, "a");
         drive.script("mv a b; mv b c");
@@ -38,7 +32,7 @@ fn moves_keep_the_time_and_a_write_sets_it() {
 
 #[test]
 fn the_row_keeps_its_encoding_and_goes_with_its_version() {
-    let mut drive = drive_at(FeatureLevel::LATEST, Versioning::Native);
+    let mut drive = Drive::new(Versioning::Native);
     drive.script("put a 1; mv a b");
     assert_eq!(rows(&drive), ["0100000102"]);
     drive.script("rm b");
@@ -48,7 +42,7 @@ fn the_row_keeps_its_encoding_and_goes_with_its_version() {
 
 #[test]
 fn below_level_7_a_move_records_nothing() {
-    let mut drive = drive_at(FeatureLevel::EVIDENCE, Versioning::Native);
+    let mut drive = Drive::at_level(6, Versioning::Native);
     drive.script("put a 1; mv a b");
     assert_eq!((times(&drive, "b"), rows(&drive)), ([3; 2], Vec::new()));
 }

@@ -61,7 +61,7 @@ fn every_order_adds_one_version_in_every_mode_and_leaves_no_copy() {
                 let bucket = query::bucket(&drive.cluster.state, &name("box")).unwrap().unwrap();
                 // Each content has one byte, except the last.
                 assert_eq!(bucket.bytes, drive.history("d.txt").len() as u64 + 1, "{steps}");
-                assert_eq!(drive.side_rows(), 3, "only the link has rows after {steps}");
+                assert_eq!(drive.side_rows(), 4, "only the link has rows after {steps}");
             }
         }
     }

@@ -33,7 +33,7 @@ fn check_catalog(cluster: &Cluster, keys: &[String], published: &[&str]) -> BTre
 #[test]
 fn nested_folders_match_a_model_during_and_after_their_scans() {
     const FOLDERS: [&str; 4] = ["", "a/", "a/b/", "ab/"];
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     let keys = (0..2 * BUCKET_SCAN_STEP + 40).map(|it| format!("{}{it}", FOLDERS[it % 4]));
     let keys: Vec<String> = keys.collect();
     for key in &keys {
@@ -68,7 +68,7 @@ fn nested_folders_match_a_model_during_and_after_their_scans() {
 
 #[test]
 fn a_file_is_public_only_while_it_is_in_the_folder() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(publish("a/", true));
     cluster.put("bob", "docs/x").unwrap();
     for (from, to, is_public) in [("docs/x", "docs/a/x", true), ("docs/a/x", "docs/a", false)] {
@@ -91,7 +91,7 @@ fn a_later_folder_with_the_name_of_a_moved_or_deleted_one_is_private() {
     let rename =
         |key: &str| ops::rename(object(&format!("docs/{key}")), object(&format!("docs/z{key}")));
     for remove in [delete, rename] {
-        let mut cluster = upgraded();
+        let mut cluster = Cluster::new();
         for folder in ["a/b/", "a/"] {
             cluster.admin(publish(folder, true));
         }
@@ -113,7 +113,7 @@ fn a_later_folder_with_the_name_of_a_moved_or_deleted_one_is_private() {
 
 #[test]
 fn the_owner_publishes_unless_public_access_is_blocked() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(grant("docs", "ann", Access::Write));
     assert_eq!(cluster.run("ann", publish("a/", true)).unwrap_err().kind(), Kind::Denied);
     for bad in ["a", &"a/".repeat(17)] {

@@ -9,7 +9,7 @@ use protocol_metadata::metadata::{Access, BucketSetting, Content, ContentType, T
 use protocol_samples::ops;
 
 use super::*;
-use crate::cluster::{grant, revoke};
+use crate::cluster::{LATEST, grant, revoke};
 
 fn folder(prefix: &str) -> Folder {
     Folder { bucket: name("docs"), prefix: prefix.to_owned() }
@@ -53,7 +53,7 @@ fn set_published(cluster: &mut Cluster, is_published: bool) -> Result<bool, Kind
 
 #[test]
 fn a_destination_is_empty_private_and_its_own() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.put("bob", "docs/full/x").unwrap();
     cluster.put("bob", "docs/f/").unwrap();
     cluster.admin(publish("p/q/", true));
@@ -73,7 +73,7 @@ fn a_destination_is_empty_private_and_its_own() {
 
 #[test]
 fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(ops::keep_versions(name("docs"), Some(1)));
     let id = cluster.admin(follow("f/", false));
     let first = as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
@@ -100,7 +100,7 @@ fn a_copy_keeps_history_and_local_edits_and_stays_within_the_limit() {
 
 #[test]
 fn a_follow_has_its_users_current_rights_and_ends_with_the_user() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     assert!(cluster.run("ann", follow("f/", true)).is_err());
     cluster.admin(grant("docs", "ann", Access::Write));
     cluster.run("ann", follow("f/", true)).unwrap();
@@ -118,7 +118,7 @@ fn a_follow_has_its_users_current_rights_and_ends_with_the_user() {
 
 #[test]
 fn files_for_friends_never_reach_a_wider_audience() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(add(2, "sea"));
     let id = cluster.admin(follow("f/", true));
     as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
@@ -155,36 +155,43 @@ fn files_for_friends_never_reach_a_wider_audience() {
 
 #[test]
 fn copies_keep_their_audience_after_the_follow_ends_and_it_can_resume() {
-    let mut cluster = upgraded();
-    cluster.admin(add(2, "sea"));
-    let mut limited = roster(2, 2);
-    limited.audience = Audience::Friends;
-    cluster.admin(set_roster(2, 2, limited));
-    cluster.admin(audience(Audience::Friends));
-    cluster.admin(grant("docs", "ann", Access::Write));
-    cluster.run("ann", follow("f/", true)).unwrap();
-    let id = cluster.index;
-    as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
-    assert_eq!(set_published(&mut cluster, true), Ok(true));
-    cluster.admin(remove(2));
-    for end in [FollowOp::Remove { id }.into(), Op::RemoveUser { name: name("ann") }] {
-        let mut cluster = cluster.clone();
-        cluster.admin(end);
-        for number in 0..=follow_state::FOLLOWS_MAX {
-            let id = cluster.admin(follow(&format!("{number}/"), false));
+    for level in [5, LATEST] {
+        let mut cluster = Cluster::at_level(level);
+        cluster.admin(add(2, "sea"));
+        let mut limited = roster(2, 2);
+        limited.audience = Audience::Friends;
+        cluster.admin(set_roster(2, 2, limited));
+        cluster.admin(audience(Audience::Friends));
+        cluster.admin(grant("docs", "ann", Access::Write));
+        cluster.run("ann", follow("f/", true)).unwrap();
+        let id = cluster.index;
+        as_peer(&mut cluster, copy(id, "docs/f/x", None)).unwrap();
+        assert_eq!(set_published(&mut cluster, true), Ok(true));
+        cluster.admin(remove(2));
+        for end in [FollowOp::Remove { id }.into(), Op::RemoveUser { name: name("ann") }] {
+            let mut cluster = cluster.clone();
+            cluster.admin(end);
+            for number in 0..=follow_state::FOLLOWS_MAX {
+                let id = cluster.admin(follow(&format!("{number}/"), false));
+                cluster.admin(FollowOp::Remove { id }.into());
+            }
+            let in_use = FollowRefusal::AudienceInUse(folder("f/"));
+            assert_refused(&mut cluster, audience(Audience::Everyone), in_use.clone());
+            // From level 6, the copies of an ended follow can be offered to friends.
+            let offer = cluster.clone().apply(Actor::System, publish("", true));
+            assert_eq!(offer.err(), (level == 5).then(|| FollowRefusal::FriendsOnly.into()));
+            assert_eq!(
+                cluster.run("bob", follow("f/", false)),
+                Err(FollowRefusal::NotEmpty.into())
+            );
+            cluster.admin(follow("f/", false));
+            assert_refused(&mut cluster, audience(Audience::Everyone), in_use);
+            assert_eq!(set_published(&mut cluster, false), Ok(false));
             cluster.admin(FollowOp::Remove { id }.into());
+            cluster.admin(audience(Audience::Everyone));
+            let by_hand = ops::set_public(name("docs"), name("f/x"), true);
+            assert_eq!(cluster.run("bob", by_hand), Err(FollowRefusal::FriendsOnly.into()));
         }
-        let in_use = FollowRefusal::AudienceInUse(folder("f/"));
-        assert_refused(&mut cluster, audience(Audience::Everyone), in_use.clone());
-        assert_refused(&mut cluster, publish("", true), FollowRefusal::FriendsOnly);
-        assert_eq!(cluster.run("bob", follow("f/", false)), Err(FollowRefusal::NotEmpty.into()));
-        cluster.admin(follow("f/", false));
-        assert_refused(&mut cluster, audience(Audience::Everyone), in_use);
-        assert_eq!(set_published(&mut cluster, false), Ok(false));
-        cluster.admin(FollowOp::Remove { id }.into());
-        cluster.admin(audience(Audience::Everyone));
-        let by_hand = ops::set_public(name("docs"), name("f/x"), true);
-        assert_eq!(cluster.run("bob", by_hand), Err(FollowRefusal::FriendsOnly.into()));
     }
 }
 
@@ -204,8 +211,7 @@ pub(super) fn claim(cluster: &Cluster, follow: u64) -> Op {
 
 #[test]
 fn files_of_a_lost_friend_can_be_given_back_and_adopted_but_stay_for_friends() {
-    let mut cluster = upgraded();
-    cluster.raise_level(FeatureLevel::EVIDENCE);
+    let mut cluster = Cluster::new();
     cluster.admin(add(2, "sea"));
     let mut limited = roster(2, 2);
     limited.audience = Audience::Friends;

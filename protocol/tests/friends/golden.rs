@@ -9,9 +9,16 @@ use super::follows::{adopt, claim, copy, follow, mark};
 use super::*;
 use crate::cluster::{assert_golden, command_line};
 
+/// The golden vectors contain log indexes, which count one raise after level 2.
+fn level_5() -> Cluster {
+    let mut cluster = Cluster::at_level(2);
+    cluster.raise_level(5);
+    cluster
+}
+
 #[test]
 fn encodings_are_unchanged_and_need_level_5() {
-    let mut cluster = upgraded();
+    let mut cluster = level_5();
     let id = cluster.admin(follow("f/", true));
     let mut commands = vec![
         invite(1, Some("sea")),
@@ -31,12 +38,11 @@ fn encodings_are_unchanged_and_need_level_5() {
     commands.extend([remove(2), FriendOp::Revoke { id }.into(), FollowOp::Remove { id }.into()]);
     commands.extend([follow("f/", true), mark(&cluster, true)]);
 
-    let mut older = Cluster::new();
-    older.raise_level(FeatureLevel::FILES);
-    let detail = FeatureLevel::FILES.require(FeatureLevel::RESILIENCE).unwrap_err().detail;
+    let mut older = Cluster::at_level(4);
+    let detail = FeatureLevel(4).require(FeatureLevel(5)).unwrap_err().detail;
     let mut lines = Vec::new();
     for op in commands {
-        assert_eq!(op.required_level(), FeatureLevel::RESILIENCE);
+        assert_eq!(op.required_level(), FeatureLevel(5));
         assert_refused(&mut older, op.clone(), Refusal::Invalid { detail: detail.clone() });
         lines.push(command_line(op));
     }
@@ -55,20 +61,20 @@ fn encodings_are_unchanged_and_need_level_5() {
 
 #[test]
 fn encodings_of_adoption_are_unchanged_and_need_level_6() {
-    let mut older = upgraded();
+    let mut older = level_5();
     let id = older.admin(follow("f/", true));
     let Op::Setting(SettingOp::Follow(FollowOp::Copy(copy))) = copy(id, "docs/f/x", None) else {
         unreachable!()
     };
     let mut cluster = older.clone();
-    cluster.raise_level(FeatureLevel::EVIDENCE);
+    cluster.raise_level(6);
     cluster.admin(FollowOp::Remove { id }.into());
     cluster.admin(adopt(2, true));
     let metadata = UserMetadata::new([("mtime".to_owned(), "7".to_owned())].into()).unwrap();
     let write = Op::from(FollowOp::Write { copy, metadata, is_adopted: true });
     cluster.apply(Actor::System, write.clone()).unwrap();
 
-    let detail = FeatureLevel::RESILIENCE.require(FeatureLevel::EVIDENCE).unwrap_err().detail;
+    let detail = FeatureLevel(5).require(FeatureLevel(6)).unwrap_err().detail;
     let mut lines = Vec::new();
     let Op::Setting(SettingOp::Follow(FollowOp::Claim { name: file, version, record })) =
         claim(&cluster, id)
@@ -82,7 +88,7 @@ fn encodings_of_adoption_are_unchanged_and_need_level_6() {
     ];
     let commands = [adopt(2, true), FollowOp::Approve { id }.into(), claim(&cluster, id), write];
     for op in commands.into_iter().chain(later.clone()) {
-        assert_eq!(op.required_level(), FeatureLevel::EVIDENCE);
+        assert_eq!(op.required_level(), FeatureLevel(6));
         assert_refused(&mut older, op.clone(), Refusal::Invalid { detail: detail.clone() });
         lines.push(command_line(op));
     }

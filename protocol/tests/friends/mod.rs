@@ -17,12 +17,6 @@ use crate::cluster::{Cluster, name, object, root};
 
 const EXPIRY: WallTime = WallTime::from_unix_millis(1_000);
 
-fn upgraded() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.raise_level(FeatureLevel::RESILIENCE);
-    cluster
-}
-
 #[track_caller]
 fn assert_refused(cluster: &mut Cluster, op: Op, refusal: impl Into<Refusal>) {
     assert_eq!(cluster.apply(Actor::System, op), Err(refusal.into()));
@@ -61,10 +55,12 @@ fn set_roster(friend: u8, sender: u8, roster: Roster) -> Op {
 fn the_address_needs_level_6_and_a_valid_host() {
     let set = |host: Option<&str>| Op::from(FriendOp::SetAddress { host: host.map(str::to_owned) });
     let address = |cluster: &Cluster| friends::query::address(&cluster.state).unwrap();
-    let mut cluster = upgraded();
-    assert_eq!(set(None).required_level(), FeatureLevel::EVIDENCE);
-    assert!(cluster.apply(Actor::System, set(Some("a.net"))).is_err());
-    cluster.raise_level(FeatureLevel::EVIDENCE);
+    assert_eq!(set(None).required_level(), FeatureLevel(6));
+    for (level, is_accepted) in [(5, false), (6, true)] {
+        let applied = Cluster::at_level(level).apply(Actor::System, set(Some("a.net")));
+        assert_eq!(applied.is_ok(), is_accepted);
+    }
+    let mut cluster = Cluster::new();
     cluster.apply(Actor::System, set(Some("a.net"))).unwrap();
     assert!(cluster.apply(Actor::System, set(Some("a.net:1"))).is_err());
     assert_eq!(address(&cluster).as_deref(), Some("a.net"));
@@ -102,7 +98,7 @@ fn name_of(cluster: &Cluster, friend: u8) -> String {
 
 #[test]
 fn an_invitation_admits_one_cluster_until_it_is_removed() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     for op in [invite(1, Some("sea")), invite(2, Some("sea")), redeem(1, 2), redeem(1, 2)] {
         cluster.admin(op);
     }
@@ -120,7 +116,7 @@ fn an_invitation_admits_one_cluster_until_it_is_removed() {
 
 #[test]
 fn invitations_end_by_revocation_expiry_and_recovery_and_never_join_a_peer() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(add(3, "bay"));
     let id = cluster.admin(invite(1, None));
     let member = Member { raft_id: 2, ..query::member(&cluster.state, 1).unwrap().unwrap() };
@@ -130,7 +126,7 @@ fn invitations_end_by_revocation_expiry_and_recovery_and_never_join_a_peer() {
     let mut ended = [cluster.clone(), cluster.clone(), cluster];
     ended[0].admin(FriendOp::Revoke { id }.into());
     ended[1].now = EXPIRY;
-    let recover = ControlOp::Recover { survivor: member, level: FeatureLevel::RESILIENCE };
+    let recover = ControlOp::Recover { survivor: member, level: FeatureLevel::LATEST };
     ended[2].apply(Actor::System, Op::Control(recover)).unwrap();
     for cluster in &mut ended {
         assert_refused(cluster, redeem(1, 2), FriendRefusal::InvalidInvitation);
@@ -140,7 +136,7 @@ fn invitations_end_by_revocation_expiry_and_recovery_and_never_join_a_peer() {
 
 #[test]
 fn only_a_current_member_or_a_new_invitation_changes_a_roster() {
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     cluster.admin(add(2, "sea"));
     cluster.admin(set_roster(2, 2, roster(5, 3)));
     cluster.admin(set_roster(2, 3, roster(4, 2)));
@@ -160,7 +156,7 @@ fn names_are_unambiguous_and_friends_are_bounded() {
     for bad in ["", "a:b", "a/b", "a b", "-a", &key(1).cluster().to_string(), &"x".repeat(64)] {
         assert!(FriendName::new(bad).is_err(), "{bad}");
     }
-    let mut cluster = upgraded();
+    let mut cluster = Cluster::new();
     for op in [invite(1, Some("sea")), add(0, "Sea"), redeem(1, 1)] {
         cluster.admin(op);
     }

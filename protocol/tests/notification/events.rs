@@ -8,12 +8,12 @@ use protocol_metadata::metadata::s3::{
 use protocol_metadata::metadata::share::{NewShare, Scope, ShareOp, ShareSecret, Volume};
 use protocol_metadata::metadata::trash::TrashOp;
 use protocol_metadata::metadata::{
-    Actor, Content, ContentType, FeatureLevel, Label, ObjectName, Op, Outcome, Precondition, Tags,
+    Actor, Content, ContentType, Label, ObjectName, Op, Outcome, Precondition, Tags,
 };
 use protocol_samples::ops;
 
-use super::{cluster, drain, queued, rule, set_rules};
-use crate::cluster::{Cluster, name, object, root};
+use super::{cluster, cluster_at, drain, queued, rule, set_rules};
+use crate::cluster::{Cluster, LATEST, name, object, root};
 
 #[track_caller]
 fn causes(cluster: &mut Cluster, op: Op, expected: &[&str]) -> u64 {
@@ -161,10 +161,9 @@ fn filters_select_keys_and_overlapping_rules_send_one_event() {
 
 #[test]
 fn a_rule_for_form_uploads_needs_level_5() {
-    let mut cluster = cluster();
     let rules = vec![Rule { events: vec!["s3:ObjectCreated:Post".to_owned()], ..rule("forms") }];
-    for (level, is_accepted) in [(FeatureLevel::FILES, false), (FeatureLevel::RESILIENCE, true)] {
-        cluster.raise_level(level);
+    for (level, is_accepted) in [(4, false), (5, true), (LATEST, true)] {
+        let mut cluster = cluster_at(level);
         assert_eq!(set_rules(&mut cluster, "bob", "docs", rules.clone()).is_ok(), is_accepted);
     }
 }

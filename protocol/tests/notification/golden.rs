@@ -18,9 +18,7 @@ fn golden_rule() -> Rule {
     Rule { events, prefix: "a".to_owned(), suffix: "b".to_owned(), ..rule("r") }
 }
 
-fn with_one_event() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
+fn with_one_event(mut cluster: Cluster) -> Cluster {
     (cluster.index, cluster.now) = (100, WallTime::from_unix_millis(1_767_225_600_123));
     cluster.admin(create(webhook("hook")));
     set_rules(&mut cluster, "bob", "docs", vec![golden_rule()]).unwrap();
@@ -60,7 +58,7 @@ fn encodings_are_unchanged() {
     ] {
         lines.push(format!("refusal {}", hex(&Refusal::from(refusal).encode().unwrap())));
     }
-    let cluster = with_one_event();
+    let cluster = with_one_event(Cluster::at_level(3));
     let rows = cluster.state.iter().filter(|(key, _)| key[0] == b'!');
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
     assert_golden(&lines, include_str!("golden.txt"));
@@ -74,7 +72,7 @@ fn a_request_is_a_signed_s3_event_message() {
     assert_eq!(secret.sign("id", "12", "{}"), "v1,LLdG5TUw/wjVgi72ldq6Rw8ipO6Uq4DEBbKJ7hVze3U=");
     assert_eq!(WebhookSecret::parse(&secret.expose()), Some(secret));
 
-    let cluster = with_one_event();
+    let cluster = with_one_event(Cluster::new());
     let request = SignedRequest::new(&secret, 5, &queued(&cluster), cluster.now);
     let signature = secret.sign("103-5-1", "1767225600", &request.body);
     assert!(request.headers.contains(&("webhook-signature", signature)), "{request:?}");

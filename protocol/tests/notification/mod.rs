@@ -10,7 +10,7 @@ use protocol_metadata::metadata::notification::{
     Event, NotificationOp, Outbox, Rule, Webhook, WebhookSecret, query,
 };
 
-use crate::cluster::{Applied, Cluster, name};
+use crate::cluster::{Applied, Cluster, LATEST, name};
 
 const ALL_EVENTS: [&str; 5] = [
     "s3:ObjectCreated:*",
@@ -49,10 +49,13 @@ fn set_rules(cluster: &mut Cluster, user: &str, bucket: &str, rules: Vec<Rule>) 
     cluster.run(user, Op::Notification(NotificationOp::SetRules { bucket: name(bucket), rules }))
 }
 
-/// Returns a cluster at level 3 in which `bob`'s bucket `docs` sends everything to `hook`.
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
+    cluster_at(LATEST)
+}
+
+/// Returns a cluster in which `bob`'s bucket `docs` sends everything to `hook`.
+fn cluster_at(level: u32) -> Cluster {
+    let mut cluster = Cluster::at_level(level);
     cluster.admin(create(webhook("hook")));
     set_rules(&mut cluster, "bob", "docs", vec![rule("all")]).unwrap();
     cluster

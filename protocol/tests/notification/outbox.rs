@@ -16,7 +16,10 @@ fn change(change: WebhookChange) -> Op {
 
 #[test]
 fn only_administrators_define_webhooks_and_only_owners_set_rules() {
-    assert!(Cluster::new().run("admin", create(webhook("early"))).is_err(), "it needs level 3");
+    assert!(
+        Cluster::at_level(2).run("admin", create(webhook("early"))).is_err(),
+        "it needs level 3"
+    );
     let c = &mut cluster();
     let id = outbox(c).id;
     let reset = change(WebhookChange { reset_dropped: true, ..WebhookChange::default() });

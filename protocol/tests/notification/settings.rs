@@ -5,12 +5,8 @@ use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{BucketSetting, FeatureLevel, Op, SettingOp, policy};
 use serde_json::json;
 
-use super::{cluster, drain, remove, rows, rule, set_rules, webhook};
-use crate::cluster::{Applied, Cluster, name};
-
-fn raise_level(cluster: &mut Cluster) {
-    cluster.raise_level(FeatureLevel::FILES);
-}
+use super::{cluster, cluster_at, drain, remove, rows, rule, set_rules, webhook};
+use crate::cluster::{Applied, Cluster, LATEST, name};
 
 fn filter(cluster: &mut Cluster, prefix: &str, suffix: &str) -> Applied {
     let events = vec!["s3:ObjectCreated:*".to_owned()];
@@ -30,10 +26,10 @@ fn authorize() -> NotificationOp {
 
 #[test]
 fn a_filter_matches_as_written_and_url_decoded() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(3);
     filter(&mut cluster, "year%3D2026/", "").unwrap();
     assert_eq!(events_for(&mut cluster, "year=2026/a"), 0);
-    raise_level(&mut cluster);
+    cluster.raise_level(LATEST);
     for (prefix, suffix, key, expected) in [
         ("year%3D2026/", "", "year=2026/a", 1),
         ("year%3D2026/", "", "year=2025/a", 0),
@@ -52,7 +48,6 @@ fn a_filter_matches_as_written_and_url_decoded() {
 #[test]
 fn an_encoded_prefix_reveals_no_folder_that_its_author_cannot_list() {
     let mut cluster = cluster();
-    raise_level(&mut cluster);
     let statement = json!({
         "Effect": "Deny", "Principal": "*", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::docs",
         "Condition": { "StringLike": { "s3:prefix": "secret/*" } },
@@ -68,11 +63,11 @@ fn an_encoded_prefix_reveals_no_folder_that_its_author_cannot_list() {
 
 #[test]
 fn a_header_needs_an_administrator_and_goes_with_its_webhook() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(3);
     let op = Op::Notification(authorize());
-    assert_eq!(op.required_level(), FeatureLevel::FILES);
+    assert_eq!(op.required_level(), FeatureLevel(4));
     cluster.run("admin", op.clone()).unwrap_err();
-    raise_level(&mut cluster);
+    cluster.raise_level(LATEST);
     cluster.run("bob", op.clone()).unwrap_err();
     cluster.admin(op.clone());
     set_rules(&mut cluster, "bob", "docs", Vec::new()).unwrap();
@@ -89,8 +84,8 @@ fn encodings_are_unchanged() {
         NotificationOp::CreateAuthorized { webhook: Box::new(webhook("hook")), authorization };
     let encode = |op| format!("command {}\n", hex(&postcard::to_allocvec(&op).unwrap()));
     let mut found = [create, authorize()].map(encode).concat();
-    let mut cluster = cluster();
-    raise_level(&mut cluster);
+    let mut cluster = cluster_at(3);
+    cluster.raise_level(4);
     cluster.admin(Op::Notification(authorize()));
     filter(&mut cluster, "+", "").unwrap();
     for (key, value) in cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'!', 5 | 6, ..]))

@@ -16,10 +16,9 @@ fn add(url: &str) -> Op {
 }
 
 #[test]
-fn an_administrator_adds_a_bounded_number_at_level_5() {
-    let mut cluster = cluster();
-    assert!(refusal(&mut cluster, Actor::System, add("u")).to_string().contains("level 5"));
-    cluster.raise_level(add("u").required_level());
+fn an_administrator_adds_a_bounded_number() {
+    assert_needs_level(5, &add("u"));
+    let mut cluster = Cluster::new();
     refusal(&mut cluster, Actor::User(name("ann")), add("u"));
     refusal(&mut cluster, Actor::System, add(&"u".repeat(RECEIVER_BYTES_MAX)));
     for number in (0..RECEIVERS_MAX).chain([0]) {
@@ -36,8 +35,7 @@ fn encodings_are_unchanged_and_only_one_row_has_the_url() {
         Refusal::from(SettingRefusal::NoAlertReceiver(5)).encode().unwrap()[..],
         [1, 47, 17, 5]
     );
-    let mut cluster = cluster();
-    cluster.raise_level(FeatureLevel::RESILIENCE);
+    let mut cluster = Cluster::new();
     cluster.admin(add("secret"));
     let id = u8::try_from(alerts::receivers(&cluster.state).unwrap()[0].0).unwrap();
     let mut rows: Vec<_> = cluster.state.clone().into_iter().collect();

@@ -8,7 +8,7 @@ use crate::cluster::command_line;
 
 #[test]
 fn each_record_accepts_only_its_next_revision() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let records: [fn(u64) -> Op; 3] = [
         |revision| set_authority(authority(revision)),
         |revision| set_acme(acme("example.net", revision)),
@@ -36,7 +36,7 @@ fn domain(number: usize) -> String {
 
 /// Returns a cluster with the most ACME records. The last domain has the oldest order.
 fn full_cluster() -> Cluster {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     for number in 1..=ACME_DOMAINS_MAX {
         let ordered_at = WallTime::from_unix_millis(100 - number as u64);
         let record = AcmeRecord { ordered_at, ..acme(&domain(number), 1) };
@@ -75,7 +75,7 @@ fn a_further_domain_evicts_a_failed_order_before_the_oldest_certificate() {
 
 #[test]
 fn keys_reach_neither_the_audit_log_nor_debug_output() {
-    let mut rows = configured_cluster().state;
+    let mut rows = configured(Cluster::new()).state;
     rows.retain(|_, value| value.windows(KEY.len()).any(|bytes| bytes == KEY));
     let tables: Vec<u8> = rows.keys().map(|key| key[0]).collect();
     assert_eq!(tables, b"++");
@@ -84,8 +84,8 @@ fn keys_reach_neither_the_audit_log_nor_debug_output() {
 }
 
 #[test]
-fn a_replacement_retires_the_acme_keys_at_level_5_in_a_fixed_encoding() {
-    let mut cluster = cluster();
+fn a_replacement_retires_the_acme_keys_from_level_5_in_a_fixed_encoding() {
+    let mut cluster = Cluster::at_level(4);
     cluster.apply(Actor::System, set_acme(acme("a", 1))).unwrap();
     let pause = AcmePause { directory: "d".into(), until: WallTime::from_unix_millis(7) };
     let authority = Box::new(Authority { revision: 1, ..Authority::default() });
@@ -103,7 +103,7 @@ fn a_replacement_retires_the_acme_keys_at_level_5_in_a_fixed_encoding() {
         assert!(refusal(&mut cluster, Actor::System, op.clone()).to_string().contains("level 5"));
         op
     });
-    cluster.raise_level(FeatureLevel::RESILIENCE);
+    cluster.raise_level(LATEST);
     cluster.admin(replace);
     let served = AcmeRecord { account: None, attempts: 0, ..acme("a", 2) };
     assert_eq!(https::acme_record(&cluster.state, "a"), Ok(served));

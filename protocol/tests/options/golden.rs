@@ -16,12 +16,10 @@ fn the_zone_setting_keeps_its_encoding() {
 
 #[test]
 fn the_records_of_attendance_keep_their_encoding() {
-    let mut cluster = cluster();
-    let level = FeatureLevel::LATEST;
+    let mut cluster = Cluster::new();
     let peer = query::member(&cluster.state, 1).unwrap().unwrap().peer;
     let mark = Op::Setting(SettingOp::PartTime { peer, is_part_time: true });
-    assert!(refusal(&mut cluster, Actor::System, mark.clone()).to_string().contains("level 7"));
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    assert_needs_level(7, &mark);
     refusal(&mut cluster, Actor::User(name("ann")), mark.clone());
     cluster.admin(mark.clone());
     let key = hex(peer.public_key());
@@ -37,10 +35,10 @@ fn the_records_of_attendance_keep_their_encoding() {
 
 #[test]
 fn the_list_of_people_is_off_after_an_upgrade_and_keeps_its_encoding() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::at_level(6);
     let set = |is_on| Op::Setting(SettingOp::ListPeople(is_on));
     assert!(refusal(&mut cluster, Actor::System, set(true)).to_string().contains("level 7"));
-    cluster.raise_level(FeatureLevel::LATEST);
+    cluster.raise_level(LATEST);
     refusal(&mut cluster, Actor::User(name("ann")), set(true));
     assert_eq!(query::lists_people(&cluster.state), Ok(false));
     for is_on in [false, true] {
@@ -59,7 +57,7 @@ fn encodings_are_unchanged() {
     }
     let stale = Refusal::from(SettingRefusal::StaleRevision);
     lines.push(format!("refusal {}", hex(&stale.encode().unwrap())));
-    for (key, value) in option_rows(&configured_cluster()) {
+    for (key, value) in option_rows(&configured(Cluster::at_level(4))) {
         lines.push(format!("row {}={}", hex(&key), hex(&value)));
     }
     assert_golden(&lines, include_str!("golden.txt"));

@@ -13,17 +13,10 @@ use protocol_metadata::metadata::https::{
 };
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Op, Refusal, SettingOp, query};
 
-use crate::cluster::{Cluster, name};
+use crate::cluster::{Cluster, LATEST, name};
 
 /// The bytes of every private key in these tests.
 const KEY: [u8; 4] = [0xde; 4];
-
-fn cluster() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
-    cluster.raise_level(FeatureLevel::FILES);
-    cluster
-}
 
 fn authority(revision: u64) -> Authority {
     Authority {
@@ -71,9 +64,8 @@ fn commands() -> [Op; 4] {
     ]
 }
 
-/// Returns a cluster that has applied [`commands`].
-fn configured_cluster() -> Cluster {
-    let mut cluster = cluster();
+/// Applies [`commands`].
+fn configured(mut cluster: Cluster) -> Cluster {
     for op in commands() {
         cluster.apply(Actor::System, op).unwrap();
     }
@@ -92,20 +84,23 @@ fn refusal(cluster: &mut Cluster, actor: Actor, op: Op) -> Refusal {
     refusal
 }
 
+/// Checks that old logs accept a command from exactly this level.
+#[track_caller]
+fn assert_needs_level(level: u32, op: &Op) {
+    assert_eq!(op.required_level(), FeatureLevel(level));
+    let refused = refusal(&mut Cluster::at_level(level - 1), Actor::System, op.clone()).to_string();
+    assert!(refused.contains(&format!("feature level {level}")), "{refused}");
+    Cluster::at_level(level).apply(Actor::System, op.clone()).unwrap();
+}
+
 #[test]
 fn every_command_needs_level_4() {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
-    for op in commands() {
-        assert_eq!(op.required_level(), FeatureLevel::FILES);
-        let refused = refusal(&mut cluster, Actor::System, op).to_string();
-        assert!(refused.contains("feature level 4"), "{refused}");
-    }
+    commands().iter().for_each(|op| assert_needs_level(4, op));
 }
 
 #[test]
 fn users_change_nothing_and_only_peers_store_acme_records() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     for op in commands() {
         refusal(&mut cluster, Actor::anonymous(), op.clone());
         for user in ["ann", "bob"] {
@@ -123,7 +118,7 @@ fn users_change_nothing_and_only_peers_store_acme_records() {
 
 #[test]
 fn options_are_validated_and_can_be_removed() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     cluster.admin(set_url(Some("HTTPS://Reef.local:443/")));
     for url in ["", "reef.local", "https://reef.local/files"] {
         refusal(&mut cluster, Actor::System, set_url(Some(url)));
@@ -138,13 +133,10 @@ fn options_are_validated_and_can_be_removed() {
 }
 
 #[test]
-fn uploads_wait_for_zones_until_an_administrator_turns_that_off_at_level_5() {
+fn uploads_wait_for_zones_until_an_administrator_turns_that_off() {
     let set = |waits| Op::Setting(SettingOp::WaitForZones(waits));
-    let mut cluster = cluster();
-    let refused = refusal(&mut cluster, Actor::System, set(false)).to_string();
-    assert!(refused.contains("feature level 5"), "{refused}");
-    let level = set(false).required_level();
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    assert_needs_level(5, &set(false));
+    let mut cluster = Cluster::new();
     refusal(&mut cluster, Actor::User(name("ann")), set(false));
     assert_eq!(query::waits_for_zones(&cluster.state), Ok(true));
     for waits in [true, false] {
@@ -156,7 +148,7 @@ fn uploads_wait_for_zones_until_an_administrator_turns_that_off_at_level_5() {
 
 #[test]
 fn the_audit_log_has_every_change_except_acme_orders() {
-    let log = query::audit_log(&configured_cluster().state, None, 3).unwrap();
+    let log = query::audit_log(&configured(Cluster::new()).state, None, 3).unwrap();
     let expected = [
         "create root certificate 1",
         "change the cluster: degraded writes true",
@@ -167,7 +159,7 @@ fn the_audit_log_has_every_change_except_acme_orders() {
 
 #[test]
 fn a_recovery_keeps_every_option() {
-    let mut cluster = configured_cluster();
+    let mut cluster = configured(Cluster::new());
     let before = option_rows(&cluster);
     assert_eq!(before.len(), commands().len());
     let mut survivor = query::member(&cluster.state, 1).unwrap().unwrap();

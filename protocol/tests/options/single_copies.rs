@@ -20,7 +20,7 @@ fn clear(holder: PeerId, index: u64) -> Op {
 
 #[test]
 fn only_a_peer_sets_a_mark_and_only_while_degraded_writes_are_on() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let holder = founder(&cluster);
     refusal(&mut cluster, Actor::System, mark(holder));
     cluster.admin(Op::Setting(SettingOp::DegradedWrites(true)));
@@ -34,7 +34,7 @@ fn only_a_peer_sets_a_mark_and_only_while_degraded_writes_are_on() {
 
 #[test]
 fn a_repair_that_began_before_the_last_write_does_not_clear_the_mark() {
-    let mut cluster = configured_cluster();
+    let mut cluster = configured(Cluster::new());
     let holder = founder(&cluster);
     let mut apply = |op| {
         cluster.apply(Actor::System, op).unwrap();
@@ -49,7 +49,7 @@ fn a_repair_that_began_before_the_last_write_does_not_clear_the_mark() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = configured_cluster();
+    let mut cluster = configured(Cluster::at_level(4));
     let holder = founder(&cluster);
     let at = WallTime::from_unix_millis(300);
     let [set, cleared] = [mark(holder), clear(holder, 7)].map(|op| {

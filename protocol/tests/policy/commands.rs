@@ -226,7 +226,7 @@ fn assert_denied(cluster: &mut Cluster, user: &str, op: &Op) {
 #[test]
 fn each_command_needs_exactly_its_actions() {
     for commands in [native_commands, s3_commands, bucket_commands] {
-        let mut start = cluster_with(true);
+        let mut start = cluster_with(LATEST, true);
         for (actions, op) in commands(&mut start) {
             let under = |statements: &[Value]| {
                 let mut cluster = start.clone();
@@ -372,7 +372,7 @@ fn a_move_that_may_not_take_the_history_never_loses_it() {
 
 #[test]
 fn an_anonymous_client_can_send_only_s3_writes() {
-    let mut cluster = cluster_with(true);
+    let mut cluster = cluster_with(LATEST, true);
     cluster.set_policy(&[allow("*", "*", ALL)]);
     let refused = [native_commands(&mut cluster), bucket_commands(&mut cluster)].concat();
     for (_, op) in refused {
@@ -410,7 +410,7 @@ fn a_user_named_anonymous_gives_anonymous_clients_nothing() {
 
 #[test]
 fn settings_and_anonymous_writes_need_level_3() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::at_level(2).with_bucket(false);
     for op in [policy_op(&[allow("*", "*", ALL)]), Op::Setting(SettingOp::RequireEncryption(false))]
     {
         assert!(cluster.refusal("admin", op).to_string().contains("feature level 3"));

@@ -103,7 +103,7 @@ fn entry(reading: Option<ClockReading>, client: RequestContext) -> Bytes {
 
 #[test]
 fn encodings_are_unchanged() {
-    let (mut cluster, mut lines) = (cluster(), Vec::new());
+    let (mut cluster, mut lines) = (cluster_at(3), Vec::new());
     let mut put = cluster.new_put("a", 1);
     for header in [Attributes::STORAGE_CLASS, Attributes::REDIRECT, Attributes::SEALED_KEY] {
         put.object.attributes.headers.insert(header.to_owned(), "v".to_owned());

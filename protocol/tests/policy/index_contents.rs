@@ -6,7 +6,6 @@ use protocol_metadata::metadata::{
     Access, Command, Draft, Effect, FeatureLevel, RequestId, StampedCommand, apply_stamped, query,
 };
 
-use super::level_4::upgraded;
 use super::*;
 use crate::cluster::grant;
 
@@ -42,15 +41,15 @@ fn notifies(cluster: &mut Cluster, op: Op) -> bool {
 #[test]
 fn it_needs_level_4() {
     for is_on in [true, false] {
-        assert_eq!(index("box", is_on).required_level(), FeatureLevel::FILES);
-        let refusal = cluster().refusal("bob", index("box", is_on));
+        assert_eq!(index("box", is_on).required_level(), FeatureLevel(4));
+        let refusal = cluster_at(3).refusal("bob", index("box", is_on));
         assert!(refusal.to_string().contains("feature level 4"), "{refusal}");
     }
 }
 
 #[test]
 fn only_the_owner_changes_it_and_the_change_is_audited() {
-    let mut cluster = upgraded(cluster_with(true));
+    let mut cluster = cluster_with(LATEST, true);
     cluster.admin(grant("box", "ann", Access::Write));
     cluster.set_policy(&[allow("eve", "*", "box box/*")]);
     for user in ["ann", "eve", "uma", NOBODY] {
@@ -65,7 +64,7 @@ fn only_the_owner_changes_it_and_the_change_is_audited() {
 
 #[test]
 fn each_change_of_the_indexed_buckets_notifies_the_indexer() {
-    let mut cluster = upgraded(cluster());
+    let mut cluster = cluster();
     assert!(notifies(&mut cluster, index("docs", true)));
     assert!(notifies(&mut cluster, index("box", true)));
     assert!(!notifies(&mut cluster, index("box", true)));
@@ -80,7 +79,7 @@ fn each_change_of_the_indexed_buckets_notifies_the_indexer() {
 
 #[test]
 fn every_indexed_bucket_is_listed() {
-    let mut cluster = upgraded(cluster());
+    let mut cluster = cluster();
     for count in 1..=40 {
         let bucket = format!("box-{count}");
         cluster.admin(Op::CreateBucket { name: name(&bucket) });
@@ -93,7 +92,7 @@ fn every_indexed_bucket_is_listed() {
 fn encodings_are_unchanged() {
     let encoded = hex(&command_of(index("box", true)).encode().unwrap());
     assert_eq!(encoded, "0103030303030303030303030303030303ac0200330003626f780701");
-    let mut cluster = upgraded(cluster());
+    let mut cluster = cluster_at(4);
     cluster.admin(index("box", true));
     assert_eq!(hex(&cluster.state[&b"B\x0cbox"[..]]), "0103626f78");
 }

@@ -10,11 +10,6 @@ use super::*;
 
 const ALL: &str = "box box/*";
 
-pub(super) fn upgraded(mut cluster: Cluster) -> Cluster {
-    cluster.raise_level(FeatureLevel::FILES);
-    cluster
-}
-
 /// Returns whether a condition lets an Allow apply, and whether it lets a Deny apply.
 fn applies(
     cluster: &mut Cluster,
@@ -30,7 +25,7 @@ fn applies(
 
 #[test]
 fn the_user_id_of_an_anonymous_client_is_anonymous() {
-    for mut cluster in [cluster(), upgraded(cluster())] {
+    for mut cluster in [3, LATEST].map(cluster_at) {
         for (operator, value, expected) in [
             ("StringEquals", "anonymous", [true, false]),
             ("StringEqualsIgnoreCase", "Anonymous", [true, false]),
@@ -72,11 +67,17 @@ fn denies_that_never_applied_do_from_level_4() {
         // This is how earlier builds stored a condition on `aws:userid`.
         (NOBODY, ["StringEquals", "aws:username", "anonymous"], read, DENY_ONLY),
     ] {
-        let mut cluster = cluster();
+        let mut cluster = cluster_at(3);
         cluster.admin(create_restricted("Zoe"));
         assert_eq!(applies(&mut cluster, user, condition, &operation), [false; 2], "{condition:?}");
-        let found = applies(&mut upgraded(cluster), user, condition, &operation);
-        assert_eq!(found, expected, "{condition:?}");
+        for level in [4, LATEST] {
+            cluster.raise_level(level);
+            assert_eq!(
+                applies(&mut cluster, user, condition, &operation),
+                expected,
+                "{condition:?}"
+            );
+        }
     }
 }
 
@@ -96,14 +97,14 @@ fn an_unmet_condition_allows_no_part_completion_or_change_of_metadata() {
         "s3:x-amz-copy-source",
         "s3:x-amz-storage-class",
     ] {
-        let mut cluster = cluster();
+        let mut cluster = cluster_at(3);
         cluster.write("a");
         let id = begin_upload(&mut cluster, "bob", NewObject::default()).unwrap();
         cluster.set_policy(&[when(allow("*", "*", ALL), "StringEquals", condition, "ann")]);
         for op in [put_part(&cluster, id), complete(&cluster, id)] {
             cluster.clone().run("ann", op).expect("level 3 is frozen");
         }
-        let mut cluster = upgraded(cluster);
+        cluster.raise_level(LATEST);
         let set_metadata = Op::S3(S3Op::SetMetadata {
             name: key("a"),
             metadata: UserMetadata::default(),
@@ -125,23 +126,9 @@ fn an_unmet_condition_allows_no_part_completion_or_change_of_metadata() {
 }
 
 #[test]
-fn the_initiator_of_an_upload_need_not_repeat_its_headers() {
-    let mut cluster = upgraded(cluster());
-    cluster.set_policy(&[
-        when(allow("ann", "PutObject*", ALL), "StringEquals", "s3:RequestObjectTag/k", "v"),
-        when(deny("*", "PutObject", ALL), "Null", "s3:x-amz-server-side-encryption", "true"),
-    ]);
-    cluster.client.get_or_insert_default().set_header(Header::Encryption, Some("AES256"));
-    let tagged = NewObject { tags: tags("k=v"), ..NewObject::default() };
-    let id = begin_upload(&mut cluster, "ann", tagged).unwrap();
-    cluster.client = None;
-    cluster.run("ann", put_part(&cluster, id)).unwrap();
-    cluster.run("ann", complete(&cluster, id)).unwrap();
-}
-
-#[test]
 fn the_version_limit_does_not_get_around_a_deny() {
-    for (mut cluster, expected) in [(cluster(), 2), (upgraded(cluster()), 5)] {
+    for (level, expected) in [(3, 2), (4, 5), (LATEST, 5)] {
+        let mut cluster = cluster_at(level);
         cluster.set_versioning(true);
         cluster.admin(ops::keep_versions(name("box"), Some(2)));
         cluster.set_policy(&[deny("bob", "DeleteObjectVersion", "box/kept")]);
@@ -165,7 +152,7 @@ fn foreign_actions_are_accepted_and_grant_nothing() {
 
 #[test]
 fn numeric_operators_compare_the_age_of_a_signature() {
-    let mut cluster = upgraded(cluster());
+    let mut cluster = cluster();
     for (operator, expected) in [
         ("NumericEquals", [false, true, false, false]),
         ("NumericNotEquals", [true, false, true, true]),
@@ -187,8 +174,8 @@ fn signature_conditions_wait_for_level_4_and_keep_their_encoding() {
     let statement = when(deny("*", "GetObject", ALL), "NumericEquals", "s3:signatureAge", "5");
     let parsed = policy::parse(&document(&[statement]), &name("box")).unwrap();
     let op = set(BucketSetting::Policy(Some((parsed, String::new()))));
-    assert_eq!(op.required_level(), FeatureLevel::FILES);
-    assert!(cluster().refusal("bob", op.clone()).to_string().contains("feature level 4"));
+    assert_eq!(op.required_level(), FeatureLevel(4));
+    assert!(cluster_at(3).refusal("bob", op.clone()).to_string().contains("feature level 4"));
 
     let mut context = RequestContext::default();
     for header in

@@ -23,7 +23,7 @@ use protocol_metadata::metadata::{
 use protocol_samples::ops;
 use serde_json::{Value, json};
 
-use crate::cluster::{Applied, Cluster, create_restricted, name};
+use crate::cluster::{Applied, Cluster, LATEST, create_restricted, name};
 use crate::s3::store::key;
 
 /// The name under which these tests send anonymous requests.
@@ -116,18 +116,20 @@ fn refused(refusal: SettingRefusal) -> Applied {
     Err(Refusal::Setting(refusal))
 }
 
-/// Returns a cluster at level 3 in which `bob` owns `box`. `ann` and `eve` are restricted, and `uma`
-/// is not.
-fn cluster_with(object_lock: bool) -> Cluster {
-    let mut cluster = Cluster::with_bucket(object_lock);
-    cluster.start_cluster_time();
+/// Returns a cluster in which `bob` owns `box`. `ann` and `eve` are restricted, and `uma` is not.
+fn cluster_with(level: u32, object_lock: bool) -> Cluster {
+    let mut cluster = Cluster::at_level(level).with_bucket(object_lock);
     cluster.admin(create_restricted("eve"));
     cluster.admin(Op::CreateUser { name: name("uma"), role: Role::User });
     cluster
 }
 
 fn cluster() -> Cluster {
-    cluster_with(false)
+    cluster_at(LATEST)
+}
+
+fn cluster_at(level: u32) -> Cluster {
+    cluster_with(level, false)
 }
 
 impl Cluster {

@@ -4,7 +4,7 @@ use protocol_base::limits::USAGE_COUNT_STEP;
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{Op, QuotaOp, Refusal, upload_in};
 
-use super::{charge, pin, put, raise_level, set_quota};
+use super::{charge, pin, put, set_quota};
 use crate::cluster::{Cluster, assert_golden, command_line, name};
 
 fn rows(cluster: &Cluster) -> Vec<String> {
@@ -14,13 +14,13 @@ fn rows(cluster: &Cluster) -> Vec<String> {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     for number in 0..USAGE_COUNT_STEP {
         cluster.admin(Op::CreateBucket { name: name(&format!("b{number:04}")) });
     }
     put(&mut cluster, "ann", "mine/a", 1).unwrap();
     pin(&mut cluster, "ann", "x", 2).unwrap();
-    raise_level(&mut cluster);
+    cluster.raise_level(3);
     let mut lines = rows(&cluster);
 
     let upload = upload_in(2, 9000);

@@ -8,8 +8,8 @@ use protocol_metadata::metadata::s3::{BucketChange, S3Op, hex};
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
-    Access, Actor, BucketSetting, Content, ContentType, FeatureLevel, Op, Precondition, QuotaOp,
-    Refusal, SettingOp, check_room, query, thinning,
+    Access, Actor, BucketSetting, Content, ContentType, Op, Precondition, QuotaOp, Refusal,
+    SettingOp, check_room, query, thinning,
 };
 use protocol_samples::ops;
 
@@ -23,8 +23,6 @@ const FILE: &str = "home-bob/shared/file";
 /// Returns a cluster in which `bob` has a quota of 100 bytes, and a home that `ann` edits a part of.
 fn household() -> Cluster {
     let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
-    cluster.raise_level(FeatureLevel::RESILIENCE);
     cluster.run("bob", Op::Setting(SettingOp::CreateHome)).unwrap();
     cluster.admin(set_quota("bob", Some(100), None));
     save(&mut cluster, "bob", "home-bob/shared/", 0).unwrap();

@@ -4,8 +4,8 @@ use protocol_metadata::metadata::s3::{Origin, PutObject};
 use protocol_metadata::metadata::{Access, Op, Outcome, Precondition, Refusal, query};
 use protocol_samples::ops;
 
-use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
-use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, root};
+use super::{begin, charge, cluster, part, pin, put, set_bucket, set_quota, usage_of};
+use crate::cluster::{Applied, Cluster, LATEST, create_restricted, grant, name, object, root};
 
 #[track_caller]
 fn assert_over_quota(applied: Applied, payer: &str) {
@@ -16,14 +16,14 @@ fn assert_over_quota(applied: Applied, payer: &str) {
 
 #[test]
 fn pending_parts_leave_less_room_in_their_bucket_from_level_3() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::at_level(2).with_bucket(false);
     cluster.admin(set_bucket("box", None, Some(60)));
     let id = cluster.start("a");
     part(&mut cluster, id, 1, 50).unwrap();
     put(&mut cluster, "bob", "box/old", 50).expect("level 2 keeps its behaviour");
     put(&mut cluster, "bob", "box/old", 0).unwrap();
 
-    raise_level(&mut cluster);
+    cluster.raise_level(LATEST);
     assert!(matches!(put(&mut cluster, "bob", "box/b", 11), Err(Refusal::QuotaExceeded { .. })));
     put(&mut cluster, "bob", "box/b", 10).unwrap();
     let whole = PutObject { origin: Origin::Multipart(id), size: 50, ..cluster.new_put("a", 1) };
@@ -139,7 +139,7 @@ fn a_shared_charge_may_exceed_the_quota_but_its_commit_may_not() {
 #[test]
 fn only_administrators_set_quotas_which_are_audited_and_end_with_their_user() {
     let op = set_quota("ann", Some(5), None);
-    assert!(matches!(Cluster::new().run("admin", op.clone()), Err(Refusal::Invalid { .. })));
+    assert!(matches!(Cluster::at_level(2).run("admin", op.clone()), Err(Refusal::Invalid { .. })));
     let mut cluster = cluster();
     assert!(matches!(cluster.run("ann", op.clone()), Err(Refusal::Denied { .. })));
     assert!(matches!(

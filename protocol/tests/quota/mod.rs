@@ -7,9 +7,7 @@ mod usage;
 
 use protocol_base::{OwnerId, WallTime};
 use protocol_metadata::metadata::s3::{Part, S3Op};
-use protocol_metadata::metadata::{
-    Content, ContentType, FeatureLevel, ObjectName, Op, QuotaOp, Usage, query,
-};
+use protocol_metadata::metadata::{Content, ContentType, ObjectName, Op, QuotaOp, Usage, query};
 use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
@@ -32,16 +30,9 @@ fn set_bucket(bucket: &str, owner: Option<&str>, quota_bytes: Option<u64>) -> Op
     }
 }
 
-fn raise_level(cluster: &mut Cluster) {
-    cluster.raise_level(FeatureLevel::DATA_SAFETY);
-}
-
-/// Returns a cluster at level 3 in which `bob` owns the native bucket `docs` and the unversioned
-/// bucket `box`.
+/// Returns a cluster in which `bob` owns the native bucket `docs` and the unversioned bucket `box`.
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::with_bucket(false);
-    raise_level(&mut cluster);
-    cluster
+    Cluster::new().with_bucket(false)
 }
 
 fn usage_of(cluster: &Cluster, user: &str) -> Usage {

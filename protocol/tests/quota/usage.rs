@@ -7,8 +7,8 @@ use protocol_metadata::metadata::{
     query,
 };
 
-use super::{begin, charge, cluster, part, pin, put, raise_level, set_bucket, set_quota, usage_of};
-use crate::cluster::{Cluster, create_restricted, name, object, root};
+use super::{begin, charge, cluster, part, pin, put, set_bucket, set_quota, usage_of};
+use crate::cluster::{Cluster, LATEST, create_restricted, name, object, root};
 
 fn delete(cluster: &mut Cluster, target: &str) {
     let ObjectName { bucket, key } = object(target);
@@ -89,7 +89,7 @@ fn recount(cluster: &Cluster, user: &str) -> Usage {
 
 #[test]
 fn the_upgrade_counts_existing_data_while_it_changes() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     cluster.admin(create_restricted("eve"));
     pin(&mut cluster, "eve", "left behind", 1 << 30).unwrap();
     cluster.admin(Op::RemoveUser { name: name("eve") });
@@ -100,7 +100,7 @@ fn the_upgrade_counts_existing_data_while_it_changes() {
         pin(&mut cluster, "eve", &number.to_string(), number).unwrap();
     }
     assert!(!cluster.state.keys().any(|key| key[0] == b'8'), "level 2 writes no usage");
-    raise_level(&mut cluster);
+    cluster.raise_level(LATEST);
     let early = cluster.run("admin", set_quota("ann", Some(1), None));
     assert!(matches!(early, Err(Refusal::Invalid { .. })), "{early:?}");
 
@@ -125,13 +125,13 @@ fn the_upgrade_counts_existing_data_while_it_changes() {
 
 #[test]
 fn recovery_counts_an_older_backup_once() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::at_level(2).with_bucket(false);
     let id = cluster.start("a");
     part(&mut cluster, id, 1, 4).unwrap();
     put(&mut cluster, "bob", "docs/a", 30).unwrap();
     let member = query::members(&cluster.state, None, 1).unwrap().remove(0);
     for raft_id in [8, 9] {
-        let (survivor, level) = (Member { raft_id, ..member.clone() }, FeatureLevel::DATA_SAFETY);
+        let (survivor, level) = (Member { raft_id, ..member.clone() }, FeatureLevel::LATEST);
         cluster.apply(Actor::System, Op::Control(ControlOp::Recover { survivor, level })).unwrap();
         assert_eq!(usage_of(&cluster, "bob"), Usage { objects: 30, parts: 4, ..Usage::default() });
     }

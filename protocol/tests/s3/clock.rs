@@ -2,18 +2,16 @@
 
 use protocol_base::WallTime;
 use protocol_metadata::metadata::s3::{
-    BucketChange, DefaultRetention, Expiration, LifecycleRule, LifecycleScan, Period, Retention,
-    RetentionMode, S3Refusal, VersionChange, VersionId, query as s3_query,
+    BucketChange, DefaultRetention, Expiration, LifecycleRule, Period, Retention, RetentionMode,
+    S3Refusal, VersionChange, VersionId, query as s3_query,
 };
 use protocol_metadata::metadata::{
     Actor, ClockReading, Command, DueEntry, Op, RequestId, StampedCommand, Tags, query,
 };
 use protocol_samples::ops;
 
-use super::store::{DAY_MS, change, configure, delete, key};
+use super::store::{DAY_MS, HOUR_MS, change, configure, delete, key};
 use crate::cluster::{Cluster, name};
-
-const HOUR_MS: u64 = 3_600_000;
 
 /// Midnight on a day in 2026.
 const START_MS: u64 = 20_500 * DAY_MS;
@@ -31,9 +29,8 @@ fn tags(value: &str) -> Tags {
 
 impl Cluster {
     fn timed(object_lock: bool) -> Self {
-        let mut cluster = Self::with_bucket(object_lock);
-        cluster.now = at(START_MS);
-        cluster.start_cluster_time();
+        let mut cluster = Self::new().with_bucket(object_lock);
+        cluster.pass(START_MS);
         cluster
     }
 
@@ -44,20 +41,6 @@ impl Cluster {
     fn set_rule(&mut self, rule: LifecycleRule) {
         let rule = LifecycleRule { id: "rule".to_owned(), enabled: true, ..rule };
         self.s3(configure(BucketChange::Lifecycle(vec![rule]))).unwrap();
-    }
-
-    /// Lets time pass in ticks of an hour at most, then runs the lifecycle rules.
-    fn age(&mut self, millis: u64) {
-        (0..millis / HOUR_MS).for_each(|_| self.pass(HOUR_MS));
-        self.pass(millis % HOUR_MS);
-        let (bucket, revision) =
-            s3_query::lifecycle_revisions(&self.state, None).unwrap().remove(0);
-        let mut scan = LifecycleScan::new(bucket, revision);
-        while !scan.is_done() {
-            for op in scan.step(&self.state, self.now).unwrap() {
-                self.apply(Actor::System, Op::S3(op)).unwrap();
-            }
-        }
     }
 
     fn is_locked(&mut self, id: VersionId) -> bool {
@@ -96,7 +79,11 @@ fn a_grace_period_lasts_its_length_whatever_the_wall_clock_does() {
 fn only_differences_between_readings_of_one_term_count() {
     let mut cluster = Cluster::timed(false);
     let mut tick = |reading: Option<(u64, u64)>| {
-        cluster.reading = reading.map(|(term, millis)| ClockReading { leader: 1, term, millis });
+        cluster.reading = reading.map(|(term, millis)| ClockReading {
+            leader: 1,
+            term,
+            millis: START_MS + millis,
+        });
         // A rejected command counts too.
         cluster.run("ann", Op::Purge { entries: Vec::new() }).unwrap_err();
         cluster.cluster_time().as_unix_millis() - START_MS
@@ -133,10 +120,10 @@ fn lifecycle_ages_are_not_shortened() {
             cluster.write("a");
             let written = cluster.ids("a");
             cluster.now = after;
-            cluster.age(2 * DAY_MS - 1);
+            cluster.run_rules_after(2 * DAY_MS - 1);
             assert_eq!(cluster.ids("a"), written, "{during:?} {after:?}");
             cluster.now = at(3 * START_MS);
-            cluster.age(HOUR_MS + 1);
+            cluster.run_rules_after(HOUR_MS + 1);
             assert_ne!(cluster.ids("a"), written, "{during:?} {after:?}");
         }
     }
@@ -147,9 +134,9 @@ fn tagging_does_not_restart_the_lifecycle_age() {
     let mut cluster = Cluster::timed(false);
     cluster.set_rule(LifecycleRule { expiration: Some(Expiration::Days(2)), ..Default::default() });
     let id = cluster.write("a");
-    cluster.age(2 * DAY_MS - 1);
+    cluster.run_rules_after(2 * DAY_MS - 1);
     cluster.s3(change("a", id, VersionChange::Tags(tags("old")))).unwrap();
-    cluster.age(HOUR_MS + 1);
+    cluster.run_rules_after(HOUR_MS + 1);
     assert_eq!(cluster.ids("a"), []);
     assert!(!cluster.state.keys().any(|key| key.starts_with(b"@v")));
 }
@@ -161,9 +148,9 @@ fn a_lifecycle_date_does_not_arrive_by_a_jump() {
     let expiration = Some(Expiration::Date(at(START_MS + DAY_MS)));
     cluster.set_rule(LifecycleRule { expiration, ..Default::default() });
     cluster.now = at(2 * START_MS);
-    cluster.age(DAY_MS - 1);
+    cluster.run_rules_after(DAY_MS - 1);
     assert_eq!(cluster.ids("a").len(), 1);
-    cluster.age(1);
+    cluster.run_rules_after(1);
     assert_eq!(cluster.ids("a"), []);
 }
 
@@ -234,9 +221,10 @@ fn the_formats_are_fixed() {
     assert_eq!(entry, [&[2, 6, 7, 8], &plain[1..]].concat());
     assert_eq!(Command::decode(&entry), Ok(command));
 
-    let mut cluster = Cluster::with_bucket(true);
+    let mut cluster = Cluster::at_level(2).with_bucket(true);
     cluster.now = at(100);
-    cluster.start_cluster_time();
+    cluster.raise_level(3);
+    cluster.pass(0);
     let id = cluster.write("a");
     let retention = Some(Retention { mode: RetentionMode::Governance, until: at(120) });
     cluster.s3(change("a", id, VersionChange::Retention { retention, bypass: false })).unwrap();

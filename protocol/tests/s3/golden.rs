@@ -111,7 +111,7 @@ fn commands(cluster: &Cluster) -> Vec<S3Op> {
 
 #[test]
 fn encodings_are_unchanged() {
-    let (mut cluster, mut lines) = (Cluster::new(), Vec::new());
+    let (mut cluster, mut lines) = (Cluster::at_level(2), Vec::new());
     cluster.now = WallTime::from_unix_millis(300);
     let due = DueEntry { at: cluster.now, due: Due::Multipart { name: key("a"), id: 300 } };
     let purge = Op::Purge { entries: vec![due] };

@@ -5,7 +5,7 @@ use protocol_metadata::metadata::s3::{
 };
 use protocol_metadata::metadata::{Actor, Op};
 
-use super::store::{DAY_MS, change, configure, key};
+use super::store::{DAY_MS, HOUR_MS, change, configure, key};
 use crate::cluster::Cluster;
 
 fn rule(prefix: &str) -> LifecycleRule {
@@ -33,15 +33,17 @@ impl Cluster {
         }
     }
 
-    fn run_rules_after(&mut self, millis: u64) {
-        self.pass(millis);
+    /// Lets time pass in ticks of an hour at most, then runs the lifecycle rules.
+    pub(super) fn run_rules_after(&mut self, millis: u64) {
+        (0..millis / HOUR_MS).for_each(|_| self.pass(HOUR_MS));
+        self.pass(millis % HOUR_MS);
         self.expire(self.scan());
     }
 }
 
 #[test]
 fn objects_and_uploads_expire_at_the_midnight_after_their_last_day() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let expiration = Some(Expiration::Days(1));
     cluster.set_rules(&[LifecycleRule { expiration, abort_days: Some(1), ..rule("tmp/") }]);
     cluster.pass(1);
@@ -59,7 +61,7 @@ fn objects_and_uploads_expire_at_the_midnight_after_their_last_day() {
 
 #[test]
 fn noncurrent_versions_expire_unless_they_are_kept_or_locked() {
-    let mut cluster = Cluster::with_bucket(true);
+    let mut cluster = Cluster::new().with_bucket(true);
     let ids: Vec<_> = (0..5).map(|_| cluster.write("a")).collect();
     cluster.s3(change("a", ids[0], VersionChange::LegalHold(true))).unwrap();
     let noncurrent = LifecycleRule { noncurrent_days: Some(1), ..rule("") };
@@ -71,14 +73,15 @@ fn noncurrent_versions_expire_unless_they_are_kept_or_locked() {
     cluster.set_rules(&[LifecycleRule { expiration: Some(Expiration::Days(1)), ..noncurrent }]);
     cluster.run_rules_after(0);
     assert_eq!(cluster.ids("a")[1..], [ids[4]], "the current version only gets a marker");
-    cluster.run_rules_after(DAY_MS);
+    // The marker's age counts from the next hourly checkpoint.
+    cluster.run_rules_after(DAY_MS + HOUR_MS);
     cluster.run_rules_after(0);
     assert!(cluster.ids("a").is_empty());
 }
 
 #[test]
 fn a_write_or_new_rules_void_a_proposed_expiry() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     cluster.write("a");
     cluster.set_rules(&[LifecycleRule { expiration: Some(Expiration::Days(1)), ..rule("") }]);
     for interfere in [

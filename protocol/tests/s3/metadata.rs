@@ -14,7 +14,7 @@ fn set(value: &str) -> S3Op {
 
 #[test]
 fn a_version_keeps_its_id_and_etag_and_is_protected_by_its_lock() {
-    let mut cluster = Cluster::with_bucket(true);
+    let mut cluster = Cluster::new().with_bucket(true);
     let id = cluster.write("a");
     let before = cluster.find("a", None).unwrap();
     assert!(cluster.run("ann", Op::S3(set("v"))).is_err());

@@ -1,19 +1,13 @@
-//! Tests of object moves and shared content at feature level 3.
+//! Tests of object moves and shared content.
 
 use protocol_metadata::metadata::s3::{Assembly, VersionChange, VersionId};
 use protocol_metadata::metadata::{ObjectName, Op, Precondition, Refusal, query};
 use protocol_samples::ops;
 
 use super::store::{DAY_MS, change, delete};
-use crate::cluster::{Applied, Cluster, name, object, root};
+use crate::cluster::{Applied, Cluster, LATEST, name, object, root};
 
 impl Cluster {
-    fn at_level_3(object_lock: bool) -> Self {
-        let mut cluster = Self::with_bucket(object_lock);
-        cluster.start_cluster_time();
-        cluster
-    }
-
     fn rename(&mut self, from: &str, to: &str) -> Applied {
         let (from, to) = (object(from), object(to));
         self.run("bob", ops::rename(from, to))
@@ -40,7 +34,7 @@ impl Cluster {
 
 #[test]
 fn a_rename_keeps_the_histories_of_both_names() {
-    let mut cluster = Cluster::at_level_3(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let uploads_and_numbers = ["docs/a", "docs/c", "docs/a", "docs/a"]
         .map(|target| (cluster.upload(), cluster.put_numbered(target)));
     let [first, other, second, _] = uploads_and_numbers.map(|(_, number)| number);
@@ -55,11 +49,11 @@ fn a_rename_keeps_the_histories_of_both_names() {
 
 #[test]
 fn a_history_with_a_marker_from_an_earlier_level_moves_back_whole() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::at_level(2).with_bucket(false);
     let first = cluster.put_numbered("docs/a");
     cluster.rename("docs/a", "docs/c").unwrap();
     let moved = cluster.index;
-    cluster.start_cluster_time();
+    cluster.raise_level(LATEST);
     cluster.put_numbered("docs/c");
     cluster.rename("docs/c", "docs/a").unwrap();
     let expected = [cluster.index, moved, first];
@@ -70,7 +64,7 @@ fn a_history_with_a_marker_from_an_earlier_level_moves_back_whole() {
 
 #[test]
 fn a_move_that_would_discard_versions_is_refused() {
-    let mut cluster = Cluster::at_level_3(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let numbers = [cluster.put_numbered("docs/a"), cluster.put_numbered("docs/a")];
     cluster.put_numbered("few/other");
     cluster.admin(ops::keep_versions(name("few"), Some(1)));
@@ -83,7 +77,7 @@ fn a_move_that_would_discard_versions_is_refused() {
 
 #[test]
 fn a_move_is_refused_if_newer_versions_in_another_bucket_would_displace_its_own() {
-    let mut cluster = Cluster::at_level_3(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let targets = ["few/older", "docs/a", "docs/a", "few/newer"];
     let [_, first, second, _] = targets.map(|target| cluster.put_numbered(target));
     cluster.admin(ops::keep_versions(name("few"), Some(2)));
@@ -96,7 +90,7 @@ fn a_move_is_refused_if_newer_versions_in_another_bucket_would_displace_its_own(
 
 #[test]
 fn moved_versions_keep_their_ids_and_become_private() {
-    let mut cluster = Cluster::at_level_3(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     cluster.write("a");
     let null = VersionId(cluster.index);
     cluster.set_versioning(true);
@@ -113,7 +107,7 @@ fn moved_versions_keep_their_ids_and_become_private() {
 
 #[test]
 fn a_history_with_a_locked_version_stays_under_its_name() {
-    let mut cluster = Cluster::at_level_3(true);
+    let mut cluster = Cluster::new().with_bucket(true);
     let held = cluster.write("a");
     cluster.s3(change("a", held, VersionChange::LegalHold(true))).unwrap();
     let before = cluster.find("a", Some(held));
@@ -126,7 +120,7 @@ fn a_history_with_a_locked_version_stays_under_its_name() {
 
 #[test]
 fn the_last_reference_to_go_sets_the_deadline() {
-    let mut cluster = Cluster::at_level_3(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let upload = cluster.upload();
     cluster.put("bob", "docs/a").unwrap();
     let copy = ops::copy(object("docs/a"), object("box/a"));
@@ -143,7 +137,7 @@ fn the_last_reference_to_go_sets_the_deadline() {
 
 #[test]
 fn the_part_list_is_a_root_of_its_version_and_of_its_upload() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::at_level(2).with_bucket(false);
     let (mut put, manifest) = (cluster.new_put("a", 1), root("parts"));
     put.object.attributes.assembly = Some(Assembly { upload_id: 1, parts: 2, manifest });
     let id = put.upload;
@@ -151,7 +145,7 @@ fn the_part_list_is_a_root_of_its_version_and_of_its_upload() {
     let entry = query::contents(&cluster.state, None, None, (1, 100)).unwrap().entries.remove(0);
     assert_eq!(query::roots_of(&cluster.state, &entry).unwrap().manifest, Some(manifest));
 
-    cluster.start_cluster_time();
+    cluster.raise_level(LATEST);
     cluster.rename("box/a", "box/c").unwrap();
     let upload = query::committed_upload(&cluster.state, id).unwrap().unwrap();
     assert_eq!(query::upload_roots(&cluster.state, id, &upload).unwrap().manifest, Some(manifest));

@@ -32,7 +32,7 @@ impl Cluster {
 
 #[test]
 fn parts_outlive_their_session_until_they_are_replaced_or_the_upload_ends() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let (aborted, abandoned) = (cluster.start("a"), cluster.start("a"));
     let replaced = cluster.part(aborted, 1, 5).unwrap();
     let parts: Vec<_> =
@@ -52,7 +52,7 @@ fn parts_outlive_their_session_until_they_are_replaced_or_the_upload_ends() {
 
 #[test]
 fn completion_ends_the_upload_once() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let id = cluster.start("a");
     let (part, whole) = (cluster.part(id, 1, 10).unwrap(), cluster.upload());
     let put = PutObject { origin: Origin::Multipart(id), ..cluster.new_put("a", 1) };
@@ -65,7 +65,7 @@ fn completion_ends_the_upload_once() {
 
 #[test]
 fn parts_count_against_the_quota_and_go_with_their_bucket() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     cluster.admin(ops::quota_bytes(name("box"), Some(100)));
     let (first, second) = (cluster.start("a"), cluster.start("a"));
     cluster.part(first, 1, 60).unwrap();
@@ -78,7 +78,7 @@ fn parts_count_against_the_quota_and_go_with_their_bucket() {
 
 #[test]
 fn the_listed_parts_must_be_ordered_uploaded_and_large_enough() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let id = cluster.start("a");
     for (number, size) in [(9, 1), (2, S3_PART_BYTES_MIN), (5, 1)] {
         cluster.part(id, number, size).unwrap();

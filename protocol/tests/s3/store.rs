@@ -9,6 +9,7 @@ use protocol_metadata::metadata::{Actor, Label, ObjectName, Op, Outcome, UploadS
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
+pub(crate) const HOUR_MS: u64 = 3_600_000;
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 pub(crate) fn key(key: &str) -> ObjectName {
@@ -44,10 +45,9 @@ pub(crate) fn id_of(applied: Applied) -> VersionId {
 }
 
 impl Cluster {
-    pub(crate) fn with_bucket(object_lock: bool) -> Self {
-        let mut cluster = Self::new();
-        cluster.s3(create(object_lock)).unwrap();
-        cluster
+    pub(crate) fn with_bucket(mut self, object_lock: bool) -> Self {
+        self.s3(create(object_lock)).unwrap();
+        self
     }
 
     pub(crate) fn s3(&mut self, op: S3Op) -> Applied {

@@ -20,7 +20,7 @@ fn tags() -> Tags {
 
 #[test]
 fn level_1_rejects_s3_commands_and_native_commands_write_no_s3_rows() {
-    let mut cluster = Cluster::released();
+    let mut cluster = Cluster::at_level(1);
     let refusal = cluster.s3(create(false)).unwrap_err();
     assert!(refusal.to_string().contains("shoal cluster upgrade"), "{refusal}");
     cluster.put("bob", "docs/a").unwrap();
@@ -34,7 +34,7 @@ fn level_1_rejects_s3_commands_and_native_commands_write_no_s3_rows() {
 
 #[test]
 fn an_unversioned_bucket_keeps_one_version_and_frees_the_rest() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let first = cluster.upload();
     assert_eq!(cluster.write("a"), VersionId::NULL);
     let second = cluster.upload();
@@ -66,7 +66,7 @@ fn a_delete_in_a_versioned_bucket_never_purges_older_versions() {
 
 #[test]
 fn suspended_versioning_replaces_only_the_null_version() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     cluster.write("a");
     cluster.set_versioning(true);
     let kept = cluster.write("a");
@@ -82,7 +82,7 @@ fn suspended_versioning_replaces_only_the_null_version() {
 
 #[test]
 fn tagging_keeps_the_id_etag_and_time_but_changes_the_native_number() {
-    let mut cluster = Cluster::with_bucket(true);
+    let mut cluster = Cluster::new().with_bucket(true);
     let ids = [cluster.write("a"), cluster.write("a")];
     cluster.pass(5000);
     for id in ids {
@@ -99,7 +99,7 @@ fn tagging_keeps_the_id_etag_and_time_but_changes_the_native_number() {
 
 #[test]
 fn conditions_and_the_source_of_a_copy_are_checked_at_commit() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let mut put = |md5, if_match: Option<&str>, if_none_match| {
         let if_match = if_match.map(|text| EtagMatch::parse(text, false));
         let condition = Condition { if_match, if_none_match, ..Condition::default() };
@@ -122,7 +122,7 @@ fn conditions_and_the_source_of_a_copy_are_checked_at_commit() {
 
 #[test]
 fn writes_need_a_write_grant() {
-    let mut cluster = Cluster::with_bucket(false);
+    let mut cluster = Cluster::new().with_bucket(false);
     let op = Op::S3(delete("a", None, false));
     assert!(matches!(cluster.run("ann", op.clone()), Err(Refusal::NoBucket { .. })));
     cluster.admin(grant("box", "ann", Access::Read));
@@ -153,7 +153,7 @@ fn user_metadata_follows_a_native_move() {
 
 #[test]
 fn every_page_size_lists_each_version_and_prefix_once() {
-    let mut cluster = Cluster::with_bucket(true);
+    let mut cluster = Cluster::new().with_bucket(true);
     for target in ["a", "a", "a", "a!", "b/1", "b/1", "b/2", "c", "c", "d/1"] {
         cluster.write(target);
     }

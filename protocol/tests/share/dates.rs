@@ -2,14 +2,14 @@
 
 use protocol_metadata::metadata::s3::{self, UserMetadata};
 use protocol_metadata::metadata::share::ShareOp;
-use protocol_metadata::metadata::{ControlOp, FeatureLevel, Op};
+use protocol_metadata::metadata::{FeatureLevel, Op};
 
-use super::{cluster, drop_box, link, receive};
-use crate::cluster::object;
+use super::{cluster_at, drop_box, link, receive};
+use crate::cluster::{LATEST, object};
 
 #[test]
 fn a_date_is_stored_from_level_4_and_its_encoding_is_unchanged() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(3);
     let id = link(&mut cluster, "bob", drop_box("in/", 100, 10));
     let Op::Share(plain) = receive(&cluster, id, "a", 1) else { unreachable!() };
     let ShareOp::Receive { id, name, content } = plain.clone() else { unreachable!() };
@@ -20,10 +20,9 @@ fn a_date_is_stored_from_level_4_and_its_encoding_is_unchanged() {
     assert_eq!(encode(&dated), format!("03{}01056d74696d650137", &encode(&plain)[2..]));
 
     let op = Op::Share(dated);
-    let level = FeatureLevel::FILES;
-    assert_eq!(op.required_level(), level);
+    assert_eq!(op.required_level(), FeatureLevel(4));
     cluster.run("bob", op.clone()).unwrap_err();
-    cluster.admin(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+    cluster.raise_level(LATEST);
     cluster.run("bob", op).unwrap();
     let stored = s3::query::current(&cluster.state, &object("docs/in/a")).unwrap().unwrap();
     assert_eq!(stored.attributes.metadata, metadata);

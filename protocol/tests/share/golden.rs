@@ -5,12 +5,12 @@ use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::share::{NewShare, ShareOp, ShareRefusal};
 use protocol_metadata::metadata::{Op, PasswordHash, Refusal};
 
-use super::{cluster, create, drop_box, file, folder, new_link, receive, stored};
+use super::{cluster_at, create, drop_box, file, folder, new_link, receive, stored};
 use crate::cluster::{assert_golden, command_line, name};
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_at(3);
     cluster.index = 100;
     let password = PasswordHash { memory_kib: 8, passes: 1, salt: [5; 16], digest: [6; 32] };
     let mut lines = Vec::new();

@@ -17,7 +17,7 @@ const PASSWORD: PasswordHash =
 
 #[test]
 fn links_need_feature_level_3() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     assert_eq!(try_link(&mut cluster, "bob", folder("")).unwrap_err().kind(), Kind::Invalid);
     assert!(!has_rows(&cluster));
 }

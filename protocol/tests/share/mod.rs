@@ -17,13 +17,16 @@ use protocol_metadata::metadata::{
 };
 use serde_json::json;
 
-use crate::cluster::{Applied, Cluster, name, root};
+use crate::cluster::{Applied, Cluster, LATEST, name, root};
 
-/// Returns a cluster at level 3 in which `bob` owns `docs` with the file `dir/a`. `ann` is
-/// restricted, and `uma` is not.
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
+    cluster_at(LATEST)
+}
+
+/// Returns a cluster in which `bob` owns `docs` with the file `dir/a`. `ann` is restricted, and
+/// `uma` is not.
+fn cluster_at(level: u32) -> Cluster {
+    let mut cluster = Cluster::at_level(level);
     cluster.admin(Op::CreateUser { name: name("uma"), role: Role::User });
     cluster.put("bob", "docs/dir/a").unwrap();
     cluster

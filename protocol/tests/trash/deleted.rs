@@ -8,7 +8,7 @@ use protocol_metadata::metadata::trash::{self, Deleted, Page, Scope, TrashOp, Tr
 use protocol_metadata::metadata::{Access, BucketSetting, Op, Outcome, Refusal, SettingOp, query};
 
 use super::{cluster, delete, everything, keep_deleted, limit, run, versions, write};
-use crate::cluster::{Cluster, grant, name, object};
+use crate::cluster::{Cluster, LATEST, grant, name, object};
 use crate::s3::store::{DAY_MS, change, configure};
 
 fn page(cluster: &Cluster, bucket: &str, scope: &Scope, delimiter: Option<&str>) -> Page<Deleted> {
@@ -41,9 +41,9 @@ fn a_deleted_object_is_kept_for_exactly_the_period_of_its_bucket() {
 
 #[test]
 fn a_longer_period_protects_the_trash_and_a_shorter_one_spares_it() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::at_level(2);
     trashed(&mut cluster, "docs/from-level-2");
-    cluster.start_cluster_time();
+    cluster.raise_level(LATEST);
     cluster.pass(400);
     trashed(&mut cluster, "docs/later");
     keep_deleted(&mut cluster, "docs", Some(10_000)).unwrap();
@@ -219,8 +219,7 @@ fn discarding_frees_the_quota_and_lets_the_bucket_go() {
 
 #[test]
 fn a_locked_version_cannot_be_discarded() {
-    let mut cluster = Cluster::with_bucket(true);
-    cluster.start_cluster_time();
+    let mut cluster = Cluster::new().with_bucket(true);
     let held = cluster.write("a");
     cluster.s3(change("a", held, VersionChange::LegalHold(true))).unwrap();
     let marker = delete(&mut cluster, "box/a");

@@ -15,8 +15,7 @@ fn line(kind: &str, value: &impl Serialize) -> String {
 
 #[test]
 fn encodings_are_unchanged() {
-    let cluster = &mut Cluster::new();
-    cluster.start_cluster_time();
+    let cluster = &mut Cluster::at_level(3);
     keep_deleted(cluster, "docs", Some(2000)).unwrap();
     write(cluster, "docs/a", "one");
     cluster.pass(5);

@@ -10,7 +10,7 @@ use protocol_metadata::metadata::{
 };
 
 use super::{cluster, delete, everything, keep_deleted, limit, rename, run, tag, versions, write};
-use crate::cluster::{Cluster, grant, name, object, root};
+use crate::cluster::{Cluster, LATEST, grant, name, object, root};
 use crate::s3::store::{DAY_MS, change};
 
 /// Returns the present time, and moves on from it.
@@ -179,14 +179,14 @@ fn a_version_that_moved_to_a_hidden_bucket_stays_hidden() {
 
 #[test]
 fn history_starts_with_the_level_the_bucket_and_its_versioning() {
-    let cluster = &mut Cluster::with_bucket(false);
+    let cluster = &mut Cluster::at_level(2).with_bucket(false);
     let too_early = |bucket: &str, millis| {
         let start = WallTime::from_unix_millis(millis);
         Err(TrashRefusal::BeforeHistory { bucket: name(bucket), start })
     };
     let first = cluster.now;
     cluster.pass(10);
-    cluster.start_cluster_time();
+    cluster.raise_level(LATEST);
     cluster.pass(10);
     write(cluster, "later/a", "one");
     assert_eq!(check(cluster, "docs", first), too_early("docs", 10));

@@ -14,12 +14,10 @@ use protocol_samples::ops;
 
 use crate::cluster::{Applied, Cluster, name, object, root};
 
-/// Returns a cluster at level 3 with a grace period of one second. `bob` owns the native bucket
-/// `docs` and the unversioned bucket `box`.
+/// Returns a cluster with a grace period of one second. `bob` owns the native bucket `docs` and
+/// the unversioned bucket `box`.
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::with_bucket(false);
-    cluster.start_cluster_time();
-    cluster
+    Cluster::new().with_bucket(false)
 }
 
 /// Writes one byte whose CID is that of `text`, and returns the version.

@@ -1,15 +1,15 @@
 //! From level 4, a restore gives no file the name of a folder.
 
 use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
-use protocol_metadata::metadata::{ControlOp, FeatureLevel, ObjectName, Op};
+use protocol_metadata::metadata::{ObjectName, Op};
 
-use super::{cluster, delete, run, write};
-use crate::cluster::object;
+use super::{delete, run, write};
+use crate::cluster::{Cluster, LATEST, object};
 
 #[test]
 fn a_file_and_a_folder_of_one_name_are_refused_from_level_4() {
     for (old, new, obstacle) in [("docs/n", "docs/n/a", "n/"), ("docs/n/a/b", "docs/n", "n")] {
-        let cluster = &mut cluster();
+        let cluster = &mut Cluster::at_level(3);
         let version = write(cluster, old, "old");
         cluster.pass(1);
         // A sync uploads before it deletes.
@@ -18,8 +18,7 @@ fn a_file_and_a_folder_of_one_name_are_refused_from_level_4() {
         let undelete = TrashOp::Undelete { name: object(old), version };
         run(&mut cluster.clone(), undelete.clone()).unwrap();
 
-        let raise = ControlOp::RaiseLevel { level: FeatureLevel::FILES, members: [1].into() };
-        cluster.admin(Op::Control(raise));
+        cluster.raise_level(LATEST);
         let ObjectName { bucket, key } = object(old);
         let copy = Op::Restore { bucket, key, version, precondition: Default::default() };
         for op in [copy, Op::Trash(undelete.clone())] {

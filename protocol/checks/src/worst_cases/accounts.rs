@@ -221,7 +221,7 @@ pub(super) fn groups(world: &mut World) {
 
 pub(super) fn administrators(world: &mut World) {
     // Usage is counted only after an upgrade from below level 3.
-    *world = World { clock: world.clock, ..World::new(FeatureLevel::ACCESS_CONTROL) };
+    *world = World { clock: world.clock, ..World::new(FeatureLevel(2)) };
     world.state = "most administrators and pins";
     let pin = |world: &World| Op::Pin { root: root(), size: 1, upload: world.upload() };
     for (number, _) in (2..).zip(3..USERS_MAX) {

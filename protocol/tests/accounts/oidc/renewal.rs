@@ -1,4 +1,4 @@
-//! Tests of the single sign-on commands of feature levels 5 and 6.
+//! Tests of the single sign-on commands that admit users and renew their sign-ins.
 
 use protocol_metadata::metadata::Outcome;
 use protocol_metadata::metadata::accounts::oidc::{
@@ -21,14 +21,12 @@ fn admit(cluster: &Cluster, mut sign_in: OidcSignIn) -> Op {
     op(OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token: secret(0) })))
 }
 
-/// Returns a cluster that requires the group `Staff`, in which `cy` has signed in.
 fn cluster() -> Cluster {
-    cluster_at(FeatureLevel::RESILIENCE)
+    with_staff(super::cluster())
 }
 
-fn cluster_at(level: FeatureLevel) -> Cluster {
-    let mut cluster = super::cluster();
-    cluster.raise_level(level);
+/// Requires the group `Staff`, and lets `cy` sign in.
+fn with_staff(mut cluster: Cluster) -> Cluster {
     let required_group = Some("Staff".to_owned());
     cluster.admin(configure(OidcProvider { required_group, ..stored(&cluster) }));
     cluster.admin(op(OidcOp::SetDefaultQuota(Some(500))));
@@ -70,9 +68,16 @@ fn renew(cluster: &mut Cluster, minute: u64, verdict: Verdict) {
     cluster.apply(Actor::System, finish_with(lease, token, verdict)).unwrap();
 }
 
+/// The golden rows contain log indexes, which count a raise after the provider was configured.
+fn golden_cluster(level: u32) -> Cluster {
+    let mut cluster = cluster_at(4);
+    cluster.raise_level(level);
+    with_staff(cluster)
+}
+
 /// Returns a cluster that renews every five minutes and requires no group.
-fn office(level: FeatureLevel) -> Cluster {
-    let mut cluster = cluster_at(level);
+fn office(level: u32) -> Cluster {
+    let mut cluster = with_staff(cluster_at(level));
     let provider =
         OidcProvider { required_group: None, lifetime_ms: 86_400_000, ..stored(&cluster) };
     cluster.admin(configure(provider));
@@ -138,6 +143,8 @@ fn the_refusal_of_an_expired_or_lost_token_does_not_disable() {
         ("recovered", vec![rotated(secret(1)), None, rotated(secret(2))], false),
     ] {
         let mut cluster = cluster();
+        // Renewals are then due every two minutes, so no gap counts as an outage.
+        cluster.admin(configure(OidcProvider { lifetime_ms: 480_000, ..stored(&cluster) }));
         for (result, round) in results.into_iter().chain([Some((None, Verdict::Refused))]).zip(0..)
         {
             let lease = start(&mut cluster, round * 120_000).unwrap();
@@ -167,35 +174,35 @@ fn a_refusal_after_an_outage_disables_nobody_from_level_6() {
         ("it works but confirms nothing", vec![(600, withheld()), (605, refused())], true),
         ("a leaver stays disabled", vec![(0, success()), (5, refused()), (600, refused())], true),
     ] {
-        for level in [FeatureLevel::RESILIENCE, FeatureLevel::EVIDENCE] {
-            let mut cluster = cluster_at(level);
+        for level in [5, 6, LATEST] {
+            let mut cluster = with_staff(cluster_at(level));
             cluster.admin(configure(OidcProvider { lifetime_ms: 86_400_000, ..stored(&cluster) }));
             for (minute, verdict) in results.clone() {
                 renew(&mut cluster, minute, verdict);
             }
-            let is_disabled = is_departure || level == FeatureLevel::RESILIENCE;
+            let is_disabled = is_departure || level < 6;
             assert_eq!(state(&cluster) != AccountState::Active, is_disabled, "{case}, {level:?}");
             let evidence = oidc::query::evidence(&cluster.state, &name("cy")).unwrap();
-            assert_eq!(evidence.is_some(), level == FeatureLevel::EVIDENCE);
+            assert_eq!(evidence.is_some(), level >= 6);
         }
     }
 }
 
 #[test]
 fn a_token_from_level_5_survives_an_outage_after_the_upgrade() {
-    let mut cluster = office(FeatureLevel::RESILIENCE);
+    let mut cluster = office(5);
     let lease = start(&mut cluster, 0).unwrap();
     assert!(cluster.apply(Actor::System, finish(lease, renewed(true))).is_err());
     assert!(cluster.apply(Actor::System, op(OidcOp::SetAskConsent(true))).is_err());
     cluster.apply(Actor::System, finish(lease, confirmed(GroupsClaim::Present))).unwrap();
-    cluster.raise_level(FeatureLevel::EVIDENCE);
+    cluster.raise_level(LATEST);
     renew(&mut cluster, 600, Verdict::Refused);
     assert_eq!(state(&cluster), AccountState::Active);
 }
 
 #[test]
 fn only_a_profile_that_disappears_is_a_departure() {
-    let mut cluster = office(FeatureLevel::EVIDENCE);
+    let mut cluster = office(LATEST);
     for (case, minute, has_profile, is_active, confirmed_minute) in [
         ("never sent", 0, false, true, 0),
         ("still not sent", 5, false, true, 5),
@@ -220,7 +227,7 @@ fn a_sign_in_or_another_name_claim_explains_a_missing_profile() {
     let rename = |cluster: &mut Cluster, claim: &str| {
         cluster.admin(configure(OidcProvider { name_claim: claim.to_owned(), ..stored(cluster) }));
     };
-    let mut cluster = office(FeatureLevel::EVIDENCE);
+    let mut cluster = office(LATEST);
     renew(&mut cluster, 0, renewed(true));
     rename(&mut cluster, "login");
     renew(&mut cluster, 5, renewed(false));
@@ -265,7 +272,7 @@ fn a_new_user_gets_the_default_quota_and_never_a_departed_name() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut cluster = cluster();
+    let mut cluster = golden_cluster(5);
     cluster.apply(Actor::System, admit(&cluster, person("2", "dee"))).unwrap();
     let lease = start(&mut cluster, 5).unwrap();
     let refusal = Refusal::from(AccountRefusal::LinkNeedsPassword);
@@ -279,7 +286,7 @@ fn encodings_are_unchanged() {
         op(OidcOp::Relink { user: name("cy"), from: Some(name("dee")) }),
         op(OidcOp::SetDefaultQuota(Some(500))),
     ] {
-        assert_eq!(command.required_level(), FeatureLevel::RESILIENCE);
+        assert_eq!(command.required_level(), FeatureLevel(5));
         lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
     }
     let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 24..=27, ..]));
@@ -289,12 +296,12 @@ fn encodings_are_unchanged() {
 
 #[test]
 fn encodings_of_level_6_are_unchanged() {
-    let mut cluster = cluster_at(FeatureLevel::EVIDENCE);
+    let mut cluster = golden_cluster(6);
     cluster.admin(op(OidcOp::SetAskConsent(true)));
     renew(&mut cluster, 1, renewed(true));
     let mut lines = Vec::new();
     for command in [finish_with(7, None, renewed(true)), op(OidcOp::SetAskConsent(true))] {
-        assert_eq!(command.required_level(), FeatureLevel::EVIDENCE);
+        assert_eq!(command.required_level(), FeatureLevel(6));
         lines.push(format!("op {}", hex(&encode("an operation", &command, 1000).unwrap())));
     }
     let rows = cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'$', 28 | 29, ..]));

@@ -1,11 +1,11 @@
 //! Shares and links give nothing while their item is in a desktop's trash.
 
+use protocol_metadata::metadata::Access;
 use protocol_metadata::metadata::path_grant::query;
 use protocol_metadata::metadata::policy::Action;
 use protocol_metadata::metadata::share::Scope;
-use protocol_metadata::metadata::{Access, FeatureLevel};
 
-use super::{bucket_with, give};
+use super::{bucket_at, bucket_with, give};
 use crate::cluster::name;
 use crate::files::{Drive, MODES};
 
@@ -27,7 +27,6 @@ fn a_trashed_file_is_missing_until_it_returns() {
             (".Trash/1000", false),
         ] {
             let mut drive = Drive::new(mode);
-            drive.cluster.raise_level(FeatureLevel::EVIDENCE);
             drive.script("put a 1");
             let link = drive.share_file("a");
             let share = drive.run(give("a", "ann", Access::Write));
@@ -50,7 +49,6 @@ fn a_trashed_file_is_missing_until_it_returns() {
 #[test]
 fn a_share_of_an_outer_folder_still_covers_its_trash() {
     let mut drive = bucket_with("put top/a 1");
-    drive.cluster.raise_level(FeatureLevel::EVIDENCE);
     drive.run(give("top/", "ann", Access::Write));
     drive.run(give("top/a", "ann", Access::Read));
     drive.user = "ann";
@@ -62,13 +60,12 @@ fn a_share_of_an_outer_folder_still_covers_its_trash() {
 
 #[test]
 fn a_share_that_was_trashed_below_level_6_is_listed_as_active() {
-    let mut drive = bucket_with("put a 1");
-    drive.cluster.raise_level(FeatureLevel::RESILIENCE);
+    let mut drive = bucket_at(5, "put a 1");
     let link = drive.share_file("a");
     let share = drive.run(give("a", "ann", Access::Read));
     drive.script("mv a .Trashes/a");
     assert_eq!(drive.destination(link), ".Trashes/a");
-    drive.cluster.raise_level(FeatureLevel::EVIDENCE);
+    drive.cluster.raise_level(6);
     assert_eq!(drive.destination(link), "missing");
     assert_eq!((state(&drive, share), drive.shared().as_str()), ("active", ".Trashes/a"));
 }

@@ -6,7 +6,7 @@ use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{Access, Op, SettingOp};
 use serde::Serialize;
 
-use super::{bucket_with, give, moved, withdraw};
+use super::{bucket_at, give, moved, withdraw};
 use crate::cluster::{assert_golden, name};
 
 fn line(kind: &str, value: &impl Serialize) -> String {
@@ -15,7 +15,7 @@ fn line(kind: &str, value: &impl Serialize) -> String {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut drive = bucket_with("put a/; put f 1");
+    let mut drive = bucket_at(4, "put a/; put f 1");
     drive.create_team();
     drive.run(give("a/", "team", Access::Read));
     drive.run(give("f", "ann", Access::Write));

@@ -5,8 +5,7 @@ use protocol_metadata::metadata::accounts::{AccountOp, LoginOp, PasswordHash};
 use protocol_metadata::metadata::follows::{self, Folder, FollowOp};
 use protocol_metadata::metadata::{Access, Op, QuotaOp, Role, SettingOp, home, query, share};
 
-use super::give;
-use super::restores::upgraded_with;
+use super::{bucket_with, give};
 use crate::cluster::{create_restricted, grant, name, revoke, root};
 use crate::files::Drive;
 
@@ -16,7 +15,7 @@ pub(super) fn step(holding: Holding) -> Op {
 
 /// Shares `f` with `ann` and by a link, whose id it returns.
 fn sharing() -> (Drive, u64) {
-    let mut drive = upgraded_with("put f 1; put g 2");
+    let mut drive = bucket_with("put f 1; put g 2");
     drive.cluster.admin(create_restricted("heir"));
     drive.run(give("f", "ann", Access::Write));
     let link = drive.share_file("f");
@@ -110,7 +109,7 @@ fn a_handover_lifts_no_deny_and_revives_no_share() {
 
 #[test]
 fn a_handover_does_not_resume_a_denied_follow() {
-    let mut drive = upgraded_with("put f 1");
+    let mut drive = bucket_with("put f 1");
     drive.cluster.admin(create_restricted("heir"));
     drive.run(add_follow());
     drive.deny("bob", "s3:PutObject", "far/*");
@@ -120,7 +119,7 @@ fn a_handover_does_not_resume_a_denied_follow() {
 
 #[test]
 fn without_a_token_in_the_cluster_an_heir_with_a_password_is_enough() {
-    let mut cluster = upgraded_with("put f 1").cluster;
+    let mut cluster = bucket_with("put f 1").cluster;
     let hash = PasswordHash { memory_kib: 300, passes: 2, salt: [5; 16], digest: [6; 32] };
     for user in ["old", "new"] {
         cluster.admin(Op::CreateUser { name: name(user), role: Role::Admin });

@@ -8,9 +8,8 @@ use protocol_metadata::metadata::s3::{self, PageQuery, hex};
 use protocol_metadata::metadata::{Access, FeatureLevel, Op};
 
 use super::handover::step;
-use super::restores::upgraded_with;
-use super::{bucket_with, give, moved};
-use crate::cluster::{assert_golden, command_line, name, root};
+use super::{bucket_at, bucket_with, give, moved};
+use crate::cluster::{LATEST, assert_golden, command_line, name, root};
 use crate::files::Drive;
 
 impl Drive {
@@ -38,7 +37,7 @@ fn history_starts_with_the_share_or_when_a_file_enters() {
         ("put a/f 1", "put a/f 2; mv a/f f; put f 0; put f 3; mv f a/f", "13"),
         ("put c/f 0", "put c/f 1; mv c/f a/f", "1"),
     ] {
-        let mut drive = upgraded_with(&format!("put a/; put c/; {before}"));
+        let mut drive = bucket_with(&format!("put a/; put c/; {before}"));
         drive.run(give("c/", "admin", Access::Write));
         drive.run(give("a/", "ann", Access::Write));
         drive.script(after);
@@ -49,7 +48,7 @@ fn history_starts_with_the_share_or_when_a_file_enters() {
 
 #[test]
 fn a_later_editor_keeps_their_own_history_through_removals_and_renames() {
-    let mut drive = upgraded_with("put a/f 0");
+    let mut drive = bucket_with("put a/f 0");
     drive.run(give("a/", "admin", Access::Write));
     drive.script("put a/f 1");
     let version = drive.cluster.index;
@@ -63,9 +62,9 @@ fn a_later_editor_keeps_their_own_history_through_removals_and_renames() {
 
 #[test]
 fn an_older_share_keeps_its_history_and_reveals_no_other() {
-    let mut drive = bucket_with("put old/f 1; put old/f 2; put new/; put new/g 0; put new/g 3");
+    let mut drive = bucket_at(4, "put old/f 1; put old/f 2; put new/; put new/g 0; put new/g 3");
     drive.run(give("old/", "ann", Access::Write));
-    drive.cluster.raise_level(FeatureLevel::RESILIENCE);
+    drive.cluster.raise_level(LATEST);
     drive.run(give("new/", "ann", Access::Write));
     drive.user = "ann";
     drive.script("mv new/g old/g");
@@ -74,7 +73,8 @@ fn an_older_share_keeps_its_history_and_reveals_no_other() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut drive = upgraded_with("put f 1");
+    let mut drive = bucket_at(4, "put f 1");
+    drive.cluster.raise_level(5);
     let id = drive.run(give("f", "ann", Access::Write));
     drive.script("put f 2");
     let hide = Op::from(PathGrantOp::Hide { id, is_hidden: true });
@@ -85,7 +85,7 @@ fn encodings_are_unchanged() {
         step(Holding::Charges(vec![OwnerId::from_bytes([7; 16])])),
         step(Holding::Bucket(name("box"))),
     ];
-    assert!(ops.iter().all(|op| op.required_level() == FeatureLevel::RESILIENCE));
+    assert!(ops.iter().all(|op| op.required_level() == FeatureLevel(5)));
     let mut lines = ops.map(command_line).to_vec();
     let rows = drive.cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'=', 11..=13, ..]));
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));

@@ -5,11 +5,11 @@ use protocol_base::{ClusterId, Fault, Kind};
 use protocol_metadata::metadata::follows::{Folder, FollowOp};
 use protocol_metadata::metadata::s3::{self, S3Op, Versioning};
 use protocol_metadata::metadata::{
-    Access, BucketName, BucketSetting, FeatureLevel, Label, Op, QuotaOp, Refusal, SettingOp,
-    SettingRefusal, home, query, trash,
+    Access, BucketName, BucketSetting, Label, Op, QuotaOp, Refusal, SettingOp, SettingRefusal,
+    home, query, trash,
 };
 
-use crate::cluster::{Applied, Cluster, command_line, create_restricted, grant, name};
+use crate::cluster::{Applied, Cluster, LATEST, command_line, create_restricted, grant, name};
 
 /// A way for a user to create a bucket.
 type Way = fn(&mut Cluster, &str, &str) -> Applied;
@@ -39,16 +39,14 @@ fn make_private(bucket: &str) -> Op {
 }
 
 /// Has the unrestricted `bob` and the restricted `ann` and `Cy.Lee`. Nobody has a home.
-fn cluster_at(level: FeatureLevel) -> Cluster {
-    let mut cluster = Cluster::new();
-    cluster.start_cluster_time();
-    cluster.raise_level(level);
+fn cluster_at(level: u32) -> Cluster {
+    let mut cluster = Cluster::at_level(level);
     cluster.admin(create_restricted("Cy.Lee"));
     cluster
 }
 
 fn cluster() -> Cluster {
-    cluster_at(FeatureLevel::LATEST)
+    cluster_at(LATEST)
 }
 
 fn home_of(cluster: &Cluster, user: &str) -> Option<BucketName> {
@@ -93,9 +91,9 @@ fn anyone_else_is_refused_with_the_name_of_their_own_home() {
 
 #[test]
 fn a_refusal_never_names_another_bucket_as_the_home() {
-    let mut cluster = cluster_at(FeatureLevel::EVIDENCE);
+    let mut cluster = cluster_at(6);
     create(&mut cluster, "bob", "home-ann").unwrap();
-    cluster.raise_level(FeatureLevel::LATEST);
+    cluster.raise_level(LATEST);
     for advice in ["`shoal home --create` creates your own", "your own home is home-ann-2"] {
         let refusal = create(&mut cluster, "ann", "home-admin").unwrap_err().to_string();
         assert!(refusal.ends_with(advice), "{refusal}");
@@ -106,10 +104,10 @@ fn a_refusal_never_names_another_bucket_as_the_home() {
 #[test]
 fn below_level_7_the_name_is_ordinary() {
     for way in WAYS {
-        let mut cluster = cluster_at(FeatureLevel::EVIDENCE);
+        let mut cluster = cluster_at(6);
         way(&mut cluster, "ann", "home-admin").unwrap();
         assert!(cluster.run("ann", make_private("home-admin")).is_err());
-        cluster.raise_level(FeatureLevel::LATEST);
+        cluster.raise_level(LATEST);
         cluster.put("ann", "home-admin/b").unwrap();
         assert_eq!(lookalikes(&cluster), ["home-admin admin"]);
     }
@@ -131,9 +129,7 @@ fn a_name_that_is_not_exactly_one_users_stays_ordinary() {
 
 #[test]
 fn a_numbered_home_leaves_another_users_name_free() {
-    for (level, expected) in
-        [(FeatureLevel::EVIDENCE, "home-dee-2"), (FeatureLevel::LATEST, "home-dee-3")]
-    {
+    for (level, expected) in [(6, "home-dee-2"), (LATEST, "home-dee-3")] {
         let mut cluster = cluster_at(level);
         create(&mut cluster, "bob", "home-dee").unwrap();
         for user in ["dee", "dee-2"] {

@@ -2,17 +2,11 @@
 
 use protocol_base::limits::HOME_TRASH_MS;
 use protocol_metadata::metadata::accounts::LoginOp;
-use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::{
     Actor, BucketName, Op, PasswordHash, QuotaOp, Refusal, SettingOp, home, query, trash,
 };
 
-use crate::cluster::{Applied, Cluster, create_restricted, name};
-use crate::files::Drive;
-
-fn cluster() -> Cluster {
-    Drive::new(Versioning::Native).cluster
-}
+use crate::cluster::{Applied, Cluster, LATEST, create_restricted, name};
 
 fn create(cluster: &mut Cluster, user: &str) -> Applied {
     cluster.run(user, Op::Setting(SettingOp::CreateHome))
@@ -34,8 +28,10 @@ fn welcome(cluster: &mut Cluster, user: &str) -> Option<BucketName> {
 
 #[test]
 fn an_invited_user_gets_one_home_under_a_free_name() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::at_level(6);
+    // From level 7, only ann's home can take this name.
     cluster.admin(Op::CreateBucket { name: name("home-ann") });
+    cluster.raise_level(LATEST);
     let home = welcome(&mut cluster, "ann").unwrap();
     assert_eq!(home.as_str(), "home-ann-2");
     assert_eq!(trash::own_period(&cluster.state, &home), Ok(Some(HOME_TRASH_MS)));
@@ -52,13 +48,13 @@ fn an_invited_user_gets_one_home_under_a_free_name() {
 
 #[test]
 fn an_invitation_works_when_no_home_is_possible() {
-    let mut limited = cluster();
+    let mut limited = Cluster::new();
     limited.admin(Op::Quota(QuotaOp::Set {
         user: name("ann"),
         bytes: None,
         buckets: Some(Some(0)),
     }));
-    for mut cluster in [limited, Drive::at_level_3(Versioning::Native).cluster] {
+    for mut cluster in [limited, Cluster::at_level(3)] {
         assert_eq!(welcome(&mut cluster, "ann"), None);
         assert!(create(&mut cluster, "ann").is_err());
     }
@@ -66,7 +62,7 @@ fn an_invitation_works_when_no_home_is_possible() {
 
 #[test]
 fn an_unrestricted_user_does_not_see_the_home_of_another() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     create(&mut cluster, "bob").unwrap();
     assert!(cluster.principal("bob").may_find_all(&cluster.state).unwrap());
     let home = welcome(&mut cluster, "ann").unwrap();
@@ -91,7 +87,7 @@ fn an_unrestricted_user_does_not_see_the_home_of_another() {
 
 #[test]
 fn removing_a_user_removes_only_an_empty_home() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let remove = || Op::RemoveUser { name: name("ann") };
     for removal in [Op::RemoveBucket { name: name("home-ann") }, remove()] {
         create(&mut cluster, "ann").unwrap();
@@ -120,7 +116,7 @@ fn removing_a_user_removes_only_an_empty_home() {
 
 #[test]
 fn the_pins_of_a_user_with_a_home_are_hidden_from_other_users() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new();
     let pins = |cluster: &Cluster, user: &str, limit: usize| {
         cluster.principal(user).pins(&cluster.state, None, limit).unwrap()
     };

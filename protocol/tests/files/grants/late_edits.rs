@@ -6,9 +6,7 @@ use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::Scope;
 use protocol_metadata::metadata::trash::TrashRefusal;
 use protocol_metadata::metadata::trash::late_edit::{EditBase, judge};
-use protocol_metadata::metadata::{
-    Access, Content, ContentType, ControlOp, FeatureLevel, Op, SettingOp,
-};
+use protocol_metadata::metadata::{Access, Content, ContentType, Op, SettingOp};
 use protocol_samples::ops;
 
 use super::{give, moved};
@@ -20,8 +18,6 @@ use crate::files::{Drive, MODES};
 fn late_edit(mode: Versioning, author: &str, steps: &'static str) -> String {
     let mut drive = Drive::new(mode);
     let on_drive = drive.cluster.client.take();
-    let raise = ControlOp::RaiseLevel { level: FeatureLevel::EVIDENCE, members: [1].into() };
-    drive.cluster.admin(Op::Control(raise));
     drive.create_team();
     drive.script("put Smith/; put Open/; put Smith/costing 1");
     let base = EditBase { key: name("Smith/costing"), version: drive.cluster.index };

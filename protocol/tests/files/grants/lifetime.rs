@@ -8,15 +8,15 @@ use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::{Access, Op, Refusal, query};
 
 use super::{bucket_with, give, withdraw};
-use crate::cluster::{create_restricted, grant, name, revoke};
+use crate::cluster::{LATEST, create_restricted, grant, name, revoke};
 use crate::files::Drive;
 
 #[test]
 fn invalid_shares_change_nothing() {
-    let mut drive = Drive::at_level_3(Versioning::Native);
+    let mut drive = Drive::at_level(3, Versioning::Native);
     drive.script("put a 1");
     assert!(drive.cluster.run("bob", give("a", "ann", Access::Read)).is_err());
-    drive.upgrade();
+    drive.cluster.raise_level(LATEST);
     for (key, to) in [("b", "ann"), ("a/", "ann"), ("a", "bob"), ("a", "eve"), ("a", "team")] {
         assert!(drive.cluster.run("bob", give(key, to, Access::Read)).is_err(), "{key} {to}");
     }

@@ -18,14 +18,18 @@ use protocol_metadata::metadata::accounts::GroupOp;
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient, query};
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::s3::Versioning;
-use protocol_metadata::metadata::{Access, Op};
+use protocol_metadata::metadata::{self, Access, Op};
 
 use super::Drive;
-use crate::cluster::name;
+use crate::cluster::{LATEST, name};
+
+fn bucket_with(steps: &str) -> Drive {
+    bucket_at(LATEST, steps)
+}
 
 /// Returns a native bucket after `steps`. Its requests do not come from a drive.
-fn bucket_with(steps: &str) -> Drive {
-    let mut drive = Drive::new(Versioning::Native);
+fn bucket_at(level: u32, steps: &str) -> Drive {
+    let mut drive = Drive::at_level(level, Versioning::Native);
     drive.cluster.client = None;
     drive.script(steps);
     drive
@@ -80,7 +84,16 @@ impl Drive {
         all.into_iter().map(|share| share.name).collect()
     }
 
+    /// Counts the rows of the grant table, apart from the audiences of versions that still exist.
     fn grant_rows(&self) -> usize {
-        self.cluster.state.keys().filter(|key| key[0] == b'=').count()
+        let state = &self.cluster.state;
+        let is_live_audience = |row: &[u8]| {
+            let Some(rest) = row.strip_prefix(b"=\x0cbox\0") else { return false };
+            let (key, version) = rest.split_last_chunk().unwrap();
+            let key = name(str::from_utf8(key).unwrap().trim_end_matches('\0'));
+            let version = u64::from_be_bytes(*version);
+            metadata::query::version(state, &name("box"), &key, version).unwrap().is_some()
+        };
+        state.keys().filter(|row| row[0] == b'=' && !is_live_audience(row)).count()
     }
 }

@@ -4,7 +4,7 @@ use protocol_base::ClusterId;
 use protocol_base::limits::FOLDER_MOVE_GAP_MS;
 use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::share::{Scope, ShareOp};
-use protocol_metadata::metadata::{Access, FeatureLevel, Op, feed, query};
+use protocol_metadata::metadata::{Access, Op, feed, query};
 use protocol_samples::ops;
 
 use super::{bucket_with, give, moved, withdraw};
@@ -51,7 +51,6 @@ fn other_content_makes_a_move_a_merge_unless_the_marker_has_moved() {
 #[test]
 fn changing_a_share_during_a_move_does_not_conceal_a_merge() {
     let mut drive = bucket_with("put old/a 1; put old/b 2");
-    drive.cluster.raise_level(FeatureLevel::RESILIENCE);
     drive.run(give("old/", "ann", Access::Read));
     drive.script("mv old/a new/a");
     drive.run(give("old/", "ann", Access::Write));

@@ -5,9 +5,9 @@ use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::s3::{Versioning, hex};
 use protocol_metadata::metadata::trash::late_edit::EditBase;
 use protocol_metadata::metadata::trash::{TrashOp, renamed_folder};
-use protocol_metadata::metadata::{Access, ControlOp, FeatureLevel, Op, Precondition};
+use protocol_metadata::metadata::{Access, Op, Precondition};
 
-use super::give;
+use super::{bucket_with, give};
 use crate::cluster::name;
 use crate::files::{Drive, in_box};
 
@@ -15,17 +15,10 @@ fn report(from: &str, to: &str) -> Op {
     Op::Trash(TrashOp::ReportRename { bucket: name("box"), from: name(from), to: name(to) })
 }
 
-fn start(mode: Versioning) -> Drive {
-    let mut drive = Drive::new(mode);
-    drive.cluster.client = None;
-    let raise = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members: [1].into() };
-    drive.cluster.admin(Op::Control(raise));
-    drive
-}
-
 /// Writes `member`, runs the steps, and returns where `reader` is told that its folder is.
 fn new_name(mode: Versioning, reader: &str, member: &str, steps: &str) -> Option<String> {
-    let mut drive = start(mode);
+    let mut drive = Drive::new(mode);
+    drive.cluster.client = None;
     drive.script(&format!("put {member} 1"));
     let (base, then) =
         (EditBase { key: name(member), version: drive.cluster.index }, drive.cluster.now);
@@ -104,9 +97,8 @@ fn a_recipient_learns_no_rename_from_before_their_share() {
 
 #[test]
 fn a_report_needs_level_7_and_the_right_to_write_both_folders() {
-    assert!(Drive::new(Versioning::Native).cluster.run("bob", report("a/", "b/")).is_err());
-    let mut drive = start(Versioning::Native);
-    drive.script("put s/a/x 1");
+    assert!(Drive::at_level(6, Versioning::Native).cluster.run("bob", report("a/", "b/")).is_err());
+    let mut drive = bucket_with("put s/a/x 1");
     drive.run(give("s/", "ann", Access::Write));
     for (from, to, is_allowed) in
         [("s/a/", "s/b/", true), ("s/a/", "b/", false), ("b/", "s/b/", false)]
@@ -117,7 +109,8 @@ fn a_report_needs_level_7_and_the_right_to_write_both_folders() {
 
 #[test]
 fn encodings_of_level_7_are_unchanged() {
-    let mut drive = start(Versioning::Native);
+    let mut drive = Drive::at_level(4, Versioning::Native);
+    drive.cluster.raise_level(7);
     drive.script("put a/x 1; mv a/x b/x");
     drive.run(report("a/", "b/"));
     let rows = drive.cluster.state.iter().filter(|(key, _)| key.starts_with(b"^\x0a"));

@@ -7,16 +7,9 @@ use protocol_metadata::metadata::share::{Scope, ShareOp, Volume};
 use protocol_metadata::metadata::trash::{self, RevertAction, TrashOp, lineage};
 use protocol_metadata::metadata::{Access, FeatureLevel, Op, Precondition, SettingOp, query};
 
-use super::{bucket_with, give, moved};
-use crate::cluster::{assert_golden, command_line, name};
+use super::{bucket_at, bucket_with, give, moved};
+use crate::cluster::{LATEST, assert_golden, command_line, name};
 use crate::files::{Drive, follow, in_box};
-
-/// Returns a bucket at level 5 after `steps`.
-pub(super) fn upgraded_with(steps: &str) -> Drive {
-    let mut drive = bucket_with(steps);
-    drive.cluster.raise_level(FeatureLevel::RESILIENCE);
-    drive
-}
 
 fn publish(prefix: &str) -> Op {
     Op::Setting(SettingOp::PublishFolder {
@@ -70,16 +63,17 @@ fn a_restore_to_before_the_sharing_ends_it_only_if_the_name_changed_hands() {
         ("mv a/f b/f; mv a/g b/g; put a/f 3", ""),
         ("rm a/f; rm a/g; mv older a/f", ""),
     ] {
-        for upgrade in ["before sharing", "after sharing", "never"] {
-            let mut drive = bucket_with("put older 0; put older 00; put a/f 1; put a/g 2");
+        for upgrade in ["first", "before sharing", "after sharing", "never"] {
+            let level = if upgrade == "first" { LATEST } else { 4 };
+            let mut drive = bucket_at(level, "put older 0; put older 00; put a/f 1; put a/g 2");
             let to = drive.cluster.now;
             drive.script(steps);
             if upgrade == "before sharing" {
-                drive.cluster.raise_level(FeatureLevel::RESILIENCE);
+                drive.cluster.raise_level(LATEST);
             }
             drive.share_both();
             if upgrade == "after sharing" {
-                drive.cluster.raise_level(FeatureLevel::RESILIENCE);
+                drive.cluster.raise_level(5);
             }
             drive.restore("", to);
             let expected = if upgrade == "never" { ALL } else { kept };
@@ -94,7 +88,7 @@ fn only_a_file_from_the_trash_of_an_earlier_folder_ends_the_sharing() {
         [("put a/f 2; rm a/g", "a/ a/f a/ a/ a/f"), ("rm a/g; put a/f 2", "a/f a/f")]
     {
         for way in 0..3 {
-            let mut drive = upgraded_with("put a/g 1");
+            let mut drive = bucket_with("put a/g 1");
             drive.script(steps);
             drive.share_both();
             drive.run(publish("a/"));
@@ -114,7 +108,7 @@ fn only_a_file_from_the_trash_of_an_earlier_folder_ends_the_sharing() {
 #[test]
 fn shares_return_when_a_rename_is_undone_and_redone() {
     for (meanwhile, access) in [("put b/f 2", Access::Write), ("put a/f secret", Access::Read)] {
-        let mut drive = upgraded_with("put a/; put a/f 1");
+        let mut drive = bucket_with("put a/; put a/f 1");
         let ids = drive.share_both();
         let before = drive.cluster.now;
         drive.move_folder(ids[0]);
@@ -135,7 +129,7 @@ fn shares_return_when_a_rename_is_undone_and_redone() {
 
 #[test]
 fn a_replaced_folder_loses_every_kind_of_sharing() {
-    let mut drive = upgraded_with("put a/; put a/f 1");
+    let mut drive = bucket_with("put a/; put a/f 1");
     drive.share_both();
     drive.run(publish("a/"));
     let id =
@@ -150,13 +144,14 @@ fn a_replaced_folder_loses_every_kind_of_sharing() {
 
 #[test]
 fn encodings_are_unchanged() {
-    let mut drive = upgraded_with("put a/; put a/f 1; put c/");
+    let mut drive = bucket_at(4, "put a/; put a/f 1; put c/");
+    drive.cluster.raise_level(5);
     let [id, ..] = drive.share_both();
     drive.move_folder(id);
     drive.run(publish("c/"));
     let end = ShareOp::End { name: in_box("a/"), drop_box: Some(id) };
     let ops = [end, ShareOp::Return { id, to: drive.cluster.now }].map(Op::Share);
-    assert!(ops.iter().all(|op| op.required_level() == FeatureLevel::RESILIENCE));
+    assert!(ops.iter().all(|op| op.required_level() == FeatureLevel(5)));
     let mut lines = ops.map(command_line).to_vec();
     let rows = drive.cluster.state.iter().filter(|(key, _)| matches!(key[..], [b'*', 8 | 9, ..]));
     lines.extend(rows.map(|(key, value)| format!("row {}={}", hex(key), hex(value))));
