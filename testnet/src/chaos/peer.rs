@@ -26,7 +26,6 @@ pub(super) struct Peer {
     /// The `shoald` to start.
     pub(super) program: PathBuf,
     pub(super) name: String,
-    /// Settings that earlier releases may not know.
     environment: &'static [(&'static str, &'static str)],
     http_port: u16,
     peer_port: u16,

@@ -197,10 +197,12 @@ pub(super) const SCENARIOS: &[Scenario] = scenarios! { ctx:
     "holder-killed" => mid_upload::run(ctx, Role::Holder),
     /// writes resume after the leader dies, although each sync on each peer takes a second
     "slow-election" => real_disks::stuck_leader::slow_election(ctx),
-    /// under load, released peers upgrade one at a time, the feature level rises and a bucket is coded
+    /// under load, released peers upgrade one at a time, a bucket is coded, and one peer returns to the release
     "upgrade" => drills::reconfigure::upgrade(ctx),
-    /// peers upgrade one at a time under deletes and large and small uploads in replicated and 2+1 buckets
+    /// peers upgrade one at a time and one returns, under deletes and uploads in replicated and 2+1 buckets
     "upgrade-uploads" => drills::upgrade_data::under_uploads(ctx),
+    /// the same from feature level 3, which the cluster raises to 7 by itself
+    "upgrade-level-3" => drills::upgrade_data::from_level_3(ctx),
     /// backups and automatic snapshots from before and after an upgrade restore the cluster
     "upgrade-restores" => drills::upgrade_data::restores(ctx),
     /// no request fails when a peer that distributes fragments for the gateway is killed

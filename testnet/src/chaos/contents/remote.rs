@@ -11,7 +11,6 @@ use protocol_samples::documents::pdf;
 use super::api::ContentHits;
 use crate::chaos::client::shoal;
 use crate::chaos::context::Ctx;
-use crate::chaos::drills::older_cluster;
 use crate::chaos::wait::eventually;
 use crate::harness::UpOptions;
 
@@ -77,8 +76,16 @@ pub(in crate::chaos) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
         reader.ensure_hits(&[query, "--contents"], 0).await.context("the private PDF")?;
     }
     ensure_sent_only_when_asked(ctx, &reader, &owner.url).await?;
-    let exchange = older_cluster::exchange_catalogs(ctx, &cluster, "papers");
-    Box::pin(exchange).await.context("the older cluster")?;
+
+    // The reader's cluster publishes no text, so it cannot answer a content query. The second round
+    // shows that such a query does not end the exchange of catalogs.
+    fs::write(dir.join("note.txt"), "Fog is expected")?;
+    for round in 1..=2 {
+        let name = format!("notes/bulletin-{round}.txt");
+        reader.run(&["upload", "note.txt", "--to", &name]).await?;
+        reader.run(&["publish", &name]).await?;
+        owner.wait_for_hits(&["bulletin", "--contents"], round).await?;
+    }
 
     owner.run(&["unpublish", "papers/manual.pdf"]).await?;
     reader.wait_for_hits(&[PHRASE, "--contents"], 0).await.context("the unpublished PDF")?;

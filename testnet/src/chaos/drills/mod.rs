@@ -3,7 +3,6 @@
 pub(super) mod disaster;
 pub(super) mod encryption;
 pub(super) mod lost_objects;
-pub(super) mod older_cluster;
 pub(super) mod reconfigure;
 pub(super) mod resync;
 mod site;

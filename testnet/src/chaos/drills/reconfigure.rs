@@ -59,37 +59,15 @@ pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Restarts three peers one at a time, from the build `released` if there is one, and then converts
-/// the bucket that they have been serving.
+/// the bucket that they have been serving. One peer finally returns to `released`.
 async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result<()> {
     let first = released.clone().unwrap_or(program("shoald")?);
     let mut site = Site::start_with(ctx, first, ALL.len(), &[]).await?;
     site.program = program("shoald")?;
-    let mut has_new_level = false;
     let client = site.client.clone();
     let written = under_load(client, &[500, 100_000, 1_200_000], async {
         for peer in ALL {
             pause(STEP).await;
-            if released.is_some() && peer > 0 {
-                let settings = site.client.json(&[0], &["cluster", "config"]).await?;
-                has_new_level |= settings["feature_level"] != settings["latest_feature_level"];
-                let upgrade = site.client.run(&[0], &["cluster", "upgrade"]).await?;
-                if !has_new_level {
-                    upgrade.expect(0)?;
-                } else if settings["feature_level"] == 1 {
-                    upgrade.expect(4)?.expect_one_line(&["p2 runs version 0.1.0"])?;
-                    site.client.run(&[0], &CODE_BUCKET).await?.expect(4)?;
-                    site.client.run(&[0], &["gc", "--pause"]).await?.expect(4)?;
-                } else if settings["feature_level"] == 2 {
-                    upgrade.expect(4)?.expect_one_line(&["p2 runs version 0.2.0"])?;
-                    site.client.run(&[0], &CODE_BUCKET).await?.expect(4)?;
-                    let quota = ["user", "quota", "admin", "--buckets", "1"];
-                    site.client.run(&[0], &quota).await?.expect(4)?;
-                } else {
-                    // From level 5, a release's version does not follow from its level.
-                    let level = format!("feature level {}", settings["latest_feature_level"]);
-                    upgrade.expect(4)?.expect_one_line(&[&level, "p2 runs version 0."])?;
-                }
-            }
             site.stop(peer, Signal::TERM).await?;
             site.boot(peer, &[]).await?;
         }
@@ -119,20 +97,9 @@ async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result
     let Some(released) = released else { return Ok(()) };
     site.stop(2, Signal::TERM).await?;
     site.program = released;
-    if !has_new_level {
-        // A peer can return to any build that supports the cluster's level.
-        site.boot(2, &[]).await?;
-        site.wait_for_voters(2, ALL.len()).await?;
-        return site.client.verify(&[2], &written).await;
-    }
-    site.launch(2, &[])?;
-    ensure!(site.exit_status(2).await? == Some(1), "the released build opened a newer directory");
-    std::fs::remove_dir_all(site.data_dir(2))?;
-    let ticket = site.client.run(&[0], &["cluster", "invite"]).await?.expect(0)?.out;
-    site.launch(2, &["--join", ticket.trim()])?;
-    site.exit_status(2).await?;
-    ensure!(site.log(2).contains("feature level"), "{}", site.log(2));
-    Ok(())
+    site.boot(2, &[]).await?;
+    site.wait_for_voters(2, ALL.len()).await?;
+    site.client.verify(&[2], &written).await
 }
 
 async fn ensure_converted(ctx: &Ctx, site: &Site) -> anyhow::Result<()> {

@@ -102,13 +102,20 @@ impl Site {
         Self::start_with(ctx, program("shoald")?, peers, flags).await
     }
 
-    /// Starts a cluster, and waits until its voters and topology are complete.
+    /// Starts a cluster with `program`.
     pub(super) async fn start_with(
         ctx: &Ctx,
         program: PathBuf,
         peers: usize,
         flags: &[&str],
     ) -> anyhow::Result<Self> {
+        let mut site = Self::new(ctx, program, peers)?;
+        site.form_cluster(flags).await?;
+        Ok(site)
+    }
+
+    /// Describes the peers without starting them.
+    pub(super) fn new(ctx: &Ctx, program: PathBuf, peers: usize) -> anyhow::Result<Self> {
         let dir = ctx.folder()?;
         let daemons = (0..peers).map(|peer| Peer::new(dir.path().join(format!("p{peer}"))));
         let daemons = daemons.collect::<anyhow::Result<Vec<_>>>()?;
@@ -117,11 +124,14 @@ impl Site {
             Client { dir: dir.path().join("files"), urls, bucket: "drill", token: String::new() };
         fs::create_dir(&client.dir)?;
         let http = ctx.http.clone();
-        let mut site = Self { daemons, http, program, common_flags: Vec::new(), client, dir };
-        site.boot(0, flags).await?;
-        site.read_token(0)?;
-        site.join_others(0, "--join").await?;
-        Ok(site)
+        Ok(Self { daemons, http, program, common_flags: Vec::new(), client, dir })
+    }
+
+    /// Starts `p0` with `flags`, joins the others, and waits until all are voters.
+    pub(super) async fn form_cluster(&mut self, flags: &[&str]) -> anyhow::Result<()> {
+        self.boot(0, flags).await?;
+        self.read_token(0)?;
+        self.join_others(0, "--join").await
     }
 
     pub(super) fn data_dir(&self, peer: usize) -> PathBuf {

@@ -3,6 +3,8 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -27,10 +29,11 @@ const CODED: &str = "coded";
 /// Inline, single-block and multi-block objects.
 const SMALL_SIZES: [u64; 3] = [900, 200_000, 2_500_000];
 
-/// The feature level that added storage classes.
-const CLASSES_LEVEL: u64 = 3;
-/// The feature level that added direct fragment writes and compressed backups.
-const FILES_LEVEL: u64 = 4;
+/// The feature level to which an upgraded cluster raises itself.
+const FLOOR: u64 = 7;
+
+/// A peer's data directory at feature level 3, relative to the repository's root.
+const LEVEL_3_FIXTURE: &str = "node/tests/fixtures/format-3";
 
 const SNAPSHOT_FLAGS: [&str; 2] = ["--snapshot-interval", "1s"];
 
@@ -50,9 +53,40 @@ struct Churned {
     deleted: Vec<TestFile>,
 }
 
-/// Upgrades the cluster while two clients write and delete. No request may fail, and each must last.
+/// Upgrades a cluster that the release has founded.
 pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
-    let Some(mut site) = start_released(ctx, &["--grace", "1s"]).await? else { return Ok(()) };
+    let Some(released) = super::released_or_skip(ctx)? else { return Ok(()) };
+    let site = Site::start_with(ctx, released, ALL.len(), &["--grace", "1s"]).await?;
+    ensure_level(&site.client, FLOOR).await?;
+    Box::pin(upgrade_under_load(ctx, site)).await
+}
+
+/// Upgrades a cluster that the release runs at feature level 3.
+///
+/// The release founds clusters at its own level, but does not raise one that it opens.
+pub(in crate::chaos) async fn from_level_3(ctx: &Ctx) -> anyhow::Result<()> {
+    let Some(released) = super::released_or_skip(ctx)? else { return Ok(()) };
+    let mut site = Site::new(ctx, released, ALL.len())?;
+    install_fixture(&site.data_dir(0))?;
+    site.form_cluster(&[]).await?;
+    let settings = ["cluster", "config", "--replicas", "3", "--grace", "1s"];
+    site.client.run(&[0], &settings).await?.expect(0)?;
+    ensure_level(&site.client, 3).await?;
+    Box::pin(upgrade_under_load(ctx, site)).await
+}
+
+/// Copies the fixture, and writes back the key and the token that it was recorded with.
+fn install_fixture(data_dir: &Path) -> anyhow::Result<()> {
+    let copied = Command::new("cp").arg("-r").arg(LEVEL_3_FIXTURE).arg(data_dir).status()?;
+    ensure!(copied.success(), "cannot copy {LEVEL_3_FIXTURE}; run this in the repository's root");
+    fs::write(data_dir.join("key"), format!("{:032}", 1))?;
+    Ok(fs::write(data_dir.join("admin-token"), "fixture\n")?)
+}
+
+/// Upgrades each peer, and returns one to the release, while two clients write and delete.
+/// No request may fail, and each must last.
+async fn upgrade_under_load(ctx: &Ctx, mut site: Site) -> anyhow::Result<()> {
+    create_buckets(&site.client).await?;
     let client = site.client.clone();
     let is_upgraded = Cell::new(false);
     let upgrade = async {
@@ -69,12 +103,18 @@ pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
         deleted.extend(one.deleted);
     }
     settle(&client).await?;
+    // Without failover, these uploads can only go through the peer that has returned.
+    for file in small_files(9) {
+        client.in_bucket(file.bucket).upload(&[0], file.content).await?;
+        written.push(file);
+    }
     // A gateway avoids a holder for a while after a timeout.
     for round in 10.. {
-        let files = small_files(round);
-        upload(&client, &files).await?;
-        written.extend(files);
-        if total(ctx, &site, DIRECT).await? > 0 {
+        for file in small_files(round) {
+            client.in_bucket(file.bucket).upload(&[1], file.content).await?;
+            written.push(file);
+        }
+        if ctx.http.metric(site.url(1), DIRECT).await? > 0 {
             break;
         }
         ensure!(round < 20, "no upload wrote fragments directly");
@@ -83,22 +123,29 @@ pub(in crate::chaos) async fn under_uploads(ctx: &Ctx) -> anyhow::Result<()> {
     // A block that a delete wrongly releases is missing only after a collection.
     client.run(&ALL, &["gc"]).await?.expect(0)?;
     settle(&client).await?;
-    verify(&client, 1, &written).await?;
-    for file in &deleted {
-        client.in_bucket(file.bucket).download(&[1], file.content).await?.expect(3)?;
+    // The first peer runs the release again, and the second this build.
+    for peer in [0, 1] {
+        verify(&client, peer, &written).await?;
+        for file in &deleted {
+            client.in_bucket(file.bucket).download(&[peer], file.content).await?.expect(3)?;
+        }
     }
+    ensure_level(&client, FLOOR).await?;
     let uploads = written.len() + deleted.len();
     ctx.note(format!("{uploads} uploads and {} deletes; none failed", deleted.len()));
     Ok(())
 }
 
-/// Restarts each peer, and then raises the feature level, while large uploads are in flight.
+/// Restarts each peer with this build, and then the first with the release, during large uploads.
 async fn upgrade_in_rounds(ctx: &Ctx, site: &mut Site) -> anyhow::Result<Vec<TestFile>> {
     let client = site.client.clone();
+    let (released, current) = (site.program.clone(), program("shoald")?);
+    let rounds = [(1, &current), (0, &current), (2, &current), (0, &released)];
     let mut written = Vec::new();
     // The CLI uses its first endpoint until that fails, so both builds serve as gateways for each
     // other. Block requests go to all endpoints, including the peer that restarts.
-    for (round, restarted) in (0..).zip([Some(1), Some(0), Some(2), None]) {
+    for (round, (peer, build)) in (0..).zip(rounds) {
+        site.program.clone_from(build);
         let files = [small_files(round), large_files(round)].concat();
         let before = total(ctx, site, RECEIVED).await?;
         let change = Box::pin(async {
@@ -108,10 +155,9 @@ async fn upgrade_in_rounds(ctx: &Ctx, site: &mut Site) -> anyhow::Result<Vec<Tes
                 Ok(())
             })
             .await?;
-            match restarted {
-                Some(peer) => restart(site, peer, &[]).await,
-                None => raise_level(ctx, site).await,
-            }
+            restart(site, peer, &[]).await?;
+            // The first upgraded peer raises the level, although the leader may run the release.
+            eventually(async || ensure_level(&client, FLOOR).await).await
         });
         tokio::try_join!(upload(&client, &files), change)
             .with_context(|| format!("round {round}"))?;
@@ -150,14 +196,16 @@ async fn churn(
 
 /// Restores a backup and an automatic snapshot from after the upgrade, and then two from before it.
 pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
-    let Some(mut site) = start_released(ctx, &SNAPSHOT_FLAGS).await? else { return Ok(()) };
+    let Some(released) = super::released_or_skip(ctx)? else { return Ok(()) };
+    let mut site = Box::pin(Site::start_with(ctx, released, ALL.len(), &SNAPSHOT_FLAGS)).await?;
+    create_buckets(&site.client).await?;
     let old_files = small_files(0);
     upload(&site.client, &old_files).await?;
     save_metadata(&site, "old").await?;
+    site.program = program("shoald")?;
     for peer in ALL {
         restart(&mut site, peer, &SNAPSHOT_FLAGS).await?;
     }
-    raise_level(ctx, &site).await?;
     let new_files = small_files(1);
     upload(&site.client, &new_files).await?;
     save_metadata(&site, "new").await?;
@@ -176,20 +224,11 @@ pub(in crate::chaos) async fn restores(ctx: &Ctx) -> anyhow::Result<()> {
     verify(&site.client, 0, &old_files).await
 }
 
-/// Starts the older build and creates both buckets. Peers that restart then run the current build.
-async fn start_released(ctx: &Ctx, flags: &[&str]) -> anyhow::Result<Option<Site>> {
-    let Some(first) = super::released_or_skip(ctx)? else { return Ok(None) };
-    let mut site = Box::pin(Site::start_with(ctx, first, ALL.len(), flags)).await?;
-    site.program = program("shoald")?;
-    if level(&site.client).await? < CLASSES_LEVEL {
-        ctx.skip("the build in SHOAL_RELEASED has no storage classes");
-        return Ok(None);
-    }
-    site.client.run(&[0], &["bucket", "create", REPLICATED]).await?.expect(0)?;
+async fn create_buckets(client: &Client) -> anyhow::Result<()> {
+    client.run(&[0], &["bucket", "create", REPLICATED]).await?.expect(0)?;
     // The class is refused until the topology has three peers.
     let create = ["bucket", "create", CODED, "--class", "2+1"];
-    eventually(async || site.client.run(&[0], &create).await?.expect(0)).await?;
-    Ok(Some(site))
+    eventually(async || client.run(&[0], &create).await?.expect(0).map(drop)).await
 }
 
 fn small_files(round: u32) -> Vec<TestFile> {
@@ -236,25 +275,18 @@ async fn total(ctx: &Ctx, site: &Site, counter: &str) -> anyhow::Result<u64> {
     Ok(sum)
 }
 
-async fn level(client: &Client) -> anyhow::Result<u64> {
-    let settings = client.json(&[0], &["cluster", "config"]).await?;
-    settings["feature_level"].as_u64().context("no feature level")
+async fn ensure_level(client: &Client, level: u64) -> anyhow::Result<()> {
+    for peer in ALL {
+        let settings = client.json(&[peer], &["cluster", "config"]).await?;
+        ensure!(settings["feature_level"] == level, "p{peer} is not at level {level}: {settings}");
+    }
+    Ok(())
 }
 
 async fn restart(site: &mut Site, peer: usize, flags: &[&str]) -> anyhow::Result<()> {
     site.stop(peer, Signal::TERM).await?;
     site.boot(peer, flags).await?;
     site.wait_for_voters(0, ALL.len()).await
-}
-
-async fn raise_level(ctx: &Ctx, site: &Site) -> anyhow::Result<()> {
-    if level(&site.client).await? < FILES_LEVEL {
-        let direct = total(ctx, site, DIRECT).await?;
-        ensure!(direct == 0, "{direct} blocks were coded directly before the level was raised");
-    }
-    let settings = site.client.json(&ALL, &["cluster", "upgrade"]).await?;
-    ensure!(settings["feature_level"] == settings["latest_feature_level"], "{settings}");
-    Ok(())
 }
 
 /// Waits until the coded bucket is converted and `shoal fsck` finds no problem.
@@ -289,12 +321,8 @@ async fn save_metadata(site: &Site, name: &str) -> anyhow::Result<()> {
         Ok(())
     })
     .await?;
-    let level = level(&site.client).await?;
     for (kind, bytes) in [("backup", &backup), ("snapshot", &snapshot)] {
-        ensure!(
-            is_compressed(bytes) == Some(level >= FILES_LEVEL),
-            "{name}.{kind} has the wrong format for feature level {level}"
-        );
+        ensure!(is_compressed(bytes) == Some(true), "{name}.{kind} is not compressed");
     }
     Ok(fs::write(site.files().join(format!("{name}.snapshot")), snapshot)?)
 }
