@@ -17,8 +17,8 @@ use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, ClusterId, Codec, PeerId, WallTime};
 use protocol_metadata::backup::{BackupEncoder, BackupHeader};
 use protocol_metadata::metadata::{
-    self, Actor, BucketName, Content, ContentType, DisplayName, Draft, FeatureLevel, Member,
-    MemberState, ObjectKey, Op, RequestId, UserName, upload_in,
+    self, Actor, BucketName, Content, ContentType, ControlOp, DisplayName, Draft, FeatureLevel,
+    Member, MemberState, ObjectKey, Op, RequestId, UserName, upload_in,
 };
 use protocol_samples::ops;
 use serde::Serialize;
@@ -157,6 +157,8 @@ fn generate(path: &Path, objects: u64) -> anyhow::Result<()> {
         Actor::System,
         Op::Found { cluster, name: name.clone(), first, admin_token_hash, replicas, grace_ms },
     )?;
+    let level = FeatureLevel::LATEST;
+    apply(Actor::System, Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }))?;
     let session = apply(Actor::System, Op::OpenSession { raft_id: 1, ttl_ms: 60_000 })?;
     for number in 0..objects {
         let content = Content {
@@ -172,8 +174,7 @@ fn generate(path: &Path, objects: u64) -> anyhow::Result<()> {
         );
         apply(Actor::User(UserName::admin()), op)?;
     }
-    let header =
-        BackupHeader { level: FeatureLevel::RELEASED, cluster, name, index, created, grace_ms };
+    let header = BackupHeader { level, cluster, name, index, created, grace_ms };
     let (mut encoder, start) = BackupEncoder::start(header)?;
     let mut file = File::create(path)?;
     file.write_all(&start)?;

@@ -1,7 +1,7 @@
 //! Measures repair throughput without clients, for small and for large blocks.
 //!
 //! Each run destroys one of five peers and times the copying, from the first new replica to the
-//! last. It uses only routes and metrics that every release has, so it can measure any `shoald`.
+//! last.
 
 use std::time::Duration;
 

@@ -19,7 +19,6 @@ use super::report::progress;
 use super::sampler::with_peak;
 use super::scratch::Scratch;
 use super::{dataset, encrypt};
-use crate::chaos::contents::api;
 use crate::harness::{NodeState, State, Testnet, UpOptions};
 use crate::http::Http;
 pub(super) use backfill::{STALL_TIMEOUT, UPLOAD_CONCURRENCY, wait_until_indexed};
@@ -222,9 +221,7 @@ async fn measure(
     for (mode, is_wanted) in
         [(Mode::Plain, args.wants_queries()), (Mode::Best, args.wants(Part::Best))]
     {
-        if is_wanted && mode == Mode::Best && !api::has_best(&testbed.http, testbed.url(0)).await? {
-            progress("best is not measured, because this daemon lacks it");
-        } else if is_wanted {
+        if is_wanted {
             let work = queries::contents(testbed, mode, figures);
             let (timed, peak) = with_peak(testbed.dir, work).await?;
             testbed.record_peak(figures, &format!("{}queries", mode.label()), peak);

@@ -1,6 +1,6 @@
 //! `testnet bench deferred`: what requests cost after their responses.
 //!
-//! It observes the daemons from outside, so `--shoald` can name an earlier release.
+//! It observes the daemons from outside, so `--shoald` can name the last release.
 
 mod freeing;
 mod rescue;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use futures::stream::{self, TryStreamExt};
-use protocol_federation::search::Query;
 use reqwest::Method;
 
 use super::score::DEPTH;
@@ -26,8 +25,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 pub(super) struct Clusters {
     http: Http,
     url: String,
-    /// Whether the daemon has `mode=best`.
-    pub(super) has_best: bool,
 }
 
 impl Clusters {
@@ -60,18 +57,13 @@ impl Clusters {
         })
         .await?;
         until_quiet(net, STALL_TIMEOUT).await?;
-        Ok(Self { has_best: api::has_best(&http, &url).await?, http, url })
+        Ok(Self { http, url })
     }
 
     /// Returns the positions of the best documents, once every cluster has responded.
     pub(super) async fn search(&self, query: &str) -> anyhow::Result<Vec<usize>> {
         let limit = DEPTH.to_string();
-        let mut options = vec![("limit", limit.as_str()), ("contents", "true")];
-        if self.has_best {
-            options.push(("mode", "best"));
-        } else if Query::parse(query).is_err() {
-            return Ok(Vec::new());
-        }
+        let options = [("limit", limit.as_str()), ("contents", "true"), ("mode", "best")];
         let watch = Stopwatch::start();
         loop {
             let found = api::search(&self.http, &self.url, query, &options).await?;

@@ -120,8 +120,7 @@ pub(super) async fn run(
 
 async fn shoal(net: &Testnet, collection: &Collection) -> anyhow::Result<EngineScores> {
     let clusters = &Clusters::load(net, &collection.documents).await?;
-    let mode = if clusters.has_best { "best" } else { "plain" };
-    let name = format!("Shoal, {mode}, clusters: {}", net.nodes().count());
+    let name = format!("Shoal, best, clusters: {}", net.nodes().count());
     let bytes = net.nodes().map(|node| allocated(&node.data_dir.join("contents"))).sum();
     let search = |query: String| async move { clusters.search(&query).await };
     EngineScores::measure(name, bytes, &collection.questions, search).await

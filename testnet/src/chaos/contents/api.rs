@@ -72,13 +72,6 @@ pub(crate) async fn indexing(http: &Http, url: &str, bucket: &str) -> anyhow::Re
     call(request).await.done()?.document()
 }
 
-/// Returns whether a peer has `mode=best`. Older ones refuse the parameter.
-#[cfg(feature = "benchmarks")]
-pub(crate) async fn has_best(http: &Http, url: &str) -> anyhow::Result<bool> {
-    let request = http.request(Method::GET, &format!("{url}/api/v1/search?q=q&mode=best"));
-    Ok(call(request).await.answered()?.status != 400)
-}
-
 pub(crate) async fn search(
     http: &Http,
     url: &str,
