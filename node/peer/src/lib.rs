@@ -13,6 +13,5 @@ pub mod texts;
 
 pub use cluster::{Founding, StartMode, has_cluster, read_peer_key};
 pub use node::{CatalogQuota, Federation, Node, NodeSettings, start};
-pub use node_services::meta::membership_record::lock_out_released_build;
 pub use objects::{Root, UploadOptions, Uploaded};
 pub use repair::{HealSettings, WorkSettings};

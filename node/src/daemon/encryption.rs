@@ -118,7 +118,7 @@ impl Encryption {
             (None, Some(key)) => {
                 // Older builds would discard encrypted records. The format stops version 0.2, and the
                 // length of the encrypted peer key stops version 0.1.
-                format::raise(dir, FeatureLevel::DATA_SAFETY)?;
+                format::raise(dir, FeatureLevel::FLOOR)?;
                 let data_key = DataKey::from_bytes(random());
                 let wrapped = data_key.wrap(&key.secret, random());
                 write_copies(dir, &wrapped)?;

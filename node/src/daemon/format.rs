@@ -1,7 +1,7 @@
 //! Maintains the `format` and `cluster-id` files, which identify a data directory without opening a
 //! database.
 //!
-//! `format` is the highest feature level that the peer has applied, or that its encryption needs.
+//! `format` is the highest feature level that the peer has applied, and at least the floor.
 //! `cluster-id` outlives the loss of the metadata, and keeps the blocks from being taken into another
 //! cluster, which would free them.
 
@@ -106,30 +106,18 @@ pub(crate) fn record(dir: &Path, cluster: ClusterId, level: FeatureLevel) -> any
     Ok(())
 }
 
-/// Brings the files up to date with the peer's metadata, and returns the level. With `compress`, it
-/// also enables compression once the format keeps older builds out.
-pub(crate) async fn update(
-    node: &Node<RealEnv>,
-    dir: &Path,
-    compress: bool,
-) -> anyhow::Result<FeatureLevel> {
+/// Brings the files up to date with the peer's metadata.
+pub(crate) async fn update(node: &Node<RealEnv>, dir: &Path) -> anyhow::Result<()> {
     let level = node.meta().read(Freshness::Local, query::level).await?;
-    if level > FeatureLevel::RELEASED {
-        node_peer::lock_out_released_build(node.env()).await?;
-    }
     let (dir, cluster) = (dir.to_owned(), node.cluster());
-    tokio::task::spawn_blocking(move || record(&dir, cluster, level)).await??;
-    if compress && level >= FeatureLevel::DATA_SAFETY {
-        node.enable_compression().await?;
-    }
-    Ok(level)
+    tokio::task::spawn_blocking(move || record(&dir, cluster, level)).await?
 }
 
 /// Keeps the files up to date until the peer stops.
-pub(crate) async fn follow(node: Node<RealEnv>, dir: PathBuf, compress: bool) {
+pub(crate) async fn follow(node: Node<RealEnv>, dir: PathBuf) {
     let mut changes = node.meta().effects(|effect| *effect == Effect::SettingsChanged);
     loop {
-        if let Err(error) = update(&node, &dir, compress).await {
+        if let Err(error) = update(&node, &dir).await {
             warn!(err = %format_args!("{error:#}"), "cannot record the data format; will retry");
             tokio::time::sleep(RETRY_DELAY).await;
         } else if changes.next().await.is_none() {

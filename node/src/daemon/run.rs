@@ -15,7 +15,7 @@ use node_drivers::env::real::RealEnv;
 use node_drivers::net::RealNet;
 use node_peer::{Node, StartMode};
 use node_runtime::env::{Disk as _, Env as _};
-use protocol_base::level::feature;
+use node_services::meta::membership_record;
 use protocol_base::{Fault, Kind, byte_count};
 use protocol_metadata::metadata::FeatureLevel;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -69,6 +69,8 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
         Some(ticket) if config.rejoin => rejoin::prepare(data_dir.path(), ticket)?,
         Some(_) | None => None,
     };
+    // This keeps out the builds that cannot read what this one writes.
+    format::raise(data_dir.path(), FeatureLevel::FLOOR)?;
     let mut disk_options = blocks_dir.disk_options(&config, cipher);
     disk_options.table_files = budget.table_files;
     let disk = RealDisk::open(data_dir.path(), &disk_options)
@@ -95,7 +97,11 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let node =
         Box::pin(startup::start_node(&config, &disk, capacity_bytes, set_aside, env, mode)).await?;
     adoption::complete(data_dir.path())?;
-    update_format(&node, &config, is_member).await?;
+    format::update(&node, data_dir.path()).await?;
+    membership_record::lock_out_version_0_1(node.env()).await?;
+    if config.compress {
+        node.objects().store.enable_compression();
+    }
     startup::start_maintenance(&node, &config, blocks_dir);
     let mut rescue_copies = RescueCopies::start(&node, &config, &key)?;
     rescue_copies.until_compared().await;
@@ -146,26 +152,6 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     drop(data_dir);
     info!("daemon stopped");
     outcome
-}
-
-/// Records the data format, and warns about settings that the cluster's feature level holds back.
-async fn update_format(
-    node: &Node<RealEnv>,
-    config: &Config,
-    is_member: bool,
-) -> anyhow::Result<()> {
-    let level = format::update(node, &config.settings.data_dir, config.compress).await?;
-    if level < feature::RESCUE_COPY && !config.blocks_dirs.is_empty() && is_member {
-        warn!(
-            "the blocks disks lack small files and names until `shoal cluster upgrade` raises the feature level to 5"
-        );
-    }
-    if level < FeatureLevel::DATA_SAFETY && config.compress && is_member {
-        warn!(
-            "blocks are not compressed until `shoal cluster upgrade` raises the feature level to 3"
-        );
-    }
-    Ok(())
 }
 
 fn report_ignored_settings(config: &Config, is_member: bool) {

@@ -206,7 +206,7 @@ pub(super) async fn start_node(
 pub(super) fn start_maintenance(node: &Node<RealEnv>, config: &Config, blocks_dir: BlocksDir) {
     let settings = &config.settings;
     node.meta().resize_change_feed(config.change_feed_bytes);
-    tokio::spawn(format::follow(node.clone(), settings.data_dir.clone(), config.compress));
+    tokio::spawn(format::follow(node.clone(), settings.data_dir.clone()));
     tokio::spawn(node.meta().clone().declare_encryption());
     tokio::spawn(snapshots::run(node.clone(), settings.data_dir.clone(), config.snapshot_interval));
     tokio::spawn(super::startup_reserve::refill(settings.data_dir.clone(), config.memory));

@@ -245,22 +245,16 @@ fn a_name_outside_the_constraints_is_reported_until_the_root_is_replaced() {
 }
 
 #[test]
-fn a_level_3_cluster_needs_an_upgrade_first() {
+fn a_level_3_cluster_can_turn_it_on_in_its_first_start() {
     let dir = tempfile::tempdir().unwrap();
-    let mut refused = Daemon::spawn(dir.path(), &released_directory(3), &["--tls", "auto"]);
-    refused.wait_for("tls = auto needs feature level 4");
-    assert!(!refused.child.wait().unwrap().success());
-    assert!(refused.output().contains("shoal cluster upgrade"));
-    assert_eq!(fs::read_to_string(dir.path().join("data/format")).unwrap(), "3\n");
-
-    let daemon = Daemon::start(dir.path(), "true", &[]);
-    daemon.retry("GET /api/v1/users", "");
-    let change = r#"{"degraded_writes": true}"#;
-    let (status, response) =
-        daemon.request(daemon.connect(), "PATCH /api/v1/cluster/options", change);
-    assert!(status == 409 && response.contains("shoal cluster upgrade"), "{response}");
-    daemon.retry("POST /api/v1/cluster/upgrade", "");
-    drop(daemon);
+    assert!(
+        shoald(dir.path(), &released_directory(3))
+            .arg("--version")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     let peer = HttpsPeer::start(dir.path(), &[]);
     assert!(peer.retry("GET /api/v1/objects/docs/note.txt", "").ends_with("\r\n\r\nsecond"));
 }

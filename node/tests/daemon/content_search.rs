@@ -17,17 +17,9 @@ fn wait_for_note(daemon: &Daemon, word: &str) {
 
 #[test]
 #[ignore = "long"]
-fn the_setting_is_refused_until_the_cluster_is_upgraded() {
+fn the_files_of_a_level_3_cluster_can_be_indexed() {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), &released_directory(3), &[]);
-    daemon.retry("PUT /api/v1/buckets/unindexed", r#"{"index_contents": false}"#);
-    for line in ["PUT /api/v1/buckets/papers", "PATCH /api/v1/buckets/docs"] {
-        let (status, response) = daemon.request(daemon.connect(), line, ON);
-        assert!(status == 409 && response.contains("shoal cluster upgrade"), "{response}");
-    }
-    assert_eq!(daemon.request(daemon.connect(), "GET /api/v1/buckets/papers", "").0, 404);
-
-    daemon.retry("POST /api/v1/cluster/upgrade", "");
     daemon.retry("PATCH /api/v1/buckets/docs", ON);
     wait_for_note(&daemon, "second");
 }

@@ -54,7 +54,7 @@ fn an_unencrypted_directory_refuses_a_key() {
     assert_serves_objects(dir, &[]);
 }
 
-/// Version 0.2 refuses format 3, and version 0.1 a key file that does not have 32 bytes.
+/// Version 0.2 refuses the format, and version 0.1 a key file that does not have 32 bytes.
 #[test]
 fn older_builds_are_locked_out_before_a_database_exists() {
     let dir = workspace();
@@ -66,7 +66,7 @@ fn older_builds_are_locked_out_before_a_database_exists() {
     assert_eq!(daemon.child.wait().unwrap().code(), Some(1));
     let data = dir.path().join("data");
     assert!(!data.join("metadata").exists());
-    assert_eq!(fs::read_to_string(data.join("format")).unwrap(), "3\n");
+    assert_eq!(fs::read_to_string(data.join("format")).unwrap(), "7\n");
     assert_eq!(fs::read(data.join("key")).unwrap().len(), 64);
     Daemon::start(dir.path(), "true", WITH_KEY).wait_for("the admin token is not encrypted");
 }

@@ -27,7 +27,10 @@ impl FeatureLevel {
     pub const RESILIENCE: Self = Self(5);
     /// Adds fixed links, adopted copies and the records that judge late edits, among others.
     pub const EVIDENCE: Self = Self(6);
-    /// The highest level that this build supports.
+    /// The level to which every cluster raises itself. No peer proposes other commands below it, so
+    /// only the state machine, which replays old logs, knows the lower levels.
+    pub const FLOOR: Self = Self(7);
+    /// The highest level that this build supports. Above the floor, only an operator raises it.
     pub const LATEST: Self = Self(7);
 
     /// Checks that a cluster at this level can use a feature of level `required`.

@@ -13,7 +13,7 @@ use node_services::meta::Freshness;
 use protocol_api::LocalNames;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::https::{self, AcmeRecord, Authority, HttpsOp};
-use protocol_metadata::metadata::{Actor, FeatureLevel, Op, Refusal, SettingOp, Source, query};
+use protocol_metadata::metadata::{Actor, Op, Refusal, SettingOp, Source, query};
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use tokio::io::AsyncWriteExt;
@@ -57,7 +57,7 @@ impl AutomaticTls {
     /// this waits for a quorum and creates it.
     ///
     /// # Errors
-    /// The feature level is too low, or a file that the ACME settings name is unusable.
+    /// A file that the ACME settings name is unusable.
     pub async fn start(
         node: &Node<RealEnv>,
         settings: &HttpsSettings,
@@ -131,14 +131,7 @@ impl Renewer {
 
     async fn create_authority(&self) -> Result<(), Fault> {
         let meta = self.node.meta();
-        let read = |state: &dyn Source| Ok((query::level(state)?, https::authority(state)?));
-        let (level, existing) = meta.read(Freshness::Latest, read).await?;
-        if level < FeatureLevel::FILES {
-            let detail = "tls = auto needs feature level 4; start this peer without it, upgrade \
-                          every peer, and run `shoal cluster upgrade` first";
-            return Err(Fault::new(Kind::Invalid, detail));
-        }
-        if existing.is_none() {
+        if meta.read(Freshness::Latest, https::authority).await?.is_none() {
             let local = AutomaticTls::local_names(&self.node).await?;
             let root = authority::create(&local, &self.settings.names, 1, self.node.env().wall())?;
             let op = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::new(root))));

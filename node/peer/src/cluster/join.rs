@@ -12,7 +12,6 @@ use protocol_base::invite::{
     JOIN_ENCRYPTED, JOIN_PART_TIME, JoinOptions, JoinRequest, Ticket, WELCOME_PEERS_MAX, Welcome,
     decode_answer, encode_answer, secret_hash,
 };
-use protocol_base::level::feature;
 use protocol_base::limits::SUPPORTED_PEERS_MAX;
 use protocol_base::{ClusterId, Fault, Kind, PeerId};
 use protocol_metadata::metadata::{
@@ -168,17 +167,12 @@ async fn admit<E: Env>(
     let raft_id = member.raft_id;
     check_room(meta, from, secret_hash).await?;
     let mut is_part_time = part_time.is_some();
-    if is_part_time {
-        meta.require_level(feature::PART_TIME).await?;
-    }
     if options.rejoin {
         let earlier = move |state: &dyn Source| attendance::of(state, from);
         is_part_time |= meta.read(Freshness::Local, earlier).await?.is_part_time;
         remove_predecessor(meta, secret_hash, &mut member, encrypted.is_some()).await?;
     }
-    let is_recordable = encrypted.is_some()
-        && meta.read(Freshness::Local, query::level).await? >= FeatureLevel::DATA_SAFETY;
-    let op = match is_recordable {
+    let op = match encrypted.is_some() {
         true => Op::Setting(SettingOp::JoinEncrypted { secret_hash, member: Box::new(member) }),
         false => Op::Join { secret_hash, member },
     };
@@ -251,7 +245,7 @@ async fn check_level<E: Env>(meta: &Meta<E>, supported: FeatureLevel) -> Result<
     // needs a linearizable read.
     let freshness =
         if supported < meta.supported_level() { Freshness::Latest } else { Freshness::Local };
-    let level = meta.read(freshness, query::level).await?;
+    let level = meta.read(freshness, query::level).await?.max(meta.floor());
     if supported >= level {
         return Ok(());
     }

@@ -199,7 +199,7 @@ pub(crate) async fn ensure_member<E: Env>(
             }
             // An upgraded cluster keeps its names hidden, so only founding turns this on.
             let list_people = Op::Setting(SettingOp::ListPeople(true));
-            if meta.read(Freshness::Local, query::level).await? >= list_people.required_level() {
+            if meta.supported_level() >= list_people.required_level() {
                 meta.propose(list_people, Actor::System, SETUP_TIMEOUT).await?;
             }
             if is_part_time {

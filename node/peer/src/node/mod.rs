@@ -31,9 +31,7 @@ use protocol_base::{Cid, ClusterId, Fault, Kind, OwnerId, PeerId, WallTime};
 use protocol_blocks::repair::RepairStatus;
 use protocol_blocks::work::Collect;
 use protocol_federation::search::Query;
-use protocol_metadata::metadata::{
-    Actor, BucketName, FeatureLevel, Op, Outcome, RequestId, Written, query,
-};
+use protocol_metadata::metadata::{Actor, BucketName, Op, Outcome, RequestId, Written, query};
 
 use crate::cluster::ClusterContext;
 use crate::federation::{self, Catalogs};
@@ -106,16 +104,6 @@ impl<E: Env> Node<E> {
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.objects().store.usage()
-    }
-
-    /// Compresses new blocks until the peer stops, if the cluster is at feature level 3. Returns
-    /// whether it is. Older builds must already be unable to open the data directory.
-    pub async fn enable_compression(&self) -> Result<bool, Fault> {
-        let level = self.meta().read(Freshness::Local, query::level).await?;
-        if level >= FeatureLevel::DATA_SAFETY {
-            self.objects().store.enable_compression();
-        }
-        Ok(self.objects().store.compresses())
     }
 
     /// Returns how much of the index anti-entropy and garbage collection have read.

@@ -46,11 +46,13 @@ pub async fn start<E: Env>(env: E, settings: NodeSettings) -> Result<Node<E>, Fa
     let store = store::start(env.clone(), settings.store.clone()).await?;
     (0..settings.rescue_copies).for_each(|volume| store.hold_for(volume, true));
     let rpc = Rpc::new(env.clone(), RpcMetrics::default());
-    let meta_settings =
-        MetaSettings { observer: settings.observer.clone(), ..MetaSettings::new(cluster) };
+    let meta_settings = MetaSettings {
+        level: settings.level,
+        observer: settings.observer.clone(),
+        ..MetaSettings::new(cluster)
+    };
     let opened_at = if settings.index.is_some() { StateId::read(&env).await } else { None };
     let meta = Meta::start(env.clone(), meta_settings, rpc.clone()).await?;
-    meta.limit_level(settings.level);
     cluster::verify_peer_key(&env, &meta).await?;
     if settings.witness {
         cluster::check_witness(&meta, store.usage().blocks).await?;

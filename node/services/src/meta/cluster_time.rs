@@ -1,21 +1,19 @@
 //! Supplies the readings that advance cluster time (see `protocol_metadata::metadata::ClusterClock`).
 
-use std::sync::atomic::Ordering;
-
 use node_runtime::env::Env;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use protocol_base::fault_injection::Bug;
 use protocol_base::{Fault, WallTime};
-use protocol_metadata::metadata::{ClockReading, ClusterClock, Effect, FeatureLevel, query};
-use tracing::warn;
+use protocol_metadata::metadata::{ClockReading, ClusterClock, query};
 
 use super::handle::Meta;
 use super::read::Freshness;
 
 impl<E: Env> Meta<E> {
-    /// Reads this peer's monotonic clock. Returns `None` while a member might not decode a reading.
+    /// Reads this peer's monotonic clock. Returns `None` below the floor, where a member that blocks
+    /// the raise might not decode a reading.
     pub(super) fn clock_reading(&self) -> Option<ClockReading> {
-        if !self.has_cluster_time().load(Ordering::Relaxed) {
+        if !self.has_seen_level(self.floor()) {
             return None;
         }
         if self.bugs().has(Bug::TrustWallClock) {
@@ -35,25 +33,5 @@ impl<E: Env> Meta<E> {
             Some(clock.now.after_millis(reading.since(clock.reading?)?))
         };
         Ok(clock.zip(self.clock_reading()).and_then(advanced))
-    }
-
-    /// Enables readings now or as soon as the cluster reaches their feature level.
-    pub(super) async fn enable_cluster_time(&self) {
-        let mut changes = self.effects(|effect| *effect == Effect::SettingsChanged);
-        if self.check_time_level().await {
-            return;
-        }
-        let meta = self.clone();
-        self.env().spawn("meta.cluster_time", async move {
-            while changes.next().await.is_some() && !meta.check_time_level().await {}
-        });
-    }
-
-    async fn check_time_level(&self) -> bool {
-        let level = self.read(Freshness::Local, query::level).await;
-        let level = level.inspect_err(|fault| warn!(err = %fault, "cannot read the feature level"));
-        let is_reached = level.is_ok_and(|level| level >= FeatureLevel::DATA_SAFETY);
-        self.has_cluster_time().store(is_reached, Ordering::Relaxed);
-        is_reached
     }
 }

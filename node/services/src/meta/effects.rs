@@ -91,7 +91,10 @@ impl EffectPublisher {
         let (queue, receiver) = mpsc::channel(META_EFFECTS_MAX);
         let missed = Arc::new(AtomicBool::new(false));
         let subscriber = Subscriber { wants, queue, missed: Arc::clone(&missed) };
-        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner).push(subscriber);
+        let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
+        // Short subscriptions would pile up while no command is applied.
+        subscribers.retain(|subscriber| !subscriber.queue.is_closed());
+        subscribers.push(subscriber);
         Effects { queue: receiver, missed }
     }
 

@@ -85,12 +85,12 @@ struct Inner<E: Env> {
     quorum_probe: QuorumProbe,
     replication_pause: ReplicationPause,
     corruption: OnceLock<String>,
-    /// Caps the supported feature level, so that this build can emulate an older one.
-    level_limit: OnceLock<FeatureLevel>,
     /// The highest feature level that the local state was seen to have.
     highest_level_seen: AtomicU32,
-    /// Whether the cluster is at a level where commands carry clock readings.
-    has_cluster_time: AtomicBool,
+    /// What last kept this peer from reaching the floor.
+    floor_obstacle: std::sync::Mutex<Option<String>>,
+    /// Held while founding, which raises the level itself.
+    founding: Mutex<()>,
     /// Identifies this process's monotonic clock. The Raft id and term cannot: a proposal that is
     /// stamped just after a restart can still have the previous process's term.
     clock_id: u64,
@@ -198,9 +198,9 @@ impl<E: Env> Meta<E> {
             quorum_probe: QuorumProbe::default(),
             replication_pause,
             corruption: OnceLock::new(),
-            level_limit: OnceLock::new(),
-            highest_level_seen: AtomicU32::new(FeatureLevel::RELEASED.0),
-            has_cluster_time: AtomicBool::new(false),
+            highest_level_seen: AtomicU32::new(0),
+            floor_obstacle: Default::default(),
+            founding: Mutex::new(()),
             clock_id: env.prng().next_u64(),
             walk_rests: RestQueue::default(),
             env,
@@ -208,7 +208,7 @@ impl<E: Env> Meta<E> {
         let meta = Self { inner: Opaque::new(inner), client: None };
         meta.env().spawn("meta.watch", meta.clone().watch(role_sender));
         meta.follow_timeouts().await;
-        meta.enable_cluster_time().await;
+        meta.start_raising().await;
         // A founder has no other voters to wait for.
         meta.participate_if_confirmed();
         meta.env().spawn("meta.check_in", meta.clone().run_rollback_check());
@@ -236,13 +236,14 @@ impl<E: Env> Meta<E> {
         !self.inner.log.is_pristine()
     }
 
-    /// Founds a Raft group with this peer as its only voter, and commits the first command. It also
-    /// completes an interrupted earlier attempt.
+    /// Founds a Raft group with this peer as its only voter, commits the first command and raises the
+    /// level to the floor. It also completes an interrupted earlier attempt.
     ///
     /// # Errors
     /// [`Kind::Conflict`] if this peer is already in a group with other peers, or the command is
     /// rejected.
     pub async fn found(&self, first: Command) -> Result<Outcome, Fault> {
+        let _founding = self.founding().lock().await;
         if self.is_initialised() {
             // openraft reports no voters until it has read its log.
             let mut changes = self.watch_status();
@@ -260,7 +261,9 @@ impl<E: Env> Meta<E> {
             let members = std::collections::BTreeMap::from([(self.raft_id().0, node)]);
             self.on_host(self.raft().initialize(members)).await.map_err(failed)?;
         }
-        self.submit(first, FOUND_TIMEOUT).await
+        let outcome = self.commit(first, FOUND_TIMEOUT).await??;
+        self.raise_to_floor().await?;
+        Ok(outcome)
     }
 
     /// Returns this peer's view of the Raft group.
@@ -466,25 +469,24 @@ impl<E: Env> Meta<E> {
         &self.inner.corruption
     }
 
-    /// Sets the level that this peer claims to support. Only the first call has an effect.
-    pub fn limit_level(&self, level: FeatureLevel) {
-        self.inner.level_limit.get_or_init(|| level.min(FeatureLevel::LATEST));
-    }
-
     pub fn supported_level(&self) -> FeatureLevel {
-        self.inner.level_limit.get().copied().unwrap_or(FeatureLevel::LATEST)
+        self.inner.settings.level
     }
 
     pub(super) fn highest_level_seen(&self) -> &AtomicU32 {
         &self.inner.highest_level_seen
     }
 
-    pub(super) fn clock_id(&self) -> u64 {
-        self.inner.clock_id
+    pub(super) fn floor_obstacle(&self) -> &std::sync::Mutex<Option<String>> {
+        &self.inner.floor_obstacle
     }
 
-    pub(super) fn has_cluster_time(&self) -> &AtomicBool {
-        &self.inner.has_cluster_time
+    pub(super) fn founding(&self) -> &Mutex<()> {
+        &self.inner.founding
+    }
+
+    pub(super) fn clock_id(&self) -> u64 {
+        self.inner.clock_id
     }
 
     pub(super) fn replication_pause(&self) -> &ReplicationPause {

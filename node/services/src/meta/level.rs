@@ -1,4 +1,4 @@
-//! Finds out which feature level the members support, and raises the cluster's.
+//! Finds out which feature level the members support, and plans an operator's upgrade.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -16,9 +16,6 @@ use super::read::Freshness;
 
 /// How long a member may take to report its build.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The only version that predates [`RaftRequest::Version`].
-const RELEASED_VERSION: &str = "0.1.0";
 
 /// The software that a member runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,11 +42,12 @@ impl<E: Env> Meta<E> {
             .await
         {
             Ok(RaftResponse::Version { version, level }) => Some(Build { version, level }),
-            Err(fault) if fault.kind == Kind::Invalid => {
-                Some(Build { version: RELEASED_VERSION.to_owned(), level: FeatureLevel::RELEASED })
-            }
             Ok(_) | Err(_) => None,
         }
+    }
+
+    pub(super) async fn builds_of(&self, members: &[Member]) -> Vec<Option<Build>> {
+        join_all(members.iter().map(|member| self.build_of(member))).await
     }
 
     /// Returns the command that raises the cluster to this peer's level, or `None` if it is there.
@@ -62,7 +60,7 @@ impl<E: Env> Meta<E> {
             return Ok(None);
         }
         let members = self.read(Freshness::Local, all_members).await?;
-        let builds = join_all(members.iter().map(|member| self.build_of(member))).await;
+        let builds = self.builds_of(&members).await;
         let obstacles = members.iter().zip(builds).filter_map(|(member, build)| match build {
             Some(build) if build.level >= level => None,
             Some(build) => Some(format!("{} runs version {}", member.name, build.version)),
@@ -80,12 +78,16 @@ impl<E: Env> Meta<E> {
         Ok(Some(Op::Control(ControlOp::RaiseLevel { level, members })))
     }
 
-    /// Checks that the cluster has reached a level. Levels never fall, so the local state suffices
-    /// to confirm it.
+    /// Waits for the floor, and checks that the cluster has reached a level. Levels never fall, so
+    /// the local state suffices to confirm it.
     ///
     /// # Errors
     /// [`Kind::Conflict`] if it has not, or [`Kind::Unavailable`] if that cannot be established.
     pub async fn require_level(&self, required: FeatureLevel) -> Result<(), Fault> {
+        if !self.has_seen_level(self.floor()) {
+            // Boxed, because every proposal holds this future.
+            Box::pin(self.wait_for_floor()).await?;
+        }
         if self.has_local_level(required).await? {
             return Ok(());
         }
@@ -94,10 +96,15 @@ impl<E: Env> Meta<E> {
 
     /// Returns whether the local state has reached a level.
     pub(super) async fn has_local_level(&self, level: FeatureLevel) -> Result<bool, Fault> {
-        let seen = self.highest_level_seen();
-        if seen.load(Ordering::Relaxed) < level.0 {
-            seen.fetch_max(self.read(Freshness::Local, query::level).await?.0, Ordering::Relaxed);
+        if !self.has_seen_level(level) {
+            let local = self.read(Freshness::Local, query::level).await?;
+            self.highest_level_seen().fetch_max(local.0, Ordering::Relaxed);
         }
-        Ok(seen.load(Ordering::Relaxed) >= level.0)
+        Ok(self.has_seen_level(level))
+    }
+
+    /// Like [`Self::has_local_level`], as of its last read.
+    pub(super) fn has_seen_level(&self, level: FeatureLevel) -> bool {
+        self.highest_level_seen().load(Ordering::Relaxed) >= level.0
     }
 }

@@ -18,7 +18,7 @@ const RECORD_KEY: &[u8] = b"home";
 /// The key under which a cluster's secret seed is kept during founding.
 const SEED_KEY: &[u8] = b"seed";
 
-/// The record's version at feature level 2 and above. Its body is unchanged. Version 0.1 ignores the
+/// The record's version once its peer has started. Its body is unchanged. Version 0.1 ignores the
 /// `format` file but reads this record before anything else, and so refuses the directory.
 const LOCKED_VERSION: u8 = 2;
 
@@ -129,7 +129,7 @@ impl MembershipRecord {
 }
 
 /// Makes a member's data directory unreadable to version 0.1, which would not enforce permissions.
-pub async fn lock_out_released_build<E: Env>(env: &E) -> Result<(), Fault> {
+pub async fn lock_out_version_0_1<E: Env>(env: &E) -> Result<(), Fault> {
     let found =
         env.disk().get(Map::RaftState, Bytes::from_static(RECORD_KEY)).await.map_err(failed)?;
     let Some(record) = found.filter(|record| record.first() == Some(&FORMAT_VERSION)) else {

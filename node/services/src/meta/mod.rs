@@ -22,6 +22,7 @@ mod convert;
 mod due;
 mod effects;
 mod encryption;
+mod floor;
 mod flusher;
 mod handle;
 mod identity;

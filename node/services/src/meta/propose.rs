@@ -14,7 +14,7 @@ use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use protocol_base::{Fault, Instant, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
-    Actor, Command, FeatureLevel, Op, Outcome, Refusal, RequestId, StampedCommand, decode_answer,
+    Actor, Command, Op, Outcome, Refusal, RequestId, StampedCommand, decode_answer,
 };
 use protocol_metadata::raft::{RaftRequest, RaftResponse};
 
@@ -52,10 +52,13 @@ impl<E: Env> Meta<E> {
     /// The state machine's rejection, or [`Kind::Invalid`] if the command is too long. On timeout,
     /// [`Kind::Unavailable`] with a message that says whether the outcome is unknown.
     pub async fn propose(&self, op: Op, actor: Actor, timeout: Duration) -> Result<Outcome, Fault> {
+        self.submit(self.new_command(op, actor), timeout).await
+    }
+
+    pub(super) fn new_command(&self, op: Op, actor: Actor) -> Command {
         let mut request = [0; 16];
         self.env().fill_secret(&mut request);
-        let command = Command { request: RequestId(request), at: WallTime::default(), actor, op };
-        self.submit(command, timeout).await
+        Command { request: RequestId(request), at: WallTime::default(), actor, op }
     }
 
     /// Like [`Meta::propose`], for a command whose request id the caller has chosen.
@@ -71,17 +74,18 @@ impl<E: Env> Meta<E> {
     ) -> Result<Result<Outcome, Refusal>, Fault> {
         // An older member would stop on a command above the cluster's level.
         self.require_level(command.op.required_level()).await?;
+        self.commit(command, timeout).await
+    }
+
+    /// Like [`Meta::decide`], at any feature level. Only founding and the raise to the floor skip that check.
+    pub(super) async fn commit(
+        &self,
+        command: Command,
+        timeout: Duration,
+    ) -> Result<Result<Outcome, Refusal>, Fault> {
         let began = self.env().now();
         let end = began.after(self.timeouts().scale(timeout));
-        let client = match self.client() {
-            Some(client) if self.has_local_level(FeatureLevel::FILES).await? => {
-                Some(RequestContext::clone(client))
-            }
-            Some(client) if self.has_local_level(FeatureLevel::DATA_SAFETY).await? => {
-                Some(client.for_level_3())
-            }
-            Some(_) | None => None,
-        };
+        let client = self.client().map(|client| RequestContext::clone(client));
         let is_expedited = !commit_notice::may_delay(&command.op);
         let bytes = StampedCommand { command, reading: None, client }.encode();
         let bytes = bytes.map_err(|error| Fault::new(Kind::Invalid, error.to_string()))?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use protocol_base::fault_injection::{Bug, Bugs};
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::META_ENTRIES_MAX;
 use protocol_base::{ClusterId, Fault, Kind};
 use protocol_metadata::metadata::{Command, Op};
@@ -109,6 +110,8 @@ pub struct MetaSettings {
     /// Whether the leader runs its background tasks, such as voter changes, lease expiry and
     /// purging. Tests of single steps disable them.
     pub controller: bool,
+    /// The highest feature level that this peer claims. The simulator lowers it to model older builds.
+    pub level: FeatureLevel,
     /// The simulator's observer.
     pub observer: Observer,
 }
@@ -126,6 +129,7 @@ impl MetaSettings {
             sync_before_return: false,
             mark_pause: MARKER_INTERVAL,
             controller: true,
+            level: FeatureLevel::LATEST,
             observer: Observer::default(),
         }
     }

@@ -46,8 +46,7 @@ impl Payload {
 }
 
 impl<E: Env> Store<E> {
-    /// Compresses new blocks from now until the store stops. Builds below feature level 3 would
-    /// discard such records, so they must already be locked out.
+    /// Compresses new blocks from now until the store stops.
     pub fn enable_compression(&self) {
         self.shared.compresses.store(true, Ordering::Relaxed);
     }

@@ -9,7 +9,6 @@ use node_api::config::{Config, S3Address};
 use node_api::http::ServerCertificate;
 use node_drivers::local_name;
 use protocol_api::LocalNames;
-use protocol_metadata::metadata::FeatureLevel;
 
 use super::machine::Machine;
 use super::{account, block_on, service, units};
@@ -56,14 +55,7 @@ pub(super) fn check_startable(
         ensure!(path.is_absolute(), "the configuration needs an absolute path for {path:?}");
     }
     ensure!(config.settings.http.port() != 0, "setup needs a fixed port in http");
-    let is_old = format::check(data_dir)?.is_some_and(|level| level < FeatureLevel::FILES);
-    // A peer that is still joining has not learnt the cluster's level.
-    if is_old && config.settings.join.is_none() && format::has_cluster_id(data_dir)? {
-        ensure!(
-            !config.https.is_automatic,
-            "the cluster in {shown} needs `shoal cluster upgrade` before it can use tls = auto"
-        );
-    }
+    format::check(data_dir)?;
     if is_running {
         return Ok(());
     }

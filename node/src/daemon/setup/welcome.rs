@@ -7,7 +7,6 @@ use anyhow::Context;
 use node_api::config::Config;
 use node_api::tls::own_endpoint;
 use protocol_api::{Account, Endpoints, InvitationLink};
-use protocol_metadata::metadata::FeatureLevel;
 use protocol_metadata::metadata::address::parse_base_url;
 use reqwest::{Method, StatusCode, Url};
 use serde_json::json;
@@ -17,7 +16,7 @@ use super::machine::Machine;
 use super::wait::POLL_INTERVAL;
 use super::{detached, qr};
 use crate::daemon::data_dir::ADMIN_TOKEN;
-use crate::daemon::{format, print_line};
+use crate::daemon::print_line;
 
 /// How long a ready peer may take to claim its `.local` name.
 const LOCAL_NAME_TIMEOUT: Duration = Duration::from_secs(20);
@@ -56,7 +55,7 @@ pub(super) fn print(machine: &Machine, config: &Config) -> anyhow::Result<()> {
     if api.zone_count().map_or(has_zone, |zones| zones > 1) {
         print_line(ZONES_ADVICE)?;
     }
-    let Some(admin) = administrator(&api, config)? else {
+    let Some(admin) = administrator(&api)? else {
         // Reading the cluster's URL needs a token, so this link leads to the peer itself.
         let root = config.https.is_automatic.then(|| api.root_fingerprint()).transpose()?;
         return print_login(&peer, root.as_deref());
@@ -86,9 +85,9 @@ fn print_login(url: &str, fingerprint: Option<&str>) -> anyhow::Result<()> {
     print_line(&format!("On the command line: shoal login '{url}{fragment}' --user admin"))
 }
 
-/// Returns `None` unless this peer has a working token, and the cluster can give `admin` a password.
-fn administrator(api: &LocalApi, config: &Config) -> anyhow::Result<Option<Account>> {
-    if !api.has_token() || format::check(&config.settings.data_dir)? < Some(FeatureLevel::FILES) {
+/// Returns `None` unless this peer has a working token.
+fn administrator(api: &LocalApi) -> anyhow::Result<Option<Account>> {
+    if !api.has_token() {
         return Ok(None);
     }
     let response = api.call(Method::GET, "users/admin", None)?;

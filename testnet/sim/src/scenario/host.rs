@@ -182,7 +182,7 @@ impl Host {
         }
         let mut state = lock(&self.state);
         if state.compresses {
-            node.env().spawn("compression", enable_compression(node.clone()));
+            node.objects().store.enable_compression();
         }
         state.node = Some(node);
         state.is_member = true;
@@ -236,12 +236,5 @@ impl Host {
             outcome = outcome => outcome.ok(),
             () = clock.sleep(timeout) => None,
         }
-    }
-}
-
-/// Waits until the peer has applied the feature level that compression needs.
-async fn enable_compression(node: Node<SimEnv>) {
-    while node.enable_compression().await != Ok(true) {
-        node.env().sleep_until(node.env().now().after(Duration::from_secs(1))).await;
     }
 }

@@ -9,7 +9,7 @@ use node_services::meta::Freshness;
 use node_services::meta::recovery::{self, Survivor};
 use protocol_base::dag::ByteRange;
 use protocol_base::topology::{ReplicaCount, Zone};
-use protocol_base::{Cid, Fault, Kind};
+use protocol_base::{Cid, Kind};
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Member, Op, query};
 use testnet_sim::scenario::cluster::{Cluster, Host};
 use testnet_sim::scenario::operator;
@@ -35,11 +35,6 @@ async fn start(cluster: &Cluster, host: &Arc<Host>) -> Node<SimEnv> {
     host.node().expect("the peer is running")
 }
 
-async fn upgrade(node: &Node<SimEnv>) -> Result<(), Fault> {
-    let Some(op) = node.meta().plan_upgrade().await? else { return Ok(()) };
-    node.meta().propose(op, Actor::System, TIMEOUT).await.map(drop)
-}
-
 async fn assert_readable(node: &Node<SimEnv>, roots: &[Cid]) {
     for root in roots {
         let pins = node.meta().read(Freshness::Latest, {
@@ -51,9 +46,14 @@ async fn assert_readable(node: &Node<SimEnv>, roots: &[Cid]) {
     }
 }
 
+async fn level_of(node: &Node<SimEnv>) -> FeatureLevel {
+    node.meta().read(Freshness::Latest, query::level).await.expect("there is a quorum")
+}
+
 #[test]
 #[ignore = "long"]
-fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
+fn a_cluster_raises_itself_once_no_running_member_is_older() {
+    const OLD: FeatureLevel = FeatureLevel(3);
     let body = async |world: testnet_sim::World| {
         let mut prng = world.prng();
         let mut plan = Plan::draw(&mut prng, Some(4));
@@ -61,44 +61,44 @@ fn the_level_rises_only_after_the_last_member_and_survives_a_power_cut() {
         let oracle = Oracle::new(&world);
         let cluster = Cluster::new(&world, &oracle, plan, Default::default());
         let mut hosts = cluster.hosts();
-        hosts.iter().for_each(|host| host.set_level(FeatureLevel::RELEASED));
+        hosts.iter().for_each(|host| host.set_level(OLD));
         assert!(operator::form(&cluster).await, "the cluster forms");
+        world.clock().sleep(TIMEOUT).await;
 
-        // The learner goes last: the voters alone must not be enough.
+        // The learner goes last: while it runs, the voters alone must not be enough.
         hosts.sort_by_key(|host| !is_voter(host));
+        let (learner, voters) = hosts.split_last().expect("there are hosts");
         let pause = || Op::Control(ControlOp::PauseGc { paused: true });
         let mut roots = Vec::new();
-        for (done, host) in hosts.iter().enumerate() {
-            let first = hosts[0].node().expect("the peer is running");
-            if done > 0 {
-                assert_eq!(upgrade(&first).await.unwrap_err().kind, Kind::Conflict);
-            }
-            let early = first.meta().propose(pause(), Actor::System, TIMEOUT).await;
-            assert_eq!(early.unwrap_err().kind, Kind::Conflict);
-            roots.push(store(&first, 4_000).await);
+        for host in voters {
+            roots.push(store(&learner.node().expect("the peer is running"), 4_000).await);
             host.crash(CrashKind::Power);
             host.set_level(FeatureLevel::LATEST);
-            start(&cluster, host).await;
+            let node = start(&cluster, host).await;
             world.clock().sleep(TIMEOUT).await;
+            let early = node.meta().propose(pause(), Actor::System, TIMEOUT).await.unwrap_err();
+            assert!(early.kind == Kind::Unavailable && early.detail.contains("runs version"));
+            assert_eq!(level_of(&node).await, OLD);
         }
 
-        // The power fails at a random point of the upgrade, which is then repeated.
-        let cut = Duration::from_micros(prng.below(40_000));
-        hosts[0].call(cut, async |node| upgrade(&node).await).await;
-        hosts.iter().for_each(|host| host.crash(CrashKind::Power));
-        hosts.iter().for_each(Host::boot);
+        // An offline member does not block the raise, and the power fails at a random point of it.
+        learner.crash(CrashKind::Power);
+        world.clock().sleep(Duration::from_millis(prng.below(4_000))).await;
+        voters.iter().for_each(|host| host.crash(CrashKind::Power));
+        voters.iter().for_each(Host::boot);
         world.clock().sleep(TIMEOUT).await;
         let first = hosts[0].node().expect("the peer is running");
-        upgrade(&first).await.expect("every member supports the level");
-        first.meta().propose(pause(), Actor::System, TIMEOUT).await.expect("the level allows it");
+        first.meta().propose(pause(), Actor::System, TIMEOUT).await.expect("the level has risen");
+        learner.set_level(FeatureLevel::LATEST);
+        start(&cluster, learner).await;
+        world.clock().sleep(TIMEOUT).await;
         for node in hosts.iter().map(|host| host.node().expect("the peer is running")) {
-            let level = node.meta().read(Freshness::Latest, query::level).await;
-            assert_eq!(level, Ok(FeatureLevel::LATEST));
+            assert_eq!(level_of(&node).await, FeatureLevel::FLOOR);
             assert_readable(&node, &roots).await;
         }
 
         let old = cluster.add(Zone::default());
-        old.set_level(FeatureLevel::RELEASED);
+        old.set_level(OLD);
         operator::invite(&cluster, &hosts[0], &old).await;
         old.boot();
         world.clock().sleep(TIMEOUT).await;

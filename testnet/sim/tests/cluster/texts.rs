@@ -11,7 +11,7 @@ use node_services::peers::Placements;
 use protocol_base::topology::{ReplicaCount, Zone};
 use protocol_base::{Cid, Codec};
 use protocol_federation::text::{EXTRACTOR_VERSION, Tools};
-use protocol_metadata::metadata::{Actor, ClassOp, FeatureLevel, Op};
+use protocol_metadata::metadata::{ClassOp, Op};
 use testnet_sim::scenario::cluster::{Cluster, Host};
 use testnet_sim::scenario::plan::Plan;
 use testnet_sim::scenario::texts::documents::{self, bucket, name, set_indexed};
@@ -335,46 +335,6 @@ fn an_erasure_coded_file_is_read_without_counting_as_a_download() {
         index(cluster).await;
         expect_everywhere(cluster, &[document]).await;
         assert_eq!(downloads(), before);
-    });
-}
-
-#[test]
-fn extraction_starts_only_after_the_last_peer_is_upgraded() {
-    on_prepared(
-        3,
-        |host| host.set_level(FeatureLevel::DATA_SAFETY),
-        async |cluster: &Cluster| {
-            let stored = fill(cluster, 5).await;
-            for host in cluster.hosts() {
-                assert!(
-                    documents::propose(node(cluster, 0), set_indexed(BUCKET, true)).await.is_err()
-                );
-                host.set_level(FeatureLevel::LATEST);
-                restart(cluster, &host).await;
-            }
-            sleep(cluster, 15).await;
-            assert_eq!(extractions(cluster), 0);
-            let first = node(cluster, 0);
-            if let Some(op) = first.meta().plan_upgrade().await.unwrap() {
-                first.meta().propose(op, Actor::System, Duration::from_secs(20)).await.unwrap();
-            }
-            index(cluster).await;
-            expect_everywhere(cluster, &stored).await;
-        },
-    );
-}
-
-#[test]
-fn new_tools_and_retries_wait_for_feature_level_5() {
-    let prepare = |host: &Host| host.set_level(FeatureLevel::FILES);
-    on_prepared(1, prepare, async |cluster: &Cluster| {
-        let host = &cluster.hosts()[0];
-        let tools = Tools::OCR.union(Tools::CURRENT_PARSERS);
-        host.machine.set_extractor(FakeExtractor::new(&cluster.world, tools));
-        index(cluster).await;
-        restart(cluster, host).await;
-        assert_eq!(node(cluster, 0).texts().cluster_tools(), Tools::OCR);
-        assert!(node(cluster, 0).texts().retry(&[]).await.is_err());
     });
 }
 
