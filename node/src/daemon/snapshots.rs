@@ -16,6 +16,7 @@ use node_runtime::env::{Disk, Env};
 use node_services::meta::walk_pacer::WalkPacer;
 use node_services::meta::{Backup, Freshness};
 use protocol_base::Fault;
+use protocol_base::level::FeatureLevel;
 use protocol_base::sealing::BackupEncryptor;
 use protocol_metadata::metadata::query;
 use tokio::io::AsyncWriteExt;
@@ -58,7 +59,7 @@ pub(crate) async fn run(node: Node<RealEnv>, data_dir: PathBuf, interval: Durati
     let started = env.now();
     let mut pacer = node.meta().walk_pacer();
     // Corruption is logged and latched by the read itself.
-    if let Ok(mut backup) = node.meta().backup().await {
+    if let Ok(mut backup) = node.meta().backup(FeatureLevel::LATEST).await {
         while let Ok(Some(_)) = next_chunk(&mut backup, &mut pacer).await {}
     }
     let age = list(&data_dir).pop().and_then(|path| path.metadata().ok()?.modified().ok());
@@ -128,7 +129,7 @@ async fn save(
     let name = format!("metadata-{}.{EXTENSION}", super::timestamp(node.env().wall()));
     let path = directory.join(name);
     let unwritable = || format!("cannot write {}", partial.display());
-    let mut backup = node.meta().compressed_backup().await?;
+    let mut backup = node.meta().backup(FeatureLevel::LATEST).await?;
     tokio::fs::create_dir_all(&directory).await.with_context(unwritable)?;
     let mut file = tokio::fs::File::create(&partial).await.with_context(unwritable)?;
     let mut unsynced = 0;

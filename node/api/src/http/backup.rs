@@ -24,8 +24,8 @@ use crate::common::{Api, Services};
 /// Returns a consistent, checksummed snapshot of the metadata, for `shoald recover --from`.
 ///
 /// It contains no blocks, but does contain the catalog signing key. Requires an administrator.
-/// From feature level 4, `Accept: application/vnd.shoal.backup.v2` selects compressed pages.
-/// Its parameter `level` names the highest feature level that the client accepts in the header.
+/// In `Accept: application/vnd.shoal.backup.v2; level=N`, the parameter names the highest feature
+/// level that the client accepts in the header.
 #[utoipa::path(get, path = "/api/v1/cluster/backup", responses(
     (status = 200, body = String, content_type = "application/octet-stream"), (status = 429, body = api::Problem)))]
 pub(super) async fn download(
@@ -39,7 +39,7 @@ pub(super) async fn download(
         Fault::busy("this peer is already serving a backup", Duration::from_secs(5))
     })?;
     let accept = request_headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    let mut backup = api.node.meta().backup_for(client_level(accept.unwrap_or_default())).await?;
+    let mut backup = api.node.meta().backup(client_level(accept.unwrap_or_default())).await?;
     let (sender, mut receiver) = mpsc::channel(1);
     let env = api.node.env().clone();
     // A task of its own can time out while the connection is not being polled.
@@ -61,12 +61,10 @@ pub(super) async fn download(
     Ok((headers, body).into_response())
 }
 
-/// Returns the highest level that a client with this `Accept` header is sure to support. Version 0.4
-/// sends no level, and versions 0.2 and 0.3 send no media type.
+/// Returns the highest level that a client with this `Accept` header is sure to support.
 fn client_level(accept: &str) -> FeatureLevel {
-    let Some(media_type) = accept.split(',').find(|it| it.contains(COMPRESSED_MEDIA_TYPE)) else {
-        return FeatureLevel::ACCESS_CONTROL;
-    };
-    let level = media_type.split(';').find_map(|it| it.trim().strip_prefix("level=")?.parse().ok());
-    FeatureLevel(level.unwrap_or(0)).max(FeatureLevel::FILES)
+    let media_type = accept.split(',').find(|it| it.contains(COMPRESSED_MEDIA_TYPE));
+    let mut parameters = media_type.unwrap_or_default().split(';');
+    let level = parameters.find_map(|it| it.trim().strip_prefix("level=")?.parse().ok());
+    level.map_or(FeatureLevel::FLOOR, FeatureLevel)
 }

@@ -31,16 +31,16 @@ struct BackupPages<V> {
 }
 
 impl<V: DiskSnapshot> BackupPages<V> {
-    fn new(view: &V, generation: u32, aligned_tables: &[u8]) -> Self {
+    fn new(view: &V, generation: u32) -> Self {
         let mut rest = Pages::new(view, generation);
         let mut ranges = Vec::new();
         let mut tables = Vec::new();
-        for &table in aligned_tables {
+        for table in OBJECT_TABLES {
             ranges.push(rest.split_to(key_in(generation, &[table])));
             tables.push(rest.split_to(key_in(generation, &[table + 1])));
         }
         ranges.push(rest);
-        Self { ranges, tables, buffers: vec![Rows::new(); aligned_tables.len()] }
+        Self { ranges, tables, buffers: vec![Rows::new(); OBJECT_TABLES.len()] }
     }
 
     /// Returns the next page, which is empty at the end.
@@ -81,7 +81,6 @@ pub struct Backup<E: Env> {
     meta: Meta<E>,
     index: u64,
     pages: BackupPages<<E::Disk as Disk>::View>,
-    is_compressed: bool,
     has_secrets: bool,
     start: Option<Bytes>,
     encoder: Option<BackupEncoder>,
@@ -96,46 +95,26 @@ impl<E: Env> fmt::Debug for Backup<E> {
 impl<E: Env> Meta<E> {
     /// Starts a backup of everything that this peer has applied. Writes continue meanwhile.
     ///
+    /// A client refuses a header above its level, although it never interprets the rows. The header
+    /// therefore states at most `client`, and at least the floor, whose encoding the pages have. A
+    /// restore checks the level that the rows record.
+    ///
     /// # Errors
     /// [`Kind::Unavailable`] while the peer is joining, or a disk error.
-    pub async fn backup(&self) -> Result<Backup<E>, Fault> {
-        self.backup_with(false, FeatureLevel::LATEST).await
-    }
-
-    /// Like [`Meta::backup`], but with compressed pages if the feature level allows them.
-    pub async fn compressed_backup(&self) -> Result<Backup<E>, Fault> {
-        self.backup_for(FeatureLevel::LATEST).await
-    }
-
-    /// Starts a backup that a client of level `client` can verify.
-    ///
-    /// A client refuses a header above its level, although it never interprets the rows. The header
-    /// therefore states at most that level. A restore checks the level that the rows record.
-    pub async fn backup_for(&self, client: FeatureLevel) -> Result<Backup<E>, Fault> {
-        self.backup_with(client >= FeatureLevel::FILES, client).await
-    }
-
-    async fn backup_with(
-        &self,
-        may_compress: bool,
-        level_max: FeatureLevel,
-    ) -> Result<Backup<E>, Fault> {
+    pub async fn backup(&self, client: FeatureLevel) -> Result<Backup<E>, Fault> {
         let view = self.env().disk().freeze(Database::Metadata).await;
         let view = view.map_err(|error| self.read_failed(&error))?;
         let progress = progress_of(&view).await.map_err(|error| self.read_failed(&error))?;
         let index = progress.applied.ok_or(Refusal::NotFounded)?.index;
         let header = self.backup_header(index).await?;
-        let level = header.level;
-        let header = BackupHeader { level: level.min(level_max), ..header };
+        let level = header.level.min(client).max(FeatureLevel::FLOOR);
+        let header = BackupHeader { level, ..header };
         let (encoder, start) = BackupEncoder::start(header).map_err(|error| unencodable(&error))?;
-        let is_compressed = may_compress && level >= FeatureLevel::FILES;
-        let aligned_tables: &[u8] = if is_compressed { &OBJECT_TABLES } else { &[] };
-        let pages = BackupPages::new(&view, progress.generation, aligned_tables);
+        let pages = BackupPages::new(&view, progress.generation);
         Ok(Backup {
             meta: self.clone(),
             index,
             pages,
-            is_compressed,
             has_secrets: true,
             start: Some(start),
             encoder: Some(encoder),
@@ -180,15 +159,13 @@ impl<E: Env> Backup<E> {
         let page = page.map_err(|error| Fault::new(Kind::Corrupt, error.to_string()))?;
         let bytes = if has_ended {
             self.encoder.take().map(BackupEncoder::finish)
-        } else if self.is_compressed
-            && let Some(mut encoder) = self.encoder.take()
-        {
+        } else if let Some(mut encoder) = self.encoder.take() {
             let compress = move || (encoder.compressed_rows(page), encoder);
             let (bytes, encoder) = self.meta.env().compute(compress).await;
             self.encoder = Some(encoder);
             Some(bytes)
         } else {
-            self.encoder.as_mut().map(|encoder| encoder.rows(page))
+            None
         };
         bytes.transpose().map_err(|error| unencodable(&error))
     }

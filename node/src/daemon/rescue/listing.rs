@@ -1,6 +1,6 @@
 //! The cached listing of a file of small blocks. It is not synced, because it can be rebuilt from that file.
 //!
-//! From feature level 6, a small change leaves a long listing as it is, and goes to a second file of
+//! A small change leaves a long listing as it is, and goes to a second file of
 //! *amendments*.
 
 use std::collections::BTreeMap;
@@ -82,7 +82,7 @@ impl ListingFiles {
     }
 
     /// Writes nothing if the listing is unchanged.
-    pub(super) fn save(mut self, listing: &Listing, may_amend: bool) -> anyhow::Result<()> {
+    pub(super) fn save(mut self, listing: &Listing) -> anyhow::Result<()> {
         if let Some((base, sum)) = &self.base {
             let added =
                 listing.records.iter().filter(|(key, it)| base.records.get(*key) != Some(it));
@@ -94,7 +94,7 @@ impl ListingFiles {
                 return Ok(());
             }
             let is_small = amendments.records.len() <= AMENDMENTS_MAX.min(base.records.len() / 2);
-            if may_amend && is_small {
+            if is_small {
                 return Ok(fs::write(self.amendments_path(), encode(&(sum, amendments))?)?);
             }
         }
@@ -117,26 +117,25 @@ mod tests {
     use super::{AMENDMENTS_MAX, Listing, ListingFiles};
 
     #[test]
-    fn a_small_change_amends_a_listing_from_level_6() {
+    fn a_small_change_amends_a_listing() {
         let dir = tempfile::tempdir().unwrap();
         let [shard, base, amendments] =
             ["00.blocks", "00.listing", "00.amendments"].map(|name| dir.path().join(name));
         // Returns whether the first file was rewritten.
-        let save = |numbers: std::ops::Range<usize>, may_amend: bool| {
+        let save = |numbers: std::ops::Range<usize>| {
             let clean_ms = numbers.end as u64;
             let records = numbers.map(|it| (it.to_be_bytes().to_vec(), 9)).collect();
             let (listing, before) =
                 (Listing { records, clean_ms, ..Listing::default() }, fs::read(&base).ok());
-            ListingFiles::read(&shard).save(&listing, may_amend).unwrap();
+            ListingFiles::read(&shard).save(&listing).unwrap();
             assert_eq!(ListingFiles::read(&shard).listing(), Some(listing));
             fs::read(&base).ok() != before
         };
-        assert!(save(0..2_000, true));
-        assert!(!save(0..2_000, false) && !amendments.exists());
-        assert!(save(0..2_001, false) && !amendments.exists());
-        assert!(!save(1..2_002, true) && !save(AMENDMENTS_MAX..2_001, true));
+        assert!(save(0..2_001));
+        assert!(!save(0..2_001) && !amendments.exists());
+        assert!(!save(1..2_002) && !save(AMENDMENTS_MAX..2_001));
         let outdated = fs::read(&amendments).unwrap();
-        assert!(save(AMENDMENTS_MAX..2_002, true) && !amendments.exists());
+        assert!(save(AMENDMENTS_MAX..2_002) && !amendments.exists());
         fs::write(&amendments, outdated).unwrap();
         assert_eq!(ListingFiles::read(&shard).listing().unwrap().clean_ms, 2_002);
     }

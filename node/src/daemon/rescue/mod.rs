@@ -1,6 +1,6 @@
 //! The *rescue copy*: what a blocks directory needs besides its segments to stand alone.
 //!
-//! Small blocks and the metadata live in the data directory. From feature level 5, a peer copies them to
+//! Small blocks and the metadata live in the data directory. A peer copies them to
 //! `rescue/` in each blocks directory, so that `export` and `adoption` work after the data directory
 //! is lost. `docs/internals/protocol.md` specifies the files.
 

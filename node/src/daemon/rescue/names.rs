@@ -2,7 +2,7 @@
 //! peer leaves out the secrets.
 //!
 //! The file is named after the log position of its last change, so the names sort by age across peers. It has a
-//! duplicate, so that one bad sector does not cost all names. From feature level 6, an update usually appends the
+//! duplicate, so that one bad sector does not cost all names. An update usually appends the
 //! changed rows to both files, and then renames them.
 
 use std::fs::{self, File};
@@ -17,6 +17,7 @@ use node_peer::Node;
 use node_runtime::env::{Disk, Env};
 use node_services::meta::ChangedRows;
 use protocol_base::WallTime;
+use protocol_base::level::FeatureLevel;
 use protocol_base::sealing::BackupEncryptor;
 use protocol_metadata::backup::appended::{self, ADDED_BYTES_MAX, Changes, LENGTH_BYTES};
 use protocol_metadata::metadata::rescue::{is_revealing, omit_secret_changes};
@@ -95,7 +96,7 @@ pub(super) struct StagedNames {
     position: u64,
     update: Update,
     /// The state after the update.
-    files: Option<GrowingFiles>,
+    files: GrowingFiles,
 }
 
 enum Update {
@@ -130,7 +131,6 @@ impl NamesWriter {
         &mut self,
         rescue_dir: &Path,
         position: u64,
-        may_append: bool,
         pacer: &Pacer,
     ) -> anyhow::Result<StagedNames> {
         if let Some(files) = self.files.take()
@@ -139,7 +139,7 @@ impl NamesWriter {
         {
             return Ok(staged);
         }
-        self.stage_rewrite(rescue_dir, position, may_append, pacer)
+        self.stage_rewrite(rescue_dir, position, pacer)
     }
 
     /// Returns `None` if changes were missed, or do not fit.
@@ -174,29 +174,26 @@ impl NamesWriter {
         let fits = files.added_bytes.max(stored_bytes) <= ADDED_BYTES_MAX;
         let update =
             Update::Append { old_position: mem::replace(&mut files.position, position), addition };
-        Ok(fits.then_some(StagedNames { position, update, files: Some(files) }))
+        Ok(fits.then_some(StagedNames { position, update, files }))
     }
 
     fn stage_rewrite(
         &self,
         rescue_dir: &Path,
         position: u64,
-        may_append: bool,
         pacer: &Pacer,
     ) -> anyhow::Result<StagedNames> {
         let (runtime, meta, path) = (Handle::current(), self.node.meta(), rescue_dir.join(STAGED));
         let mut staged = StagedFile::create(&path, Headroom::Growing)?;
         let permit = runtime.block_on(self.rewrites.acquire())?;
-        let changed_rows = may_append.then(|| meta.collect_changed_rows(self.collected_bytes_max));
-        let mut backup = runtime.block_on(meta.compressed_backup())?;
+        let changed_rows = meta.collect_changed_rows(self.collected_bytes_max);
+        let mut backup = runtime.block_on(meta.backup(FeatureLevel::LATEST))?;
         let (index, mut encryptor) = (backup.index(), self.encryptor());
         if encryptor.is_none() {
             backup.omit_secrets();
         }
         let preamble = [appended::MAGIC, &[0; LENGTH_BYTES]].concat();
-        if may_append {
-            staged.0.write_all(&preamble)?;
-        }
+        staged.0.write_all(&preamble)?;
         while let Some(chunk) = runtime.block_on(backup.next())? {
             let chunk = encryptor.as_mut().map(|it| it.push(&chunk).into()).unwrap_or(chunk);
             staged.0.write_all(&chunk)?;
@@ -206,12 +203,10 @@ impl NamesWriter {
         staged.0.write_all(&encryptor.map(BackupEncryptor::finish).unwrap_or_default())?;
         staged.0.flush()?;
         let bytes = path.metadata()?.len();
-        if may_append {
-            let length = (bytes - preamble.len() as u64).to_be_bytes();
-            let file = File::options().write(true).open(&path)?;
-            file.write_all_at(&length, appended::MAGIC.len() as u64)?;
-        }
-        let files = changed_rows.map(|changed_rows| GrowingFiles {
+        let length = (bytes - preamble.len() as u64).to_be_bytes();
+        let file = File::options().write(true).open(&path)?;
+        file.write_all_at(&length, appended::MAGIC.len() as u64)?;
+        let files = GrowingFiles {
             changed_rows,
             position,
             index,
@@ -219,7 +214,7 @@ impl NamesWriter {
             file_bytes: bytes,
             added_bytes: 0,
             purge_at: None,
-        });
+        };
         Ok(StagedNames { position, update: Update::Rewrite(staged), files })
     }
 
@@ -254,7 +249,7 @@ impl NamesWriter {
                 File::open(rescue_dir)?.sync_all()?;
             }
         }
-        self.files = staged.files;
+        self.files = Some(staged.files);
         Ok(())
     }
 }

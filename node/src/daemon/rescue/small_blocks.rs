@@ -47,8 +47,6 @@ pub(super) struct Update<'a> {
     pub(super) dir: &'a Path,
     /// Whether to read every record of the changed shards, and replace the corrupt ones.
     pub(super) verifies: bool,
-    /// Whether the feature level allows the amendments of a listing.
-    pub(super) may_amend: bool,
     /// Gets a name for each damaged file.
     pub(super) on_damage: &'a dyn Fn(&str),
     /// Called between the steps of a walk.
@@ -154,7 +152,7 @@ impl Shard<'_> {
         self.append(&mut listing, missing)?;
         listing.stamp = self.stamp()?;
         if listing.stamp.length > 0 {
-            files.save(&listing, self.update.may_amend)?;
+            files.save(&listing)?;
         }
         Ok(listing.garbage_bytes() > 0)
     }

@@ -23,7 +23,6 @@ use node_services::meta::Freshness;
 use node_services::store::ReadFailure;
 use protocol_api::DiskState;
 use protocol_base::WallTime;
-use protocol_base::level::feature;
 use protocol_base::placement::Partition;
 use protocol_metadata::metadata::{FeatureLevel, Source, query};
 use tokio::runtime::Handle;
@@ -246,7 +245,7 @@ impl RescueCopy {
             move |state: &dyn Source| Ok((query::level(state)?, query::member(state, raft_id)?));
         let (level, member) = runtime.block_on(node.meta().read(Freshness::Local, read))?;
         // A peer that has not applied its own join would replace the names with older ones.
-        if level < feature::RESCUE_COPY || member.is_none() {
+        if level < FeatureLevel::FLOOR || member.is_none() {
             return Ok(false);
         }
         let purges = self.purge_at.is_some_and(|at| at <= now());
@@ -271,10 +270,9 @@ impl RescueCopy {
         let (_mounted, dir) = self.open()?;
         self.note_copied_bytes(&dir)?;
         // The snapshot is taken before the blocks are copied, so it names no file that they lack.
-        let may_append = level >= feature::APPENDED_BACKUPS;
         let names = has_new_names.then(|| {
             self.write_identity(&dir, level)?;
-            self.names.stage(&dir, position, may_append, pacer)
+            self.names.stage(&dir, position, pacer)
         });
         let (version, changed) = self.changes(purges);
         let (store, volume) = (&node.objects().store, Some(self.volume));
@@ -285,7 +283,6 @@ impl RescueCopy {
             disk: node.env().disk(),
             dir: &dir,
             verifies,
-            may_amend: may_append,
             on_damage: &on_damage,
             rest: &|| {
                 if is_full_walk {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use node_runtime::env::Env as _;
 use node_services::meta::Meta;
+use protocol_base::level::FeatureLevel;
 use protocol_base::timeouts::TimeoutPreset::{self, Lan, Wan};
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::backup::BackupDecoder;
 use protocol_metadata::backup::appended::Changes;
-use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Label, Op};
+use protocol_metadata::metadata::{Actor, ControlOp, Label, Op};
 use testnet_sim::consensus::clients::{read, write};
 use testnet_sim::consensus::group::{Group, Host, run_on};
 use testnet_sim::consensus::history::History;
@@ -30,9 +31,6 @@ async fn form_with(world: &World, plan: Plan) -> (Group, Vec<Arc<Host>>) {
     let plan = Plan { isolates_new_leaders: false, churn: false, ..plan };
     let group = Group::new(world, &History::new(world), plan);
     group.form().await;
-    let members = group.hosts().iter().map(|host| meta(host).raft_id().0).collect();
-    let raise = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members };
-    group.command(Op::Control(raise)).await.expect("the level rises");
     let mut hosts = group.hosts();
     hosts.sort_by_key(|host| !meta(host).status().is_leader);
     (group, hosts)
@@ -216,7 +214,8 @@ fn a_follower_catches_up_from_a_snapshot_under_steady_writes() {
 
 /// Returns the log index and the rows of a backup.
 async fn rows_of(meta: &Meta<SimEnv>) -> Result<(u64, Changes), Fault> {
-    let (mut backup, mut decoder) = (meta.backup().await?, BackupDecoder::default());
+    let (mut backup, mut decoder) =
+        (meta.backup(FeatureLevel::LATEST).await?, BackupDecoder::default());
     let mut rows = Changes::new();
     while let Some(chunk) = backup.next().await? {
         let page = decoder.push(&chunk).expect("the backup is intact");

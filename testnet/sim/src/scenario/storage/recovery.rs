@@ -8,6 +8,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use node_runtime::env::{Disk as _, Env as _, Map};
 use node_services::meta::recovery::{self, Survivor};
+use protocol_base::level::FeatureLevel;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::BackupDecoder;
 use protocol_metadata::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
@@ -30,7 +31,8 @@ impl Site {
     pub(super) async fn take_backup(&mut self) {
         let host = self.any_member();
         let backup = host.call(TIMEOUT, async |node| {
-            let (mut backup, mut chunks) = (node.meta().compressed_backup().await?, Vec::new());
+            let (mut backup, mut chunks) =
+                (node.meta().backup(FeatureLevel::LATEST).await?, Vec::new());
             while let Some(chunk) = backup.next().await? {
                 chunks.push(chunk);
             }

@@ -8,6 +8,7 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use node_services::meta::recovery::{self, Survivor};
 use protocol_api::FsckState;
+use protocol_base::level::FeatureLevel;
 use protocol_metadata::backup::BackupDecoder;
 use protocol_metadata::metadata::{
     BucketSetting, ControlOp, Member, ObjectName, Op, SettingOp, Source, query,
@@ -102,7 +103,7 @@ fn unnoticed_loss_stays_healed_after_its_peer_is_removed() {
 }
 
 async fn take_backup(cluster: &Cluster) -> Vec<Bytes> {
-    let mut backup = gateway(cluster).meta().backup().await.unwrap();
+    let mut backup = gateway(cluster).meta().backup(FeatureLevel::LATEST).await.unwrap();
     let mut chunks = Vec::new();
     while let Some(chunk) = backup.next().await.unwrap() {
         chunks.push(chunk);
