@@ -169,6 +169,12 @@ fn the_state_that_each_release_wrote_replays_whole() {
         (4, &["letters/visit.txt", "list.txt"][..], 2, None),
         (5, &[".shoalignore", "letters/visit.txt", "list.txt"][..], 2, Some("*.bak\n")),
         (6, &[".shoalignore", "letters/visit.txt", "list.txt"][..], 1, Some("*.bak\n")),
+        (
+            7,
+            &[".shoalignore", "ideas/idea.txt", "letters/visit.txt", "list.txt"][..],
+            2,
+            Some("*.bak\n"),
+        ),
     ] {
         let path = format!("../../node/tests/fixtures/format-{format}-client/folder/.shoal/state");
         let state = std::fs::read(path).unwrap();
