@@ -21,10 +21,10 @@ pub struct CreatedBucket {
     pub trash_period_ms: u64,
     /// Whether it is a home.
     pub is_home: bool,
-    /// The user whose home it is, unless that is the caller. Older daemons omit it.
+    /// The user whose home it is, unless that is the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home_of: Option<String>,
-    /// Whether it is hidden from unrestricted users, as every home is. Older daemons omit it.
+    /// Whether it is hidden from unrestricted users, as every home is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
     /// Whether search covers the text inside its documents; null if the cluster cannot do that yet.
@@ -53,14 +53,13 @@ pub struct BucketUpdate {
     /// Storage class: `replicated`, or `K+M` such as `2+1`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<String>,
-    /// Whether search covers the text inside the bucket's documents. Needs feature level 4.
+    /// Whether search covers the text inside the bucket's documents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index_contents: Option<bool>,
-    /// Whether old versions are thinned, and neither they nor the trash count against quotas. Needs
-    /// feature level 5.
+    /// Whether old versions are thinned, and neither they nor the trash count against quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thin_history: Option<bool>,
-    /// `true` hides the bucket from unrestricted users, for good. Needs feature level 7.
+    /// `true` hides the bucket from unrestricted users, for good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
 }
@@ -99,13 +98,13 @@ pub struct Bucket {
     /// Whether the catalog is still being updated after a change of `public` or `public_folders`.
     #[serde(default)]
     pub scanning: bool,
-    /// `replicated` or `K+M`. Older peers omit it.
+    /// `replicated` or `K+M`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub class: String,
     /// Omitted once every version is in the bucket's class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversion: Option<Conversion>,
-    /// `native`, `unversioned`, `enabled` or `suspended`. Older peers omit it.
+    /// `native`, `unversioned`, `enabled` or `suspended`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub versioning: String,
     /// The bucket's own period for deleted objects in milliseconds. Omitted if it has none.
@@ -138,7 +137,7 @@ pub struct Bucket {
     /// All lifecycle rules. Omitted if there are none, and in `GET buckets`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lifecycle: Vec<LifecycleRuleInfo>,
-    /// Whether search covers the text inside its documents. Older peers omit it.
+    /// Whether search covers the text inside its documents.
     #[serde(default)]
     pub index_contents: bool,
     /// Whether old versions are thinned, and neither they nor the trash count against quotas.

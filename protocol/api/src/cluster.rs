@@ -66,7 +66,7 @@ pub struct SetPeer {
     /// Storage capacity in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<u64>,
-    /// Whether the peer is regularly off. Needs feature level 7.
+    /// Whether the peer is regularly off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_time: Option<bool>,
 }

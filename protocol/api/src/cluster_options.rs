@@ -1,4 +1,4 @@
-//! HTTP API types for the cluster settings from feature level 4 on.
+//! HTTP API types for the cluster's options.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -13,13 +13,13 @@ pub struct ClusterOptions {
     pub url: Option<String>,
     /// Whether uploads continue with one copy while only one storage peer is online.
     pub degraded_writes: bool,
-    /// Whether uploads wait for a slow zone. Older daemons omit it.
+    /// Whether uploads wait for a slow zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_zones: Option<bool>,
-    /// Who can search and fetch what is published. Older daemons omit it.
+    /// Who can search and fetch what is published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audience: Option<Audience>,
-    /// Whether the users whom an administrator added can list each other. Older daemons omit it.
+    /// Whether the users whom an administrator added can list each other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub list_people: Option<bool>,
 }
@@ -34,14 +34,13 @@ pub struct SetClusterOptions {
     /// Whether uploads continue with one copy while only one storage peer is online.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub degraded_writes: Option<bool>,
-    /// Whether uploads wait for a slow zone. Turning it off needs feature level 5.
+    /// Whether uploads wait for a slow zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for_zones: Option<bool>,
-    /// Who can search and fetch what is published. `friends` needs feature level 5.
+    /// Who can search and fetch what is published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<Audience>,
-    /// Whether the users whom an administrator added can list each other. Turning it on needs
-    /// feature level 7.
+    /// Whether the users whom an administrator added can list each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub list_people: Option<bool>,
 }

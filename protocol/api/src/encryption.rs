@@ -19,7 +19,7 @@ pub struct MemberEncryption {
     pub peer_id: String,
     /// Peer name.
     pub name: String,
-    /// Whether it has reported that it encrypts, which needs feature level 3.
+    /// Whether it has reported that it encrypts.
     pub encrypts: bool,
 }
 

@@ -42,8 +42,7 @@ pub struct RootCertificate {
     pub pem: String,
     /// Its SHA-256, in hexadecimal.
     pub fingerprint: String,
-    /// Until when saved logins can follow the replacement, in Unix milliseconds. Null below feature
-    /// level 5, where the ACME keys also stay.
+    /// Until when saved logins can follow the replacement, in Unix milliseconds.
     pub overlap_ends_ms: Option<u64>,
 }
 

@@ -21,7 +21,7 @@ pub struct AddFollow {
     #[serde(default)]
     pub publish: bool,
     /// Whether files in `to` that equal the origin's become copies without being fetched. They stay
-    /// private until `POST follows/{id}/approve`. Requires feature level 6.
+    /// private until `POST follows/{id}/approve`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
 }

@@ -104,7 +104,7 @@ pub struct InviteFriend {
     /// Lifetime of the ticket in milliseconds; defaults to one day.
     pub valid_ms: Option<u64>,
     /// The public host name or IP address of this cluster, without a port. It is kept for all
-    /// friends, and an empty string clears it. A change requires feature level 6.
+    /// friends, and an empty string clears it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }

@@ -52,7 +52,7 @@ pub struct SetClusterSettings {
     /// Grace period for later deletions, in milliseconds; at most 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_ms: Option<u64>,
-    /// The timeout preset. Requires feature level 2.
+    /// The timeout preset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<TimeoutPreset>,
 }

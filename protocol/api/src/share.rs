@@ -25,7 +25,7 @@ pub struct CreateShare {
     /// Makes the link a drop box: visitors can add files to the folder, and read nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upload: Option<DropLimits>,
-    /// Makes a file's link serve only the content that the file has now. Needs feature level 6.
+    /// Makes a file's link serve only the content that the file has now.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub fixed: bool,
 }

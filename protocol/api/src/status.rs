@@ -53,10 +53,10 @@ pub struct Status {
     /// The members that are part-time or have been off, by peer id.
     #[serde(default)]
     pub attendance: Attendance,
-    /// Whether the files are safe. Older daemons omit it.
+    /// Whether the files are safe.
     #[serde(default)]
     pub safety: Option<Safety>,
-    /// Every problem that the checks found, worst first. Older daemons omit it.
+    /// Every problem that the checks found, worst first.
     #[serde(default)]
     pub findings: Option<Vec<Finding>>,
     /// The checks that passed, and notes that need no action.

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use axum::http::HeaderMap;
 use protocol_api::FileAttributes;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::{ContentType, FeatureLevel};
-
-use super::Api;
+use protocol_metadata::metadata::ContentType;
 
 /// Returns the media type for a file whose client stated none.
 pub(crate) fn guess_type(name: &str) -> ContentType {
@@ -21,20 +19,10 @@ pub(crate) fn marker_type() -> ContentType {
 }
 
 /// Returns the user metadata that records the date in `X-OC-Mtime`, the header that WebDAV clients use.
-///
-/// Clients send it without being asked to. A cluster below the `required` level therefore stores the
-/// file without its date, as its older peers do.
-pub(crate) async fn date_entry(
-    api: &Api,
-    headers: &HeaderMap,
-    required: FeatureLevel,
-) -> Result<BTreeMap<String, String>, Fault> {
+pub(crate) fn date_entry(headers: &HeaderMap) -> Result<BTreeMap<String, String>, Fault> {
     let Some(value) = headers.get("x-oc-mtime") else { return Ok(BTreeMap::new()) };
     let entry = [("mtime".to_owned(), value.to_str().unwrap_or_default().to_owned())];
     let date = FileAttributes::parse(&entry.into())
         .map_err(|_| Fault::new(Kind::Invalid, "X-OC-Mtime must be a time in Unix seconds"))?;
-    match api.node.meta().require_level(required).await {
-        Err(fault) if fault.kind == Kind::Conflict => Ok(BTreeMap::new()),
-        reached => reached.map(|()| date.to_metadata()),
-    }
+    Ok(date.to_metadata())
 }

@@ -4,7 +4,6 @@
 use node_peer::objects::{lock_name, new_request, propose};
 use node_services::meta::Freshness;
 use protocol_api::dav::{self, Holder};
-use protocol_base::level::feature;
 use protocol_base::limits::LOCK_WAITERS_MAX;
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_metadata::metadata::{
@@ -31,8 +30,7 @@ pub(crate) fn binds(
 /// Returns the stored owner of an advisory lock: `HASH USER`, where the hash covers the user and
 /// the client's own name.
 ///
-/// Peers of earlier releases store only the hash. That form stays in use below feature level 6, and
-/// for a lock that is already held under it.
+/// A stored lock can have only the hash, and its holder keeps that form until it ends.
 pub(crate) async fn advisory_owner(
     api: &Api,
     name: &LockName,
@@ -41,9 +39,8 @@ pub(crate) async fn advisory_owner(
 ) -> Result<LockName, Fault> {
     let hash = Cid::of(Codec::Raw, format!("{user} {client}").as_bytes()).to_string();
     let name = name.clone();
-    let read = move |state: &dyn Source| Ok((query::level(state)?, query::lock(state, &name)?));
-    let (level, lock) = api.node.meta().read(GUARDED, read).await?;
-    if level < feature::NAMED_LOCKS || lock.is_some_and(|it| it.holder.owner.as_str() == hash) {
+    let lock = api.node.meta().read(GUARDED, move |state| query::lock(state, &name)).await?;
+    if lock.is_some_and(|it| it.holder.owner.as_str() == hash) {
         return lock_name(&hash);
     }
     lock_name(&format!("{hash} {user}"))

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use node_peer::objects::{new_request, propose};
 use node_services::meta::Freshness;
-use protocol_base::level::feature;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::files::sharing::{self, Shared, Sharing};
@@ -46,9 +45,7 @@ impl BucketShares<'_> {
                 self.send(ShareOp::Grant(PathGrantOp::Follow { bucket, from, to })).await?;
             }
         }
-        if let Some(to) = to.filter(|to| !to.is_empty())
-            && self.read(|state, _| metadata::query::level(state)).await? >= feature::FOLDER_RENAMES
-        {
+        if let Some(to) = to.filter(|to| !to.is_empty()) {
             let (bucket, from, to) =
                 (self.bucket.clone(), self.name(from)?.key, self.name(to)?.key);
             self.propose(Op::Trash(TrashOp::ReportRename { bucket, from, to })).await?;

@@ -1,7 +1,7 @@
 //! Session state that only this peer has, so that signing in and out needs no quorum.
 //!
 //! Sessions are normally replicated (`protocol_metadata::metadata::accounts`). A peer-local one is the
-//! fallback without a quorum or below feature level 3.
+//! fallback without a quorum.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

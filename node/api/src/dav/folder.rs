@@ -5,9 +5,7 @@ use axum::response::{IntoResponse, Response};
 use node_services::meta::Freshness;
 use protocol_api::dav::{DavPath, Properties};
 use protocol_base::Kind;
-use protocol_metadata::metadata::{
-    BucketName, BucketSetting, FeatureLevel, Op, Precondition, SettingOp, query,
-};
+use protocol_metadata::metadata::{BucketName, BucketSetting, Op, Precondition, SettingOp};
 use tracing::debug;
 
 use super::call::{Call, DavView};
@@ -40,10 +38,8 @@ async fn create_bucket(call: &Call, name: BucketName) -> Result<()> {
         call.read(Freshness::Latest, check_free).await?;
         return Err(error);
     }
-    if call.api.node.meta().read(GUARDED, query::level).await? >= FeatureLevel::DATA_SAFETY {
-        let setting = BucketSetting::KeepDeleted(Some(KEEP_DELETED_MS));
-        call.propose(Op::Setting(SettingOp::Bucket { name, setting })).await?;
-    }
+    let setting = BucketSetting::KeepDeleted(Some(KEEP_DELETED_MS));
+    call.propose(Op::Setting(SettingOp::Bucket { name, setting })).await?;
     Ok(())
 }
 

@@ -7,8 +7,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use protocol_api::dav::{DavPath, DavUrl, Properties};
 use protocol_base::Kind;
+use protocol_metadata::metadata::Precondition;
 use protocol_metadata::metadata::policy::Action;
-use protocol_metadata::metadata::{FeatureLevel, Precondition, query};
 
 use super::call::{Call, DavView, Depth};
 use super::conditions::unchanged;
@@ -77,9 +77,6 @@ pub(super) async fn serve(call: Call) -> Result<Response> {
 }
 
 async fn move_links(call: &Call, source: &DavPath, target: &DavPath) -> Result<()> {
-    if call.api.node.meta().read(GUARDED, query::level).await? < FeatureLevel::FILES {
-        return Ok(());
-    }
     let bucket = source.object()?.bucket;
     let to = (source.bucket() == target.bucket()).then(|| target.key());
     let shares = BucketShares { api: &call.api, caller: &call.request.caller, bucket };
@@ -187,9 +184,7 @@ fn plan(view: &DavView<'_>) -> Result<TransferPlan> {
 /// lack the right to revoke them.
 fn check_unshared(view: &DavView<'_>, folder: &DavPath) -> Result<()> {
     let bucket = folder.object()?.bucket;
-    if query::level(view.state)? >= FeatureLevel::FILES
-        && folder_links::has_readers(view.state, &bucket, folder.key(), view.request.received)?
-    {
+    if folder_links::has_readers(view.state, &bucket, folder.key(), view.request.received)? {
         let detail = format!(
             "cannot replace {folder}, because it or something in it is shared; \
              rename or delete it first, or revoke its shares and links"

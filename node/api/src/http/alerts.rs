@@ -53,7 +53,7 @@ async fn list_alerts(
 
 /// Adds a receiver of alerts.
 ///
-/// Requires an administrator and feature level 5.
+/// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/alerts", request_body = NewAlertReceiver,
     responses((status = 201, body = AlertReceiver)))]
 async fn add_alert(

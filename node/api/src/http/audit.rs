@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::{Query, State};
 use protocol_api as api;
-use protocol_metadata::metadata::{Actor, AuditEntry, FeatureLevel, Source, query};
+use protocol_metadata::metadata::{Actor, AuditEntry, Source, query};
 
 use super::{documents, id_of, limit_of};
 use crate::common::Api;
@@ -28,12 +28,8 @@ pub(super) async fn list(
     let mut params = Params::new(query);
     let after = params.take("after")?.map(|text| id_of(&text, "an audit entry")).transpose()?;
     let limit = limit_of(&mut params)?;
-    let read = move |state: &dyn Source| {
-        Ok((query::level(state)?, query::audit_log(state, after, limit)?))
-    };
-    let (level, found) = api.node.meta().read(GUARDED, read).await?;
-    // An empty log would suggest that nothing happened.
-    level.require(FeatureLevel::ACCESS_CONTROL)?;
+    let read = move |state: &dyn Source| query::audit_log(state, after, limit);
+    let found = api.node.meta().read(GUARDED, read).await?;
     let next = found.last().filter(|_| found.len() == limit).map(|last| last.index.to_string());
     Ok(Json(api::AuditLog { entries: found.iter().map(document).collect(), next }))
 }

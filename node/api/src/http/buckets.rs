@@ -85,10 +85,10 @@ pub(super) async fn create(
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
     if let Some(Json(mut set)) = body {
-        // A new bucket is already replicated at every feature level. Unless it becomes a home, it is
+        // A new bucket is already replicated. Unless it becomes a home, it is
         // also neither indexed, thinned nor private.
         set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
-        if !new_bucket::may_become_home(&api, &name).await? {
+        if !new_bucket::may_become_home(&name) {
             for setting in [&mut set.index_contents, &mut set.thin_history, &mut set.private] {
                 setting.take_if(|is_on| !*is_on);
             }
@@ -169,7 +169,7 @@ pub(super) async fn remove(
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/public",
-    params(("prefix" = Option<String>, Query, description = "Change only this folder. Needs feature level 5")),
+    params(("prefix" = Option<String>, Query, description = "Change only this folder")),
     responses((status = 200, body = api::Bucket)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
@@ -187,7 +187,7 @@ pub(super) async fn publish(
 /// A bucket also loses its `public-read` ACL. Objects that are public individually stay public.
 /// Requires the bucket's owner or an administrator.
 #[utoipa::path(delete, path = "/api/v1/buckets/{name}/public",
-    params(("prefix" = Option<String>, Query, description = "Change only this folder. Needs feature level 5")),
+    params(("prefix" = Option<String>, Query, description = "Change only this folder")),
     responses((status = 200, body = api::Bucket)))]
 pub(super) async fn unpublish(
     State(api): State<Arc<Api>>,

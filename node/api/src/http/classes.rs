@@ -8,7 +8,7 @@ use node_services::meta::Freshness;
 use protocol_api::{self as api, ClassFacts, ClassPreview};
 use protocol_base::Fault;
 use protocol_base::erasure::{Coding, StorageClass};
-use protocol_metadata::metadata::{FeatureLevel, Source, query};
+use protocol_metadata::metadata::{Source, query};
 
 use crate::common::auth::GUARDED;
 use crate::common::problem::Failure;
@@ -21,15 +21,11 @@ use crate::common::{Api, Services};
 pub(super) async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::ClassList>, Failure> {
     let read = |state: &dyn Source| {
         let layout = query::layout(state)?;
-        let too_old = query::level(state)?.require(FeatureLevel::DATA_SAFETY).err();
         let mut classes = vec![ClassPreview::new(&layout, StorageClass::Replicated, None)];
         let topology = query::topology(state)?;
         for coding in Coding::all() {
             let class = StorageClass::Coded(coding);
-            let refusal = match &too_old {
-                Some(fault) => Some(fault.detail.clone()),
-                None => query::check_class(state, class)?.err().map(|it| it.to_string()),
-            };
+            let refusal = query::check_class(state, class)?.err().map(|it| it.to_string());
             classes.push(
                 ClassPreview::new(&layout, class, refusal).with_nights(coding, topology.as_ref()),
             );

@@ -11,7 +11,6 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use node_services::peers::fetch_stats;
 use protocol_api as api;
-use protocol_base::level::feature;
 use protocol_base::topology::Zone;
 use protocol_base::{Fault, Kind, PeerId, WallTime};
 use protocol_metadata::metadata::accounts::token_file;
@@ -97,7 +96,6 @@ pub(super) async fn set(
     }
     if set.part_time.is_some() {
         caller.must_be_admin()?;
-        api.node.meta().require_level(feature::PART_TIME).await?;
     }
     if set.part_time.is_none() || zone.is_some() || capacity_bytes.is_some() {
         let op = Op::SetMember { raft_id, name: None, zone, capacity_bytes };
@@ -122,7 +120,7 @@ async fn check_may_store(api: &Api, member: &Member) -> Result<(), Fault> {
         let report = fetch_stats(&node.objects().rpc, member.peer, DETAILS_TIMEOUT).await;
         report.map(|report| report.is_some_and(|report| report.details.witness))
     };
-    // In other clusters, an offline member can be given capacity, as in released versions.
+    // In other clusters, an offline member can be given capacity.
     let expects_witness = node.meta().read(Freshness::Local, query::allows_degraded_writes).await?;
     let problem = match is_witness {
         Ok(true) => "is a witness and stores no blocks; restart it without --witness first",

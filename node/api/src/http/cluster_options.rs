@@ -8,7 +8,6 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::level::feature;
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::friends::{self, Audience};
 use protocol_metadata::metadata::{Op, SettingOp, Source, query};
@@ -31,7 +30,7 @@ pub(super) async fn show(State(api): State<Arc<Api>>) -> Options {
 
 /// Changes the cluster's URL, its audience, or its options for uploads and sharing.
 ///
-/// Requires an administrator and feature level 4.
+/// Requires an administrator.
 #[utoipa::path(patch, path = "/api/v1/cluster/options", request_body = api::SetClusterOptions,
     responses((status = 200, body = api::ClusterOptions)))]
 pub(super) async fn set(
@@ -46,20 +45,16 @@ pub(super) async fn set(
         Some("") => Some(SettingOp::ClusterUrl(None)),
         Some(url) => Some(SettingOp::ClusterUrl(Some(named(parse_base_url(url))?))),
     };
-    // Below its feature level, an option accepts only its default. The highest level goes first,
-    // so that a refused request changes nothing.
-    let level = api.node.meta().read(Freshness::Latest, query::level).await?;
-    let zones = change.wait_for_zones.filter(|waits| !waits || level >= feature::ZONE_WAITS);
-    let audience = change.audience.and_then(|audience| match audience {
-        api::Audience::Friends => Some(Audience::Friends),
-        api::Audience::Everyone => (level >= feature::FRIENDS).then_some(Audience::Everyone),
+    let audience = change.audience.map(|audience| match audience {
+        api::Audience::Friends => Audience::Friends,
+        api::Audience::Everyone => Audience::Everyone,
     });
-    let people = change.list_people.filter(|is_on| *is_on || level >= feature::LISTED_PEOPLE);
-    for op in people
+    for op in change
+        .list_people
         .map(SettingOp::ListPeople)
         .into_iter()
         .chain(audience.map(SettingOp::Audience))
-        .chain(zones.map(SettingOp::WaitForZones))
+        .chain(change.wait_for_zones.map(SettingOp::WaitForZones))
         .chain(url)
         .chain(change.degraded_writes.map(SettingOp::DegradedWrites))
     {

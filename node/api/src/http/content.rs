@@ -65,8 +65,7 @@ pub(super) fn upload_of(params: &mut Params) -> Result<Option<OwnerId>, Failure>
     }
 }
 
-/// Returns the bucket for which a part of an upload is meant. It is a header because older peers
-/// reject unknown parameters.
+/// Returns the bucket for which a part of an upload is meant.
 pub(super) fn intended_bucket(headers: &HeaderMap) -> Result<Option<BucketName>, Failure> {
     let Some(value) = headers.get(api::BUCKET_HEADER) else { return Ok(None) };
     Ok(Some(named(String::from_utf8_lossy(value.as_bytes()).parse::<BucketName>())?))

@@ -9,7 +9,6 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness::Local;
 use protocol_api::doctor::{Facts, Input};
 use protocol_base::Fault;
-use protocol_base::level::feature;
 use protocol_metadata::metadata::lineage::{self, Hold};
 use protocol_metadata::metadata::{Source, alerts, home, https, query};
 
@@ -47,13 +46,8 @@ async fn read(api: &Api, sign_on: &SignOnFacts) -> Facts {
     let is_held = |state: &dyn Source| {
         Ok(query::gc_paused(state)? && lineage::hold(state)? == Hold::Requested)
     };
-    // No command could fix these below that level.
-    let false_homes = |state: &dyn Source| match query::level(state)? >= feature::PRIVATE_BUCKETS {
-        true => home::lookalikes(state),
-        false => Ok(Vec::new()),
-    };
     Facts {
-        false_homes: input(api, meta.read(Local, false_homes).boxed()).await,
+        false_homes: input(api, meta.read(Local, home::lookalikes).boxed()).await,
         is_held_for_names: input(api, meta.read(Local, is_held).boxed()).await,
         safety: None,
         degraded_writes: None,

@@ -45,7 +45,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 /// Shares a file or folder with a user or a group, or changes their access to it.
 ///
 /// The recipient uses the same bucket and key, and sees nothing beside them. Requires the bucket's
-/// owner, a grant on the bucket or an administrator, and feature level 4.
+/// owner, a grant on the bucket or an administrator.
 #[utoipa::path(post, path = "/api/v1/file-grants", request_body = api::CreateFileGrant,
     responses((status = 200, body = api::FileGrantInfo)))]
 async fn create(

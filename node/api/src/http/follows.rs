@@ -39,7 +39,7 @@ async fn list(
 
 /// Starts keeping a copy of another cluster's published folder.
 ///
-/// The copy is written with the caller's rights. Requires feature level 5.
+/// The copy is written with the caller's rights.
 #[utoipa::path(post, path = "/api/v1/follows", request_body = api::AddFollow,
     responses((status = 201, body = api::FollowInfo)))]
 async fn add(
@@ -87,8 +87,6 @@ async fn confirm(
 }
 
 /// Lets a follow publish the files that it has adopted so far.
-///
-/// Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/follows/{id}/approve", responses((status = 200, body = api::FollowInfo)))]
 async fn approve(
     State(api): State<Arc<Api>>,

@@ -12,7 +12,6 @@ use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::address::{AddressKind, name_in, parse_host};
 use protocol_base::invite::{Ticket, secret_hash};
-use protocol_base::level::feature;
 use protocol_base::{ClusterId, Fault, PeerId};
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::friends::{
@@ -50,7 +49,7 @@ async fn list(State(api): State<Arc<Api>>) -> Result<Json<api::FriendList>, Fail
 /// Redeems another cluster's ticket or reply, which makes the two clusters friends.
 ///
 /// If the inviting cluster cannot be reached, the error's detail ends with a command for its
-/// administrator. Repeating the request is harmless. Requires an administrator and feature level 5.
+/// administrator. Repeating the request is harmless. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/friends", request_body = api::AddFriend,
     responses((status = 201, body = api::AddedFriend)))]
 async fn add(
@@ -66,7 +65,6 @@ async fn add(
     let reply = Ticket::from_reply_text(&body.ticket)?;
     let is_reply = reply.is_some();
     let ticket = reply.map_or_else(|| Ticket::from_friend_text(&body.ticket), Ok)?;
-    api.node.meta().require_level(feature::FRIENDS).await?;
     let cluster = ticket.cluster;
     let wanted = name.clone().unwrap_or_else(|| FriendName::of_cluster(cluster, 32));
     let check = move |state: &dyn Source| query::check_addition(state, cluster, &wanted);
@@ -130,7 +128,6 @@ async fn set_address(
         }
     }
     if api.node.meta().read(Freshness::Latest, query::address).await? != host {
-        api.node.meta().require_level(feature::FRIEND_ADDRESS).await?;
         proposed(api, caller, &HeaderMap::new(), FriendOp::SetAddress { host }.into()).await?;
     }
     Ok(warning)
@@ -179,7 +176,7 @@ async fn remove(
 
 /// Creates a ticket with which one other cluster can become a friend. It cannot add a peer.
 ///
-/// Requires an administrator and feature level 5.
+/// Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/friend-invites", request_body = api::InviteFriend,
     responses((status = 201, body = api::FriendTicket)))]
 async fn invite(

@@ -52,8 +52,7 @@ async fn list_given(
 
 /// Passes a user's buckets, pins, follows, shares and links to another user, and removes the user.
 ///
-/// After a failure, repeat the request to pass on the rest. Requires an administrator and feature
-/// level 5.
+/// After a failure, repeat the request to pass on the rest. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/users/{name}/handover", request_body = api::HandoverRequest,
     responses((status = 200, body = api::Handover)))]
 async fn hand_over(

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Kind;
-use protocol_metadata::metadata::{BucketName, FeatureLevel, Op, SettingOp, Source, home, query};
+use protocol_metadata::metadata::{BucketName, Op, SettingOp, Source, home};
 
 use super::{new_bucket, proposed};
 use crate::common::Api;
@@ -36,18 +36,13 @@ pub(super) async fn show(
 }
 
 /// Creates the caller's home, unless they have one.
-///
-/// Below feature level 4 there are no homes, and `bucket` is null.
 #[utoipa::path(post, path = "/api/v1/home", responses((status = 200, body = api::Home)))]
 pub(super) async fn create(
     State(api): State<Arc<Api>>,
     caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Failure> {
-    if api.node.meta().read(Freshness::Latest, query::level).await? < FeatureLevel::FILES {
-        return Ok(Json(api::Home::default()).into_response());
-    }
-    let had_home = find(&api, &caller, Freshness::Local).await?.bucket.is_some();
+    let had_home = find(&api, &caller, Freshness::Latest).await?.bucket.is_some();
     proposed(&api, &caller, &headers, Op::Setting(SettingOp::CreateHome)).await?;
     let home = find(&api, &caller, Freshness::Latest).await?;
     let name = home.bucket.as_deref().and_then(|name| BucketName::new(name).ok());

@@ -9,11 +9,10 @@ use node_runtime::env::Env as _;
 use node_services::meta::Freshness;
 use protocol_api as api;
 use protocol_base::Fault;
-use protocol_base::level::feature;
 use protocol_metadata::metadata::policy::{Action, Operation, RequestContext, Rights};
 use protocol_metadata::metadata::trash::late_edit::{self, EditBase, Verdict};
 use protocol_metadata::metadata::trash::{TrashRefusal, version_with};
-use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Refusal, Source, query};
+use protocol_metadata::metadata::{BucketName, ObjectKey, ObjectName, Refusal, Source};
 
 use super::objects::{name_of, version_of};
 use super::{access, missing, named};
@@ -63,7 +62,7 @@ pub(super) async fn whereabouts(
     }))
 }
 
-/// Applies the `edit_of` parameter of a write to `name`. From feature level 6, the commands of the
+/// Applies the `edit_of` parameter of a write to `name`. The commands of the
 /// returned caller repeat the check when they commit.
 pub(super) async fn guard(
     api: &Api,
@@ -73,15 +72,12 @@ pub(super) async fn guard(
 ) -> Result<Caller, Failure> {
     let Some(base) = params.parse::<EditBase>("edit_of", "VERSION/KEY")? else { return Ok(caller) };
     let ObjectName { bucket, key } = name.clone();
-    // This read also brings the local state up to date for the check.
-    let level = api.node.meta().read(Freshness::Latest, query::level).await?;
+    api.node.meta().reach(Freshness::Latest).await?;
     if Box::pin(judge(api, &caller, bucket, base.clone(), Some(key))).await?.gains_readers {
         return Err(Fault::from(Refusal::from(TrashRefusal::NewReaders)).into());
     }
     let mut context = RequestContext::clone(caller.principal.context());
-    if level >= feature::LATE_EDITS {
-        context.set_edit_base(&base);
-    }
+    context.set_edit_base(&base);
     Ok(caller.with_context(Arc::new(context)))
 }
 

@@ -29,7 +29,7 @@ const TTL_MIN: Duration = Duration::from_millis(500);
 /// The longest lease time, so that a crashed holder cannot block a lock forever.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The same for a file's lock, which below feature level 6 outlasts its user's right to the file.
+/// The same for a file's lock, whose holder renews it while the file is open.
 const FILE_TTL_MAX: Duration = Duration::from_secs(300);
 
 /// How long one request may wait, because proxies time out longer ones. Repeating the request keeps

@@ -9,11 +9,8 @@ use axum::response::{IntoResponse, Response};
 use node_peer::objects::{dry_run, new_request, propose};
 use node_services::meta::Freshness;
 use protocol_api::{CREATED_BUCKET_HEADER, CreatedBucket, NOT_HOME_HEADER};
-use protocol_base::level::feature;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::{
-    Bucket, BucketName, FeatureLevel, Op, SettingOp, Source, home, query, trash,
-};
+use protocol_metadata::metadata::{Bucket, BucketName, Op, SettingOp, Source, home, query, trash};
 
 use crate::common::auth::Caller;
 use crate::common::headers::insert;
@@ -100,17 +97,15 @@ pub(super) async fn prepare(
             return Ok(destination);
         }
     }
-    let lacks_home = move |state: &dyn Source| {
-        Ok(query::level(state)? >= FeatureLevel::FILES && home::of(state, &user)?.is_none())
-    };
+    let lacks_home = move |state: &dyn Source| Ok(home::of(state, &user)?.is_none());
     let (meta, request) = (caller.meta(api), new_request(api.node.env()));
-    // A copy or a move creates no bucket, and below level 7 a write would create an ordinary one.
+    // A copy or a move creates no bucket.
     if is_named_as_home && api.node.meta().read(Freshness::Local, lacks_home).await? {
         propose(&meta, request, Op::Setting(SettingOp::CreateHome), caller.actor()).await?;
         return Ok(Destination::NewHome(name));
     }
     // The commit would refuse another user's home too, but only after the whole body was sent.
-    if may_become_home(api, &name).await? {
+    if may_become_home(&name) {
         let create = [Op::CreateBucket { name: name.clone() }];
         match dry_run(&meta, request, &create, &caller.actor()).await {
             Err(fault) if fault.kind == Kind::Denied => return Err(fault),
@@ -122,9 +117,8 @@ pub(super) async fn prepare(
 }
 
 /// Returns whether creating a bucket of this name could make a home.
-pub(super) async fn may_become_home(api: &Api, name: &BucketName) -> Result<bool, Fault> {
-    Ok(name.as_str().starts_with(home::NAME_PREFIX)
-        && api.node.meta().read(Freshness::Latest, query::level).await? >= feature::HOME_NAMES)
+pub(super) fn may_become_home(name: &BucketName) -> bool {
+    name.as_str().starts_with(home::NAME_PREFIX)
 }
 
 /// Describes a new bucket in a header. The change is committed, so a failed read only omits that.
@@ -144,8 +138,7 @@ pub(super) async fn announce(
         {
             (created.is_home, created.home_of) = (true, (owner != user).then(|| owner.into()));
         }
-        created.index_contents = (query::level(state)? >= FeatureLevel::FILES)
-            .then_some(query::indexes_contents(state, &name)?);
+        created.index_contents = Some(query::indexes_contents(state, &name)?);
         created.name = name.to_string();
         Ok(created)
     };

@@ -103,7 +103,7 @@ pub(super) async fn put(
     let caller = late_edits::guard(&api, caller, &name, &mut params).await?;
     disclosure::check_precondition(&api, &caller, &name, &change.precondition).await?;
     let pieces = within_quota(api.node.objects(), &change.actor, Some(name.bucket.clone()), pieces);
-    let metadata = user_metadata::of_upload(&api, &headers, &mut params).await?;
+    let metadata = user_metadata::of_upload(&headers, &mut params)?;
     let body = objects::Body { source: pieces, options, expected };
     let written =
         put_body(&caller.objects(&api), change, description.clone(), metadata.clone(), body)
@@ -227,7 +227,7 @@ pub(super) async fn delete(
     disclosure::check_precondition(&api, &caller, &name, &precondition).await?;
     let op = match version {
         None => Op::Delete { bucket: name.bucket, key: name.key, precondition },
-        // Earlier builds know only this variant, so use it if there is no precondition.
+        // A retry through another peer must build the same command.
         Some(version) if precondition == Precondition::default() => {
             Op::DeleteVersion { bucket: name.bucket, key: name.key, version }
         }
@@ -272,7 +272,7 @@ pub(super) async fn act(
     let op = op_of(name.clone(), op, precondition)?;
     let requested = description_of(&op);
     let metadata = match refers {
-        true => Some(user_metadata::with_date(&api, &headers, metadata.unwrap_or_default()).await?),
+        true => Some(user_metadata::with_date(&headers, metadata.unwrap_or_default())?),
         false => metadata,
     };
     let op = user_metadata::attach(op, metadata)?;

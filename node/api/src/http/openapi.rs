@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityScheme};
-use utoipa::openapi::{ComponentsBuilder, InfoBuilder, OpenApi, Ref, RefOr, SecurityRequirement};
+use utoipa::openapi::{ComponentsBuilder, InfoBuilder, OpenApi, SecurityRequirement};
 
 use super::headers::ENTITY_ROUTES;
 
@@ -33,22 +33,6 @@ const COMMON_PARAMETERS: &[(&str, &str)] = &[
     ("X-Shoal-Request", "Idempotency key of 32 hexadecimal digits; a retry is applied only once"),
 ];
 
-/// Released schema names, each with the schema that now has its fields. Generated clients use them.
-const SCHEMA_ALIASES: &[(&str, &str)] = &[
-    ("BrowserSession", "SignedInBrowser"),
-    ("Bucket", "BucketReport"),
-    ("BucketDetails", "BucketReport"),
-    ("BucketInfo", "BucketReport"),
-    ("Hit", "SearchHit"),
-    ("Object", "ObjectInfo"),
-    ("ObjectDetails", "ObjectInfo"),
-    ("Secret", "SecretDetails"),
-    ("Status", "DetailedStatus"),
-    ("StatusReport", "DetailedStatus"),
-    ("Token", "TokenDetails"),
-    ("User", "UserDetails"),
-];
-
 /// Name of the bearer token security scheme.
 const TOKEN_SCHEME: &str = "token";
 
@@ -64,9 +48,6 @@ pub(super) fn document(mut description: OpenApi) -> Bytes {
     let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).build();
     let mut components =
         description.components.take().unwrap_or_else(|| ComponentsBuilder::new().build());
-    for (alias, schema) in SCHEMA_ALIASES {
-        components.schemas.insert((*alias).to_owned(), RefOr::Ref(Ref::from_schema_name(*schema)));
-    }
     components.add_security_scheme(TOKEN_SCHEME, SecurityScheme::Http(bearer));
     description.components = Some(components);
     let none: [&str; 0] = [];

@@ -13,7 +13,7 @@ use node_services::meta::Freshness;
 use protocol_api::{self as api, SecretText};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::{AccountRefusal, LoginOp};
-use protocol_metadata::metadata::{FeatureLevel, Label, Op, Outcome, Principal, Source, UserName};
+use protocol_metadata::metadata::{Label, Op, Outcome, Principal, Source, UserName};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::session::{self, Cookies, PASSWORD_SESSION_MS, WRONG_PASSWORD};
@@ -50,7 +50,6 @@ async fn set(
 ) -> Result<Response, Failure> {
     let user = named(UserName::new(&name))?;
     caller.must_be(&user)?;
-    api.node.meta().require_level(FeatureLevel::DATA_SAFETY).await?;
     passwords::check_new(&set.password.0)?;
     let mut verified = None;
     if let Some(SecretText(current)) = &set.current_password {

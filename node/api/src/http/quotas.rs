@@ -13,7 +13,7 @@ use protocol_api as api;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{
-    BucketName, FeatureLevel, Op, QuotaOp, Refusal, Source, UserName, check_room, query,
+    BucketName, Op, QuotaOp, Refusal, Source, UserName, check_room, query,
 };
 
 use super::objects::name_of;
@@ -112,7 +112,6 @@ async fn report(
     name: UserName,
     freshness: Freshness,
 ) -> Result<api::QuotaReport, Fault> {
-    api.node.meta().require_level(FeatureLevel::DATA_SAFETY).await?;
     let read = move |state: &dyn Source| {
         let Some(user) = query::user(state, &name)? else {
             return Ok(Err(Refusal::NoUser { user: name.clone() }));

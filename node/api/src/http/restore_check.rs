@@ -31,8 +31,8 @@ pub(super) async fn check(
     Json(request): Json<RestoreCheck>,
 ) -> Result<Json<api::RestoreForecast>, Failure> {
     let bucket = named(BucketName::new(&bucket))?;
-    let earlier = commands_of(&api, &caller, &bucket, request.earlier).await?;
-    let commands = commands_of(&api, &caller, &bucket, request.changes).await?;
+    let earlier = commands_of(&api, &caller, &bucket, request.earlier)?;
+    let commands = commands_of(&api, &caller, &bucket, request.changes)?;
     let start = Rehearsal::after(request.added_bytes, request.added_objects);
     let read = move |state: &dyn Source, rights: &Rights| {
         let mut rehearsal = start;
@@ -46,7 +46,7 @@ pub(super) async fn check(
     Ok(Json(api::RestoreForecast::new(steps, rehearsal, read_error)))
 }
 
-async fn commands_of(
+fn commands_of(
     api: &Api,
     caller: &Caller,
     bucket: &BucketName,
@@ -62,7 +62,7 @@ async fn commands_of(
         if matches!(change, TrashRequest::Purge { .. }) {
             return Err(Failure::invalid("only the operations restore and revert can be checked"));
         }
-        let op = op_of(api, bucket.as_str(), change).await?;
+        let op = op_of(api, bucket.as_str(), change)?;
         let command =
             Command { request: new_request(env), at: env.wall(), actor: caller.actor(), op };
         let client = Some((**caller.principal.context()).clone());

@@ -15,7 +15,7 @@ use protocol_api::{self as api, SecretText};
 use protocol_base::limits::LOGIN_TTL_MS_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::{self, LoginOp};
-use protocol_metadata::metadata::{FeatureLevel, Label, Op, Source, query};
+use protocol_metadata::metadata::{Label, Op, Source};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -49,7 +49,7 @@ pub(super) type Cookies = AppendHeaders<Vec<(HeaderName, String)>>;
 /// Signs in: exchanges a token, or a user name and password, for a session cookie.
 ///
 /// The session is valid on every peer, for 30 days with a password and seven with a token. Without
-/// quorum or below feature level 3, it is valid only on this peer, until the peer restarts.
+/// quorum, it is valid only on this peer, until the peer restarts.
 /// This request, and every write that uses the cookie, must send `X-Shoal-CSRF: 1`.
 #[utoipa::path(post, path = "/api/v1/session", request_body = api::SignIn, security(()),
     params(("X-Shoal-CSRF" = String, Header)),
@@ -176,12 +176,10 @@ pub(super) async fn open(
     lifetime_ms: u64,
 ) -> Result<Option<Cookies>, Failure> {
     let user = caller.user().name.clone();
-    let read = move |state: &dyn Source| {
-        Ok((query::level(state)?, accounts::query::signed_out(state, &user)?))
-    };
-    let (level, signed_out) = api.node.meta().read(Freshness::Local, read).await?;
+    let read = move |state: &dyn Source| accounts::query::signed_out(state, &user);
+    let signed_out = api.node.meta().read(Freshness::Local, read).await?;
     let mut replicated = None;
-    if level >= FeatureLevel::DATA_SAFETY && has_quorum(api) {
+    if has_quorum(api) {
         match replicate(api, &request.headers, caller, lifetime_ms).await {
             Ok(secret) => replicated = Some(secret),
             Err(fault) if fault.kind == Kind::Denied => return Ok(None),

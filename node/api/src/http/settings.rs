@@ -50,7 +50,6 @@ pub(super) async fn set(
     }
     let replicas = replicas.transpose()?;
     let mut request = request_id(&api, &headers)?;
-    // Set the timeouts first, because a low feature level rejects only this part.
     if let Some(preset) = timeouts {
         let op = Op::Control(ControlOp::SetTimeouts { preset });
         propose(api.node.meta(), request, op, caller.actor()).await?;

@@ -68,7 +68,7 @@ const MOVE_ACTIONS: &[Action] = &[Action::DeleteObject, Action::GetObject];
 ///
 /// Send this after moving all of the folder's files. Requires permission to read and delete them.
 /// With `Prefer: return=representation`, the response names those that did not follow.
-/// From feature level 7, the cluster also records a rename that its own records of moves confirm.
+/// The cluster also records a rename that its own records of moves confirm.
 #[utoipa::path(post, path = "/api/v1/shares/follow", request_body = api::MovedFolder,
     responses((status = 204), (status = 200, body = api::ShareNotices)))]
 async fn follow(

@@ -59,7 +59,7 @@ async fn list_text_failures(
 
 /// Has the cluster read the files with `can_retry` on one page of `GET text-failures` again.
 ///
-/// The files are pending until that is done. It needs feature level 5.
+/// The files are pending until that is done.
 #[utoipa::path(post, path = "/api/v1/text-failures/retry",
     params(("bucket" = Option<String>, Query, description = "Only this bucket"),
         ("key" = Option<String>, Query, description = "Only this file of `bucket`"),

@@ -8,15 +8,13 @@ use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use node_peer::objects::{new_request, propose};
 use node_runtime::env::Env as _;
-use node_services::meta::Freshness;
 use protocol_api::{self as api, TrashRequest};
-use protocol_base::{Fault, Kind, WallTime};
+use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
 use protocol_metadata::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
-    BucketName, FeatureLevel, ObjectKey, ObjectName, Op, Outcome, Precondition, Refusal, Source,
-    Tag, query,
+    BucketName, ObjectKey, Op, Outcome, Precondition, Refusal, Source, Tag,
 };
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -128,7 +126,6 @@ async fn plan(
             rights,
             &Operation::listing(Action::ListBucketVersions, &scope.prefix, None),
         )?;
-        query::level(state)?.require(FeatureLevel::DATA_SAFETY).map_err(refused)?;
         let history = SharedHistory::new(state, rights);
         history.check_time(&scope.prefix, to)?.map_err(explained).map_err(refused)?;
         trash::check_revertible(state, rights.bucket(), to)?.map_err(explained).map_err(refused)?;
@@ -180,7 +177,7 @@ async fn change(
     headers: HeaderMap,
     Json(request): Json<TrashRequest>,
 ) -> Result<StatusCode, Failure> {
-    let op = op_of(&api, &bucket, request).await?;
+    let op = op_of(&api, &bucket, request)?;
     let mut outcome = proposed(&api, &caller, &headers, op.clone()).await?;
     // One command purges a bounded number of versions.
     while matches!(outcome, Outcome::Purged { more: true, .. }) {
@@ -190,17 +187,11 @@ async fn change(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub(super) async fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
+pub(super) fn op_of(api: &Api, bucket: &str, request: TrashRequest) -> Result<Op, Failure> {
     Ok(Op::Trash(match request {
         TrashRequest::Restore { key, version } => {
             let name = name_of(bucket, &key)?;
             let version = version_of(&version)?;
-            if api.node.meta().read(Freshness::Local, query::level).await?
-                < FeatureLevel::DATA_SAFETY
-            {
-                let (ObjectName { bucket, key }, precondition) = (name, Precondition::absent());
-                return Ok(Op::Restore { bucket, key, version, precondition });
-            }
             TrashOp::Undelete { name, version }
         }
         TrashRequest::Purge { key, marker } => {

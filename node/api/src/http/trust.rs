@@ -10,11 +10,10 @@ use axum::{Extension, Json, Router, middleware};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::level::feature;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::address::parse_base_url;
 use protocol_metadata::metadata::https::{self, Authority, HttpsOp};
-use protocol_metadata::metadata::{Command, Op, RequestParams, SettingOp, Source, query};
+use protocol_metadata::metadata::{Command, Op, RequestParams, SettingOp};
 
 use super::visitor::html::{HtmlPage, escape};
 use super::{headers, named, request_id};
@@ -81,8 +80,8 @@ async fn page(State(api): State<Arc<Api>>, request: HeaderMap) -> Result<Respons
 
 /// Replaces the cluster's CA with one that covers the `tls-name` settings of all members.
 ///
-/// Peers switch within seconds, and every device must then trust the new root. From feature level 5,
-/// saved logins follow by themselves, and the ACME keys are replaced and revoked. Fails with 409
+/// Peers switch within seconds, and every device must then trust the new root.
+/// Saved logins follow by themselves, and the ACME keys are replaced and revoked. Fails with 409
 /// unless every member is online. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/cluster/ca", responses((status = 200, body = api::RootCertificate)))]
 pub(super) async fn replace(
@@ -104,14 +103,10 @@ pub(super) async fn replace(
     let local = AutomaticTls::local_names(&api.node).await?;
     let now = api.node.env().wall();
     let root = Box::new(authority::create(&local, &names, old.revision + 1, now)?);
-    let read = |state: &dyn Source| Ok((query::level(state)?, https::cross_certificates(state)?));
-    let (level, earlier) = api.node.meta().read(Freshness::Local, read).await?;
-    let op = Op::Setting(SettingOp::Https(if level >= feature::CA_REPLACEMENT {
-        let cross_certificates = authority::cross_sign(&old, &root, earlier, now)?;
-        HttpsOp::ReplaceAuthority { authority: root, cross_certificates }
-    } else {
-        HttpsOp::SetAuthority(root)
-    }));
+    let earlier = api.node.meta().read(Freshness::Local, https::cross_certificates).await?;
+    let cross_certificates = authority::cross_sign(&old, &root, earlier, now)?;
+    let replace = HttpsOp::ReplaceAuthority { authority: root, cross_certificates };
+    let op = Op::Setting(SettingOp::Https(replace));
     // A retry has another key. Leaving the root out of its id makes the retry a replay.
     let actor = caller.actor();
     let stable = Op::Setting(SettingOp::Https(HttpsOp::SetAuthority(Box::default())));

@@ -4,31 +4,26 @@ use std::collections::BTreeMap;
 
 use axum::http::HeaderMap;
 use protocol_metadata::metadata::s3::{S3Op, UserMetadata};
-use protocol_metadata::metadata::{FeatureLevel, ObjectName, Op};
+use protocol_metadata::metadata::{ObjectName, Op};
 
+use crate::common::file_details;
 use crate::common::params::{self, Params};
 use crate::common::problem::Failure;
-use crate::common::{Api, file_details};
 
 /// Adds the file's date to the entries of an upload, unless they have one.
-pub(super) async fn with_date(
-    api: &Api,
+pub(super) fn with_date(
     headers: &HeaderMap,
     stated: BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    let mut entries = file_details::date_entry(api, headers, FeatureLevel::ACCESS_CONTROL).await?;
+    let mut entries = file_details::date_entry(headers)?;
     entries.extend(stated);
     Ok(entries)
 }
 
 /// Takes the `metadata=NAME=VALUE` parameters of an upload, and its file's date.
-pub(super) async fn of_upload(
-    api: &Api,
-    headers: &HeaderMap,
-    params: &mut Params,
-) -> Result<UserMetadata, Failure> {
+pub(super) fn of_upload(headers: &HeaderMap, params: &mut Params) -> Result<UserMetadata, Failure> {
     let stated = params::pairs("metadata", params.take_all("metadata"))?;
-    Ok(UserMetadata::new(with_date(api, headers, stated).await?)?)
+    Ok(UserMetadata::new(with_date(headers, stated)?)?)
 }
 
 /// Takes the `metadata=NAME=VALUE` parameters of an edit.

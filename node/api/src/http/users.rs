@@ -8,7 +8,6 @@ use axum::http::{HeaderMap, StatusCode};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api as api;
-use protocol_base::level::feature;
 use protocol_base::{Fault, Kind, WallTime};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::maker::{self, Issued};
@@ -214,7 +213,7 @@ pub(super) fn token_document(
 /// A token that expires can create only tokens that expire no later. The tokens of a single sign-on
 /// user also expire unless the provider keeps confirming that user.
 #[utoipa::path(post, path = "/api/v1/tokens", request_body = api::NewToken,
-    params(("device" = Option<bool>, Query, description = "Make a device password. From feature level 5, revoking it also ends the credentials that were made with it")),
+    params(("device" = Option<bool>, Query, description = "Make a device password. Revoking it also ends the credentials that were made with it")),
     responses((status = 201, body = api::Secret)))]
 pub(super) async fn create_token(
     State(api): State<Arc<Api>>,
@@ -227,8 +226,7 @@ pub(super) async fn create_token(
         None => caller.user().name.clone(),
     };
     let label = named(Label::new(&create.label))?;
-    let is_device = Params::new(query).parse("device", "true or false")?.unwrap_or(false)
-        && api.node.meta().read(Freshness::Latest, query::level).await? >= feature::ACCOUNT_STATES;
+    let is_device = Params::new(query).parse("device", "true or false")?.unwrap_or(false);
     let ttl_ms = create.expires_in_ms;
     let secret = if is_device {
         let op = |user, hash| AccountOp::CreateDevicePassword { user, hash, label, ttl_ms }.into();

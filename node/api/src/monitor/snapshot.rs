@@ -16,7 +16,7 @@ use protocol_api::{
 };
 use protocol_base::wire::{Class, Reply, Request};
 use protocol_base::{Fault, PeerId};
-use protocol_metadata::metadata::{FeatureLevel, Source, query};
+use protocol_metadata::metadata::{Source, query};
 
 use super::cluster;
 
@@ -126,15 +126,11 @@ pub(super) async fn take(
 fn has_verified(view: &View, member: &PeerStatus, details: Option<&PeerDetails>) -> bool {
     let placed =
         member.peer.peer_id.parse().ok().and_then(|id| view.placement().topology().peer(id));
-    let (Some(placed), Some(details), Some(repair)) = (placed, details, &member.repair) else {
+    let (Some(placed), Some(details), Some(_)) = (placed, details, &member.repair) else {
         return false;
     };
     if placed.capacity_bytes != member.peer.capacity {
         return false;
-    }
-    // Older builds report no stamp, only whether a round is pending.
-    if details.supported_level < Some(FeatureLevel::FILES.0) {
-        return !repair.is_more;
     }
     details.verified_stamp.is_some() && details.verified_stamp == view.stamp()
 }

@@ -8,12 +8,10 @@ use node_peer::node::Node;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::s3::{ChunkSigner, Head, Signature};
-use protocol_base::{Fault, Kind};
+use protocol_base::Fault;
 use protocol_metadata::metadata::policy::{Acl, Rights};
 use protocol_metadata::metadata::query::{self, S3Key};
-use protocol_metadata::metadata::{
-    Actor, BucketName, FeatureLevel, Principal, S3AccessKey, Source,
-};
+use protocol_metadata::metadata::{Actor, BucketName, Principal, S3AccessKey, Source};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
@@ -56,11 +54,7 @@ pub(super) async fn authenticate(
     signature: &Signature,
 ) -> Result<(Caller, Option<ChunkSigner>)> {
     let applied = node.meta().applied();
-    let found = find(node, signature.access_key(), LOCAL_FIRST).await;
-    if found.is_err() {
-        check_level(node, Freshness::Local).await?;
-    }
-    let (mut key, mut principal) = found?;
+    let (mut key, mut principal) = find(node, signature.access_key(), LOCAL_FIRST).await?;
     let signer = signature.verify(head, &key.secret_key.expose())?;
     if is_read(head) {
         node.meta().reach(Freshness::Latest).await.map_err(unavailable)?;
@@ -120,23 +114,6 @@ pub(super) async fn is_open(node: &Node<RealEnv>, bucket: Option<BucketName>) ->
     node.meta().read(Freshness::Latest, read).await.map_err(unavailable)
 }
 
-/// Fails unless the cluster has the feature level of policies, websites and encryption.
-pub(super) async fn require_level_3(node: &Node<RealEnv>) -> Result<()> {
-    node.meta().require_level(FeatureLevel::DATA_SAFETY).await.map_err(|fault| {
-        match fault.kind == Kind::Conflict {
-            true => error!(NotImplemented, "{fault}"),
-            false => fault.into(),
-        }
-    })
-}
-
-/// Fails with an explanatory error if the cluster's feature level is too low for the S3 API.
-async fn check_level(node: &Node<RealEnv>, freshness: Freshness) -> Result<()> {
-    let level =
-        node.meta().read(freshness, |state| query::level(state)).await.map_err(unavailable)?;
-    level.require(FeatureLevel::ACCESS_CONTROL).map_err(|fault| error!(NotImplemented, "{fault}"))
-}
-
 fn unavailable(fault: Fault) -> Error {
     error!(ServiceUnavailable, "cannot authenticate the request: {}", fault.detail)
 }
@@ -160,7 +137,8 @@ impl Gate {
         if extensions.get::<Caller>().is_some() {
             return Ok(());
         }
-        check_level(&self.node, Freshness::Latest).await?;
+        // An anonymous request must see every withdrawal too.
+        self.node.meta().reach(Freshness::Latest).await.map_err(unavailable)?;
         let is_admitted = PUBLIC_READ_OPERATIONS.contains(&operation.as_str())
             || (operation != "CreateBucket" && is_open(&self.node, bucket).await?);
         if is_admitted { Ok(()) } else { Err(call::unsigned()) }

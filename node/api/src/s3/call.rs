@@ -23,7 +23,7 @@ use protocol_metadata::metadata::{
     Refusal, SettingOp, Source, UserName, query,
 };
 
-use super::auth::{self, Caller};
+use super::auth::Caller;
 use super::error::{Error, Result, error};
 use super::fields::{self, Params};
 use super::handoff::{Received, TrailerSlot};
@@ -350,9 +350,6 @@ impl Call {
         // was stored.
         if self.caller.is_none() && staged.is_none() {
             self.precheck(|_: &dyn Source, _| Ok(())).await?;
-        }
-        if matches!(op, Op::Setting(_) | Op::Notification(_)) {
-            auth::require_level_3(&self.node).await?;
         }
         let objects = self.node.objects().for_client(&self.context);
         Ok(Box::pin(s3::commit(&objects, actor, op, staged)).await?)

@@ -64,7 +64,7 @@ pub(super) fn new_object(
     Ok(NewObject { content_type, tags: tags.unwrap_or_default(), attributes })
 }
 
-/// Returns whether a stored header is one that peers of feature level 2 do not know.
+/// Returns whether a stored header is not one of those that describe the content.
 pub(super) fn is_extension(name: &str) -> bool {
     !CONTENT_HEADERS.contains(&name)
 }

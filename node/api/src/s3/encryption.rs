@@ -11,7 +11,6 @@ use protocol_api::s3::customer_key::{CustomerKey, ObjectKey};
 use protocol_metadata::metadata::s3::Attributes;
 use protocol_metadata::metadata::{Refusal, SettingRefusal, query};
 
-use super::auth;
 use super::call::Call;
 use super::digest::Hasher;
 use super::error::{Result, error};
@@ -135,7 +134,6 @@ pub(super) async fn check_write(call: &Call) -> Result<()> {
 pub(super) async fn begin(call: &Call, attributes: &mut Attributes) -> Result<Option<ObjectKey>> {
     check_write(call).await?;
     let Some(customer) = customer_key(call, Subject::Target)? else { return Ok(None) };
-    auth::require_level_3(&call.node).await?;
     let mut secret = [0; 32];
     let mut nonce = [0; 12];
     call.node.env().fill_secret(&mut secret);

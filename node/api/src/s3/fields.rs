@@ -6,7 +6,6 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use protocol_api::s3::parse_date;
 use protocol_base::WallTime;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_metadata::metadata::s3::{Condition, EtagMatch, S3Refusal, VersionId, VersionInfo};
 use protocol_metadata::metadata::{BucketName, UserName};
 use s3s::dto::{Owner, Timestamp};
@@ -84,15 +83,15 @@ pub(super) fn reported_id(info: Option<VersionInfo>) -> Option<String> {
     (info.id != VersionId::NULL || info.is_marker).then(|| info.id.to_string())
 }
 
-/// Parses an upload id in either form that [`upload_id_text`] writes.
+/// Parses an upload id from [`upload_id_text`]. The client of an upload from below level 7 has only digits.
 pub(super) fn upload_id(text: &str) -> Result<u64> {
     text.strip_prefix('u').unwrap_or(text).parse().map_err(|_| S3Refusal::NoUpload.into())
 }
 
 /// Formats an upload id. It starts with a letter, because the XML parser of MinIO's JavaScript
-/// client turns digits into a number, which the client then rejects. Older peers accept only digits.
-pub(super) fn upload_id_text(id: u64, level: FeatureLevel) -> String {
-    if level >= feature::LETTERED_UPLOAD_IDS { format!("u{id}") } else { id.to_string() }
+/// client turns digits into a number, which the client then rejects.
+pub(super) fn upload_id_text(id: u64) -> String {
+    format!("u{id}")
 }
 
 /// Parses `If-Match` or `If-None-Match`, or one of their `x-amz-copy-source-` forms.
@@ -166,14 +165,12 @@ mod tests {
     use protocol_base::WallTime;
     use time::OffsetDateTime;
 
-    use super::{FeatureLevel, TIME_MS_MAX, http_date, timestamp, upload_id, upload_id_text};
+    use super::{TIME_MS_MAX, http_date, timestamp, upload_id, upload_id_text};
 
     #[test]
-    fn an_upload_id_has_a_letter_once_every_peer_accepts_one() {
-        for (level, text) in [(6, "42"), (7, "u42")] {
-            assert_eq!(upload_id_text(42, FeatureLevel(level)), text);
-            assert_eq!(upload_id(text).unwrap(), 42);
-        }
+    fn an_upload_id_has_a_letter_and_parses_without_it() {
+        assert_eq!(upload_id_text(42), "u42");
+        assert_eq!(["u42", "42"].map(|text| upload_id(text).unwrap()), [42; 2]);
         for text in ["", "u", "uu42", "v42", "42u"] {
             assert!(upload_id(text).is_err(), "{text}");
         }

@@ -87,7 +87,7 @@ pub struct Facts {
     pub follows: Input<Vec<FollowInfo>>,
     /// Whether a peer has paused garbage collection for the newer names on its disk.
     pub is_held_for_names: Input<bool>,
-    /// The buckets that only look like the homes of these users. Empty below feature level 7.
+    /// The buckets that only look like the homes of these users.
     pub false_homes: Input<Vec<(Bucket, UserName)>>,
     pub stalled_followers: Vec<crate::StalledFollower>,
 }
@@ -117,7 +117,7 @@ pub fn assess(status: &mut Status, facts: &Facts) {
     let (notes, mut findings): (_, Vec<_>) =
         results.into_iter().partition(|finding| finding.severity == Severity::Ok);
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.rank));
-    // Released clients know no findings, and show the health instead.
+    // Scripts and metrics read only the health, so it must not contradict the findings.
     if let Some(finding) = findings.iter().find(|finding| finding.endangers_files)
         && finding.severity == Severity::Failure
         && status.health.state == HealthState::Healthy

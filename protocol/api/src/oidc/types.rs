@@ -74,7 +74,7 @@ pub struct SetOidcProvider {
     /// Whether to add `groups` and `offline_access` to the scopes, if the provider now advertises them.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub discover_scopes: bool,
-    /// Whether a sign-in sends `prompt=consent`. Needs feature level 6. If omitted, it is turned on
+    /// Whether a sign-in sends `prompt=consent`. If omitted, it is turned on
     /// or off together with the scope `offline_access`, except for Microsoft Entra.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask_consent: Option<bool>,
@@ -90,7 +90,7 @@ pub struct SetOidcProvider {
     pub lifetime_ms: Option<u64>,
     /// The PEM certificates to trust, or an empty text for the system's.
     pub ca_cert: Option<String>,
-    /// The byte quota of each new user, or null for none. Needs feature level 5.
+    /// The byte quota of each new user, or null for none.
     #[serde(
         default,
         deserialize_with = "crate::quota::present",

@@ -8,7 +8,6 @@ mod sign_in;
 mod status;
 mod warnings;
 
-use protocol_base::level::feature;
 use protocol_metadata::metadata::accounts::oidc::{self, OidcProvider};
 use protocol_metadata::metadata::{Source, SourceError, accounts, query};
 
@@ -24,21 +23,14 @@ struct StoredSettings {
     provider: Option<OidcProvider>,
     /// The origin to which the provider redirects. A request's `Host` header never decides it.
     cluster_url: Option<String>,
-    /// Whether the feature level allows accounts to follow the provider.
-    can_renew: bool,
-    /// Whether the feature level has `RenewalEvidence` and the setting `asks_consent`.
-    has_evidence: bool,
     asks_consent: bool,
 }
 
 impl StoredSettings {
     fn read(state: &dyn Source) -> Result<Self, SourceError> {
-        let level = query::level(state)?;
         Ok(Self {
             provider: accounts::query::oidc_provider(state)?,
             cluster_url: query::cluster_url(state)?,
-            can_renew: level >= feature::OIDC_RENEWALS,
-            has_evidence: level >= feature::OIDC_OUTAGES,
             asks_consent: oidc::query::asks_consent(state)?,
         })
     }

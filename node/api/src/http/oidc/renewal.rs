@@ -64,7 +64,7 @@ async fn renew_due(api: &Api) -> Result<(), Fault> {
     due.sort_by_key(|renewal| renewal.attempted);
     let revision = provider.revision;
     let cluster_url = stored.cluster_url.unwrap_or_default();
-    let round = &Round::start(api, provider, &cluster_url, stored.has_evidence).await;
+    let round = &Round::start(api, provider, &cluster_url).await;
     let renew_one = |renewal: Renewal| async move {
         if !api.is_stopping()
             && let Err(fault) = renew(api, round, revision, &renewal).await
@@ -134,21 +134,15 @@ struct Round {
     client: ProviderClient,
     discovery: Discovery,
     keys: Vec<u8>,
-    has_evidence: bool,
 }
 
 impl Round {
-    async fn start(
-        api: &Api,
-        provider: OidcProvider,
-        cluster_url: &str,
-        has_evidence: bool,
-    ) -> Result<Self, Fault> {
+    async fn start(api: &Api, provider: OidcProvider, cluster_url: &str) -> Result<Self, Fault> {
         let client = ProviderClient::new(api, &provider).await?;
         let discovery = client.discover(&provider.issuer).await?;
         let keys = client.key_set(&discovery).await?;
         let redirect_uri = redirect_uri(cluster_url);
-        Ok(Self { provider, redirect_uri, client, discovery, keys, has_evidence })
+        Ok(Self { provider, redirect_uri, client, discovery, keys })
     }
 
     /// Returns the next refresh token, even if the rest of the response is unusable.
@@ -190,11 +184,7 @@ impl Round {
             VerifiedClaims::of_renewal(&self.provider, id_token, &self.keys, subject, now)?;
         self.client.complete(&mut claims, &self.discovery, tokens).await?;
         let (groups, details) = (claims.groups(), claims.details());
-        Ok(if self.has_evidence {
-            Verdict::Renewed { groups, details, has_profile: claims.has_profile() }
-        } else {
-            Verdict::Confirmed { groups, details }
-        })
+        Ok(Verdict::Renewed { groups, details, has_profile: claims.has_profile() })
     }
 
     /// Tests the client's credentials with an invalid code. A provider checks the client first.

@@ -13,11 +13,10 @@ use protocol_api::oidc::{
     Discovery, GROUPS_SCOPE, OFFLINE_SCOPE, OidcGroupMapping, OidcIdentity, OidcLink, OidcSettings,
     OidcWarning, RelinkOidc, SetOidcProvider, may_need_consent,
 };
-use protocol_base::level::feature;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::oidc::{self, GroupMapping, OidcOp, OidcProvider};
 use protocol_metadata::metadata::accounts::{self, GroupName, LoginOp};
-use protocol_metadata::metadata::{FeatureLevel, Op, Refusal, Source, UserName, query};
+use protocol_metadata::metadata::{Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::client::ProviderClient;
@@ -60,10 +59,7 @@ async fn configure(
     caller.must_be_admin()?;
     let (default_quota, discover_scopes) = (set.default_quota_bytes, set.discover_scopes);
     let ask_consent = set.ask_consent;
-    let level = default_quota.map_or(FeatureLevel::FILES, |_| feature::OIDC_RENEWALS);
-    let level = ask_consent.map_or(level, |_| feature::OIDC_CONSENT);
-    api.node.meta().require_level(level).await?;
-    let StoredSettings { provider: old, cluster_url, has_evidence, asks_consent, .. } =
+    let StoredSettings { provider: old, cluster_url, asks_consent, .. } =
         api.node.meta().read(Freshness::Latest, StoredSettings::read).await?;
     let mut provider = changed(old.clone().unwrap_or_else(|| OidcProvider::new("", "")), set)?;
     if cluster_url.is_none() {
@@ -87,7 +83,7 @@ async fn configure(
     proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
     let ask_consent = ask_consent
         .or_else(|| default_consent(old.as_ref(), &provider))
-        .filter(|asks| has_evidence && *asks != asks_consent);
+        .filter(|asks| *asks != asks_consent);
     let ops = [default_quota.map(OidcOp::SetDefaultQuota), ask_consent.map(OidcOp::SetAskConsent)];
     for op in ops.into_iter().flatten() {
         proposed(&api, &caller, &HeaderMap::new(), Op::Login(LoginOp::Oidc(op))).await?;

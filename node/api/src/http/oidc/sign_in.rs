@@ -65,7 +65,6 @@ struct ProviderAccess {
     provider: OidcProvider,
     redirect_uri: String,
     client: ProviderClient,
-    can_renew: bool,
     asks_consent: bool,
     _slot: Claim,
 }
@@ -84,7 +83,6 @@ impl SignInResources {
             provider,
             redirect_uri: redirect_uri(&url),
             client,
-            can_renew: stored.can_renew,
             asks_consent: stored.asks_consent,
             _slot: slot,
         })
@@ -238,11 +236,8 @@ async fn finish(
     } else if is_withheld && !access.provider.mappings.is_empty() {
         warn!(name = %sign_in.name, "cannot map the groups of a sign-in: {}", details.summary);
     }
-    let op = Op::Login(LoginOp::Oidc(if access.can_renew {
-        OidcOp::Admit(Box::new(OidcAdmission { sign_in, details, refresh_token }))
-    } else {
-        OidcOp::SignIn(Box::new(sign_in))
-    }));
+    let admission = Box::new(OidcAdmission { sign_in, details, refresh_token });
+    let op = Op::Login(LoginOp::Oidc(OidcOp::Admit(admission)));
     let meta = api.node.meta().for_client(&context_of(&request.extensions));
     let outcome = propose(&meta, new_request(api.node.env()), op, Actor::System).await?;
     let Some(id) = outcome.created_id() else {

@@ -44,8 +44,7 @@ pub(super) fn document(
         let account_state = accounts::query::state(state, &user)?;
         if account_state == AccountState::Disabled(DisabledBy::Provider) {
             survey.disabled.push(user.to_string());
-        } else if stored.can_renew
-            && account_state == AccountState::Active
+        } else if account_state == AccountState::Active
             && let Some(gap) = gap(state, provider, &user, &mut survey.last_error)?
         {
             // Links outlive the credentials of their creator.

@@ -49,7 +49,7 @@ pub(super) fn of_provider(
     survey: Survey,
 ) -> Vec<OidcWarning> {
     let lacks_groups = !survey.gets_groups && provider.relevant_groups().next().is_some();
-    let scopes = discovery.and_then(|it| of_scopes(provider, it, lacks_groups, stored.can_renew));
+    let scopes = discovery.and_then(|it| of_scopes(provider, it, lacks_groups));
     let token_remedy = match &scopes {
         Some(scopes) if discovery.is_some_and(|it| it.offers_extra(provider, OFFLINE_SCOPE)) => {
             &scopes.remedy
@@ -66,11 +66,7 @@ pub(super) fn of_provider(
             Gap::Unconfirmed => (
                 "unconfirmed",
                 "no valid refresh token, so the provider cannot confirm the account until the next sign-in",
-                if stored.has_evidence {
-                    "Have them sign in again."
-                } else {
-                    "Have them sign in again. If this recurs, run `shoal cluster upgrade`, so that the next sign-in shows the cause."
-                },
+                "Have them sign in again.",
             ),
             Gap::NoToken => (
                 "no-refresh-token",
@@ -121,11 +117,10 @@ fn of_scopes(
     provider: &OidcProvider,
     discovery: &Discovery,
     lacks_groups: bool,
-    can_renew: bool,
 ) -> Option<OidcWarning> {
     let (scopes, effects): (Vec<&str>, Vec<&str>) = [
         (GROUPS_SCOPE, lacks_groups, "it may send no groups"),
-        (OFFLINE_SCOPE, can_renew, "devices may stop syncing and leavers may keep their access"),
+        (OFFLINE_SCOPE, true, "devices may stop syncing and leavers may keep their access"),
     ]
     .into_iter()
     .filter(|(scope, is_useful, _)| *is_useful && discovery.offers_extra(provider, scope))

@@ -14,7 +14,7 @@ use protocol_base::limits::S3_FORM_FIELDS_BYTES_MAX;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::s3::UserMetadata;
 use protocol_metadata::metadata::share::{self, ShareOp, ShareRefusal, Volume};
-use protocol_metadata::metadata::{Actor, Content, FeatureLevel, Op, Refusal, Source, query};
+use protocol_metadata::metadata::{Actor, Content, Op, Refusal, Source, query};
 use tracing::debug;
 
 use super::{Pieces, Visit, pages, path_of, see_other, unavailable};
@@ -101,8 +101,8 @@ fn declared_length(visit: &Visit) -> u64 {
 async fn store(visit: &Visit, name: &str, bytes_min: u64, content: Pieces) -> Result<(), Failure> {
     let share = &visit.share;
     share.check_upload(name, bytes_min).map_err(|refusal| for_visitor(refusal.into()))?;
-    let date = file_details::date_entry(&visit.api, &visit.request.headers, FeatureLevel::FILES);
-    let metadata = UserMetadata::new(date.await?)?;
+    let date = file_details::date_entry(&visit.request.headers);
+    let metadata = UserMetadata::new(date?)?;
     let creator = share.creator.clone();
     let bucket = share.bucket.clone();
     let fits =

@@ -78,7 +78,7 @@ pub(in crate::s3) async fn set_bucket(
 ) -> Result<PutBucketAclOutput> {
     let acl = requested(call, input.access_control_policy).await?;
     if [Acl::Private, Acl::PublicRead].contains(&acl) {
-        // Clusters at feature level 2 have only this command.
+        // These two are stored as a flag, apart from the other settings.
         call.configure(BucketChange::PublicRead(acl == Acl::PublicRead)).await?;
     } else {
         call.set(BucketSetting::Acl(acl)).await?;

@@ -17,7 +17,7 @@ use s3s::region::Region;
 use s3s::xml::Deserializer;
 
 use super::{policy, tagging};
-use crate::s3::auth::{self, Caller};
+use crate::s3::auth::Caller;
 use crate::s3::call::{Call, Opened, unsigned};
 use crate::s3::error::{Result, error};
 use crate::s3::{describe, fields};
@@ -120,9 +120,6 @@ pub(in crate::s3) async fn create(
     settings.extend(
         (![Acl::Private, Acl::PublicRead].contains(&acl)).then_some(BucketSetting::Acl(acl)),
     );
-    if !settings.is_empty() {
-        auth::require_level_3(&call.node).await?;
-    }
     let is_plain =
         !object_lock && acl == Acl::Private && ownership.is_none() && tags.as_map().is_empty();
     let created = CreateBucketOutput { location: Some(format!("/{}", call.bucket)) };

@@ -227,14 +227,14 @@ pub(in crate::s3) async fn uploads(
     let wanted = listing.query.with_folded_marker();
     let read = move |state: &dyn Source, opened: Opened| {
         let page = s3_query::uploads(state, &opened.bucket.name, &wanted, id)?;
-        Ok((page, query::level(state)?, opened))
+        Ok((page, opened))
     };
-    let (page, level, opened) = call.read(read).await?;
+    let (page, opened) = call.read(read).await?;
     let uploads = page.rows.iter().map(|(key, upload)| {
         let (checksum_algorithm, checksum_type) = multipart::checksum_names(upload.checksum);
         MultipartUpload {
             key: Some(listing.encode(key.as_str())),
-            upload_id: Some(fields::upload_id_text(upload.id, level)),
+            upload_id: Some(fields::upload_id_text(upload.id)),
             initiated: Some(fields::timestamp(upload.initiated)),
             initiator: Some(multipart::initiator(upload)),
             owner: Some(fields::owner(opened.owner_of(&upload.initiator))),
@@ -253,7 +253,7 @@ pub(in crate::s3) async fn uploads(
         max_uploads: Some(fields::int(listing.query.limit)),
         is_truncated: Some(page.next.is_some()),
         next_key_marker: page.next.as_deref().map(|next| listing.encode(next)),
-        next_upload_id_marker: last.map(|(_, upload)| fields::upload_id_text(upload.id, level)),
+        next_upload_id_marker: last.map(|(_, upload)| fields::upload_id_text(upload.id)),
         uploads: Some(uploads.collect()),
         common_prefixes: Some(listing.prefixes(&page.prefixes)),
         encoding_type: listing.encoding,

@@ -6,7 +6,7 @@ use protocol_base::limits::{LIST_ROWS_MAX, S3_PARTS_MAX};
 use protocol_metadata::metadata::s3::{
     self, Algorithm, Multipart, S3Op, S3Outcome, S3Refusal, hex, query,
 };
-use protocol_metadata::metadata::{self, ObjectName, Op, Outcome, Source};
+use protocol_metadata::metadata::{ObjectName, Op, Outcome, Source};
 use s3s::dto::*;
 
 use super::{expiry, write};
@@ -34,7 +34,6 @@ pub(in crate::s3) async fn create(
     let name = call.name(&input.key)?;
     write::precheck(call, &name, &object, &s3::Condition::default()).await?;
     encryption::begin(call, &mut object.attributes).await?;
-    let level = call.precheck(|state: &dyn Source, _| Ok(metadata::query::level(state)?)).await?;
     let op = S3Op::CreateMultipart { name: name.clone(), object, checksum };
     let Outcome::S3(S3Outcome::MultipartCreated(id)) = call.propose(Op::S3(op), None).await??
     else {
@@ -52,7 +51,7 @@ pub(in crate::s3) async fn create(
         abort_rule_id,
         bucket: Some(input.bucket),
         key: Some(input.key),
-        upload_id: Some(fields::upload_id_text(id, level)),
+        upload_id: Some(fields::upload_id_text(id)),
         checksum_algorithm,
         checksum_type,
         ..Default::default()

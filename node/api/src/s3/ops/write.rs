@@ -18,7 +18,7 @@ use crate::s3::call::{Call, Opened};
 use crate::s3::digest::{self, set_checksum};
 use crate::s3::error::{Result, error};
 use crate::s3::payload::Payload;
-use crate::s3::{auth, describe, encryption, fields, screen, wanted};
+use crate::s3::{describe, encryption, fields, screen, wanted};
 
 pub(in crate::s3) async fn put(call: &Call, input: PutObjectInput) -> Result<PutObjectOutput> {
     let object = describe::new_object(&call.headers, Some(&input.key), input.metadata)?;
@@ -128,9 +128,6 @@ pub(super) async fn precheck(
     let name = name.clone();
     let condition = condition.clone();
     let needs_lock = object.attributes.legal_hold || object.attributes.retention.is_some();
-    if object.attributes.headers.keys().any(|name| describe::is_extension(name)) {
-        auth::require_level_3(&call.node).await?;
-    }
     // The rest of a multipart object was checked when its upload was created.
     let new =
         call.params.get("uploadId").is_none().then(|| (object.clone(), call.wanted.source.clone()));
