@@ -8,11 +8,10 @@ use node_api::token;
 use node_drivers::env::real::RealEnv;
 use node_peer::Node;
 use node_services::meta::Freshness;
-use protocol_base::level::feature;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::token_file::{self, LABEL};
-use protocol_metadata::metadata::{Actor, Effect, Label, Op, Source, query};
+use protocol_metadata::metadata::{Actor, Effect, Label, Op, Source};
 use tracing::{debug, error, info, warn};
 
 use super::data_dir::{ADMIN_TOKEN, write_atomically};
@@ -72,7 +71,7 @@ async fn replace(node: &Node<RealEnv>, dir: &Path, token: &str) -> anyhow::Resul
     Ok(())
 }
 
-/// Makes this peer's removal revoke the token in its file, as soon as the feature level allows it.
+/// Makes this peer's removal revoke the token in its file.
 async fn keep_bound(node: &Node<RealEnv>, dir: &Path) {
     let is_relevant =
         |effect: &Effect| matches!(effect, Effect::SettingsChanged | Effect::TokensChanged);
@@ -94,9 +93,6 @@ async fn bind(node: &Node<RealEnv>, dir: &Path) -> anyhow::Result<()> {
     };
     let peer = node.peers().view().own();
     let unbound = move |state: &dyn Source| {
-        if query::level(state)? < feature::ACCOUNT_STATES {
-            return Ok(None);
-        }
         let bound = token_file::binding(state)?.filter(|binding| binding.peers.contains(&peer));
         // Only the newest is bound, so that two peers do not take turns during a reset.
         let newest = token_file::issued(state)?.pop().filter(|token| token.hash == hash);

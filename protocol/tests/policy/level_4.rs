@@ -183,7 +183,6 @@ fn signature_conditions_wait_for_level_4_and_keep_their_encoding() {
     {
         context.set_header(header, Some("1"));
     }
-    assert_eq!(context.for_level_3(), RequestContext::default());
     let command =
         Command { request: RequestId([3; 16]), at: Default::default(), actor: Actor::System, op };
     let entry = StampedCommand { command, reading: None, client: Some(context) };

@@ -11,7 +11,6 @@ use futures::future::join_all;
 use node_runtime::env::{Env, Membership, Net};
 use node_services::meta::{Freshness, Meta, RaftId};
 use node_services::peers::Roster;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::CLUSTER_PEERS_MAX;
 use protocol_base::membership::MemberFacts;
 use protocol_base::placement::Placement;
@@ -47,7 +46,6 @@ struct MemberSnapshot {
     topology: Option<Topology>,
     earlier: Vec<Topology>,
     attendance: BTreeMap<PeerId, Attendance>,
-    level: FeatureLevel,
     /// Raft members from the local log or reported by other peers, excluding known removals. A
     /// lagging peer must admit them, or it could lock out the leader and never catch up.
     raft_peers: BTreeSet<PeerId>,
@@ -87,7 +85,6 @@ async fn read_members<E: Env>(
             topology: topologies.next(),
             earlier: topologies.collect(),
             attendance: attendance::all(state)?,
-            level: query::level(state)?,
             raft_peers,
         })
     };
@@ -149,9 +146,7 @@ pub(crate) async fn follow_members<E: Env>(
             && context.meta.status().is_leader
         {
             update_topology(&context, known).await;
-            if known.level >= feature::PART_TIME
-                && let Err(err) = super::attendance::record(&context, &known.attendance).await
-            {
+            if let Err(err) = super::attendance::record(&context, &known.attendance).await {
                 debug!(%err, "cannot record which members are offline; will retry");
             }
         }
@@ -218,7 +213,7 @@ async fn update_peer_table<E: Env>(context: &ClusterContext<E>, snapshot: &Membe
     let roster = Roster { members: facts.collect(), topology, earlier: snapshot.earlier.clone() };
     let excused = snapshot.attendance.iter().filter(|(_, record)| record.is_excused());
     let excused = excused.map(|(peer, _)| *peer).collect();
-    context.peers.set_committed(excused, snapshot.level >= feature::GOSSIP_COUNTERS).await;
+    context.peers.set_excused(excused).await;
     context.peers.set_members(roster).await;
 }
 

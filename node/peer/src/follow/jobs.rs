@@ -7,16 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::Env;
-use node_services::meta::Freshness;
 use node_services::work::{Inbox, SuitabilityFn, Task, Work, run_in_memory};
-use protocol_base::level::feature;
 use protocol_base::limits::WORK_REASON_BYTES_MAX;
 use protocol_base::{Fault, Kind, OwnerId, PeerId};
 use protocol_blocks::work::{Affinity, ImportJob, Job, JobAction, LeaseId, Outcome, Policy};
 use protocol_federation::catalog::Reachability;
 use protocol_federation::follow::Import;
+use protocol_metadata::metadata::Actor;
 use protocol_metadata::metadata::s3::UserMetadata;
-use protocol_metadata::metadata::{Actor, query};
 use tokio::sync::mpsc;
 
 use super::Follows;
@@ -156,10 +154,8 @@ impl<E: Env> Follows<E> {
             origin: Some(*origin),
         };
         let root = copy.content.root;
-        let keeps_dates =
-            meta.read(Freshness::Local, query::level).await? >= feature::FOLLOWED_DATES;
         let date = async {
-            match original.as_ref().filter(|_| keeps_dates) {
+            match original.as_ref() {
                 Some(it) => federation::date_of(env, &self.catalogs, *origin, it, root).await,
                 None => Ok(UserMetadata::default()),
             }

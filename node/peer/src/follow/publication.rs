@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use futures::future::{FutureExt as _, RemoteHandle};
 use node_runtime::env::Env;
-use node_services::meta::Freshness;
-use protocol_base::level::feature;
 use protocol_base::{Fault, Instant};
+use protocol_metadata::metadata::Actor;
 use protocol_metadata::metadata::follows::{Follow, FollowOp};
-use protocol_metadata::metadata::{Actor, query};
 
 use super::Follows;
 use super::compare::Inputs;
@@ -50,9 +48,6 @@ impl PublicationCheck {
 async fn has_ended<E: Env>(follows: Follows<E>, inputs: Inputs) -> Result<bool, Fault> {
     let FederationContext { env, meta, .. } = &follows.context;
     let Follow { id, origin, from, .. } = inputs.follow;
-    if meta.read(Freshness::Local, query::level).await? < feature::ENDED_PUBLICATIONS {
-        return Ok(false);
-    }
     let is_published = is_published_by(env, &follows.catalogs, origin, from.clone()).await?;
     if is_published == Some(true) && !inputs.expects_publication {
         let op = FollowOp::ExpectPublication { id, from };

@@ -17,8 +17,8 @@ use protocol_base::dag::Content;
 use protocol_base::{Cid, Fault, Instant, Kind, OwnerId};
 use protocol_metadata::metadata::s3::S3Op;
 use protocol_metadata::metadata::{
-    Actor, BucketName, FeatureLevel, Op, Outcome, Principal, Reference, RequestId, RequestParams,
-    Source, UserName, query, recall,
+    Actor, BucketName, Op, Outcome, Principal, Reference, RequestId, RequestParams, Source,
+    UserName, query, recall,
 };
 
 use super::idempotency::request_of;
@@ -286,8 +286,6 @@ pub async fn refer<E: Env>(
         };
         let audited = while_renewed(context, &actor, reference.upload, Box::pin(adopting)).await?;
         if audited.content == Content::Directory && Reference::names_directory(&op) {
-            // Older members expect every object to be a file.
-            context.meta.require_level(FeatureLevel::ACCESS_CONTROL).await?;
             reference.is_named = false;
         }
         reference.check(&audited).map_err(|error| Fault::new(error.kind(), error.to_string()))?;

@@ -9,7 +9,6 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use node_runtime::env::Env;
 use node_services::meta::{Freshness, Meta};
-use protocol_base::level::feature;
 use protocol_base::limits::CHUNK_BYTES;
 use protocol_base::{Cid, Codec, Fault, OwnerId, WallTime};
 use protocol_metadata::metadata::{
@@ -27,7 +26,6 @@ pub(super) struct UploadMeter<E: Env> {
     meta: Meta<E>,
     actor: Actor,
     upload: OwnerId,
-    /// `None` below feature level 5, where the sender always pays.
     bucket: Option<BucketName>,
 }
 
@@ -41,12 +39,10 @@ impl<E: Env> UploadMeter<E> {
     ) -> Result<Option<Self>, Fault> {
         let Some(user) = actor.user().cloned() else { return Ok(None) };
         let read = move |state: &dyn Source| {
-            let owner_pays = query::level(state)? >= feature::THINNING;
-            let bucket = bucket.clone().filter(|_| owner_pays);
             let record = bucket.as_ref().map(|it| query::bucket(state, it)).transpose()?.flatten();
             let owner = record.as_ref().map_or(&user, |it| &it.owner);
             let limit = query::user_quota(state, &user)?.bytes;
-            Ok((limit.or(query::user_quota(state, owner)?.bytes), bucket))
+            Ok((limit.or(query::user_quota(state, owner)?.bytes), bucket.clone()))
         };
         let (limit, bucket) = context.meta.read(Freshness::Local, read).await?;
         Ok(limit.map(|_| Self { meta: context.meta.clone(), actor: actor.clone(), upload, bucket }))

@@ -88,7 +88,7 @@ pub async fn put_object<E: Env>(
         .await
 }
 
-/// Like [`put_object`], and commits user metadata with the object. Any metadata needs feature level 2.
+/// Like [`put_object`], and commits user metadata with the object.
 pub async fn put_body<E: Env>(
     context: &ObjectContext<E>,
     change: Change,

@@ -12,7 +12,7 @@ use node_services::meta::Freshness;
 use protocol_base::wire::Class;
 use protocol_base::{Cid, Codec, Fault, OwnerId, PeerId};
 use protocol_blocks::repair::ContentRoots;
-use protocol_metadata::metadata::{FeatureLevel, Source, query};
+use protocol_metadata::metadata::{Source, query};
 
 use super::convert::LocalLeaves;
 use super::survey::{LocatedBlock, Survey};
@@ -78,10 +78,6 @@ async fn find_references<E: Env>(
     roots: &[ContentRoots],
     blocks: &[LocatedBlock],
 ) -> Result<BTreeSet<BlockReference>, Fault> {
-    // Older peers do not know the request. Claiming every block has the same result.
-    if context.meta.read(Freshness::Local, query::level).await? < FeatureLevel::ACCESS_CONTROL {
-        return Ok(BTreeSet::new());
-    }
     let mut requests: BTreeMap<_, BTreeMap<Cid, OwnerId>> = BTreeMap::new();
     let mut ranks: BTreeMap<Cid, BTreeMap<OwnerId, usize>> = BTreeMap::new();
     for LocatedBlock { block, holders } in blocks {

@@ -1,13 +1,11 @@
 //! Learns which members extract and with which tools, and chooses the coordinator of a file.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
-use protocol_base::level::feature;
 use protocol_base::placement::Partition;
 use protocol_base::{Instant, Kind, PeerId};
 use protocol_federation::text::{TextCall, TextRequest, Tools};
@@ -19,8 +17,8 @@ use super::{Texts, lock};
 /// How often the local peer table is checked for changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often a member is asked for its tools. They change when a program breaks or is repaired, and
-/// with the feature level. A restart is noticed at once.
+/// How often a member is asked for its tools. They change when a program breaks or is repaired.
+/// A restart is noticed at once.
 const ASK_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Members that are asked for their tools at once.
@@ -103,7 +101,6 @@ impl<E: Env> Texts<E> {
     pub(super) async fn follow_members(&self) {
         let mut reported = BTreeMap::new();
         loop {
-            self.follow_level().await;
             join_all(self.refresh_members().into_iter().map(|(peer, at)| self.ask_tools(peer, at)))
                 .await;
             let online = self.online_extractors();
@@ -122,16 +119,6 @@ impl<E: Env> Texts<E> {
                 lock(&self.shared.members).is_ready = true;
             }
             self.env().sleep_until(self.env().now().after(POLL_INTERVAL)).await;
-        }
-    }
-
-    /// Notices when the cluster has reached the level at which this peer may offer all its tools.
-    pub(super) async fn follow_level(&self) {
-        let is_upgraded = &self.shared.is_upgraded;
-        if !is_upgraded.load(Ordering::Relaxed)
-            && let Ok(level) = self.context().meta.read(Freshness::Local, query::level).await
-        {
-            is_upgraded.fetch_or(level >= feature::EXTRACTION_TOOLS, Ordering::Relaxed);
         }
     }
 

@@ -18,7 +18,6 @@ mod server;
 mod sweep;
 mod task;
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use node_runtime::env::{Env, Extractor, Opaque};
@@ -50,8 +49,6 @@ struct TextShared<E: Env> {
     cache: TextCache<E>,
     metrics: TextMetrics,
     started: Instant,
-    /// Whether the cluster is known to be at feature level 5.
-    is_upgraded: AtomicBool,
     members: Mutex<TextMembers>,
     /// Present while a bucket is indexed, if this peer has an extractor.
     queue: Mutex<Option<Arc<TextQueue>>>,
@@ -68,7 +65,6 @@ impl<E: Env> Texts<E> {
         let shared = TextShared {
             cache: TextCache::new(context.env.clone(), store, metrics.cache_bytes.clone()),
             started: context.env.now(),
-            is_upgraded: AtomicBool::new(false),
             context,
             extractor,
             metrics,
@@ -106,10 +102,7 @@ impl<E: Env> Texts<E> {
 
     /// Returns this peer's tools, or `None` if it does not extract.
     pub(crate) fn own_tools(&self) -> Option<Tools> {
-        let tools = self.shared.extractor.as_ref()?.tools();
-        // An older member would rank a peer with an unknown tool above one with OCR.
-        let is_upgraded = self.shared.is_upgraded.load(Ordering::Relaxed);
-        Some(if is_upgraded { tools } else { tools.intersection(Tools::LEVEL_4) })
+        Some(self.shared.extractor.as_ref()?.tools())
     }
 
     fn context(&self) -> &RepairContext<E> {

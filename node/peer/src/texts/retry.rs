@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use futures::future::join_all;
 use node_runtime::env::Env;
 use node_services::meta::Sweep;
-use protocol_base::level::feature;
 use protocol_base::{Cid, Fault, Kind, PeerId};
 use protocol_federation::text::{REQUEST_ROOTS_MAX, TextCall, TextRequest, TextState, Tools};
 use tracing::debug;
@@ -19,7 +18,6 @@ use super::cache::TextCache;
 impl<E: Env> Texts<E> {
     /// Has the cluster extract those of the files again whose failure can be retried.
     pub async fn retry(&self, roots: &[Cid]) -> Result<(), Fault> {
-        self.context().meta.require_level(feature::EXTRACTION_TOOLS).await?;
         for roots in roots.chunks(REQUEST_ROOTS_MAX) {
             if !self.is_ready() {
                 let detail = "this peer has not heard from the other members yet; try again";

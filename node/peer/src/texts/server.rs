@@ -21,7 +21,6 @@ impl<E: Env> Texts<E> {
 
     /// Serves an encoded [`TextCall`].
     pub(crate) async fn serve(&self, body: &[u8]) -> Result<Reply, Fault> {
-        self.follow_level().await;
         let mut is_obtaining = false;
         let wanted = match TextCall::decode(body).map_err(format_fault)? {
             TextCall::Tools => Vec::new(),

@@ -17,7 +17,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{ReadPolicy, ServerState};
 use protocol_base::fault_injection::Bug;
 use protocol_base::{Fault, Instant, Kind, PeerId};
-use protocol_metadata::metadata::{FeatureLevel, Source, SourceError};
+use protocol_metadata::metadata::{Source, SourceError};
 use protocol_metadata::raft::{Ballot, RaftRequest, RaftResponse};
 use tokio::sync::oneshot;
 use tracing::error;
@@ -280,12 +280,10 @@ impl<E: Env> Meta<E> {
         }
     }
 
-    /// Returns this peer's current vote, if the leader may rely on it and can decode it. Before the
+    /// Returns this peer's current vote, if the leader may rely on it. Before the
     /// rollback check, a later vote could have been forgotten.
     async fn own_vote(&self) -> Option<Ballot> {
-        if !self.rollback_check().is_participating()
-            || !self.has_local_level(FeatureLevel::ACCESS_CONTROL).await.ok()?
-        {
+        if !self.rollback_check().is_participating() {
             return None;
         }
         let vote = self.raft().with_raft_state(|state| *state.vote_ref());

@@ -102,10 +102,9 @@ impl Peers {
         }
     }
 
-    /// Sets the part-time members that may be off now, and whether the cluster's feature level
-    /// allows gossip to send counters. The released [`Roster`] has no fields for either.
-    pub async fn set_committed(&self, excused: BTreeSet<PeerId>, allows_counters: bool) {
-        drop(self.commands.send(Command::Committed { excused, allows_counters }).await);
+    /// Sets the part-time members that may be off now.
+    pub async fn set_excused(&self, excused: BTreeSet<PeerId>) {
+        drop(self.commands.send(Command::Excused(excused)).await);
     }
 
     /// Passes on the counters that a member has gossiped.

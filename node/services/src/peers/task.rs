@@ -31,8 +31,8 @@ pub(super) enum Command {
     Used(u64),
     /// Starts a new incarnation.
     Renew,
-    /// Applies the committed facts that a roster lacks.
-    Committed { excused: BTreeSet<PeerId>, allows_counters: bool },
+    /// Sets the part-time members that may be off now.
+    Excused(BTreeSet<PeerId>),
     /// Applies a roster, and replies when the view reflects it.
     Members(Roster, oneshot::Sender<()>),
 }
@@ -102,11 +102,8 @@ impl<E: Env> Task<E> {
                         self.membership.renew_incarnation();
                         self.refresh();
                     }
-                    Some(Command::Committed { excused, allows_counters }) => {
+                    Some(Command::Excused(excused)) => {
                         self.excused = Arc::new(excused);
-                        if allows_counters {
-                            self.membership.enable_counters();
-                        }
                         self.refresh();
                     }
                     Some(Command::Members(roster, done)) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::{TryStreamExt as _, stream};
 use node_runtime::env::Env;
 use protocol_base::{Fault, OwnerId};
-use protocol_metadata::metadata::{Actor, FeatureLevel, Op, Source, UploadState, query};
+use protocol_metadata::metadata::{Actor, Op, Source, UploadState, query};
 use tokio::sync::mpsc;
 use tracing::debug;
 
@@ -43,11 +43,9 @@ async fn end_uncommitted<E: Env>(meta: &Meta<E>, mut uploads: Vec<OwnerId>) -> R
     for freshness in [Freshness::Local, Freshness::Latest] {
         let uncommitted = move |state: &dyn Source| {
             let mut found = Vec::new();
-            if query::level(state)? >= FeatureLevel::DATA_SAFETY {
-                for upload in &uploads {
-                    if query::upload_state(state, *upload)? == UploadState::InProgress {
-                        found.push(*upload);
-                    }
+            for upload in &uploads {
+                if query::upload_state(state, *upload)? == UploadState::InProgress {
+                    found.push(*upload);
                 }
             }
             Ok(found)

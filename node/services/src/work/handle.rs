@@ -31,8 +31,6 @@ pub(super) enum Command {
     Gone(PeerId),
     /// Retries or discards a dead letter, which is a job that failed permanently.
     DeadLetter { number: u64, action: FailedJobAction, reply: oneshot::Sender<Result<(), Fault>> },
-    /// Start small copy jobs in batches from now on.
-    EnableBatches,
     /// Change the number of background slots.
     BackgroundSlots(usize),
     /// Requests a summary of the queue and its dead letters.
@@ -165,11 +163,6 @@ impl Work {
     /// Reports that a peer went offline or restarted, which ends its leases.
     pub async fn peer_gone(&self, peer: PeerId) {
         self.send_command(Command::Gone(peer)).await.ok();
-    }
-
-    /// Lets the queue start small copy jobs in batches.
-    pub async fn enable_batches(&self) {
-        self.send_command(Command::EnableBatches).await.ok();
     }
 
     /// Changes the number of background slots. Returns false if the command channel is full or

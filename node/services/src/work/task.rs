@@ -60,7 +60,8 @@ pub async fn run<E: Env>(
 ) -> Result<(), DiskError> {
     let rows::Stored { rows, numbers } = rows::read(env.disk()).await?;
     let own = env.net().local_peer();
-    let queue = Queue::new(own, policy, env.prng(), numbers, rows);
+    let mut queue = Queue::new(own, policy, env.prng(), numbers, rows);
+    queue.enable_batches();
     QueueTask::new(env, inbox, queue, suitability).run().await;
     Ok(())
 }
@@ -174,10 +175,6 @@ impl<E: Env> QueueTask<E> {
             },
             Command::Peers(peers) => Input::Peers { peers },
             Command::Gone(peer) => Input::Gone { peer },
-            Command::EnableBatches => {
-                self.queue.enable_batches();
-                return;
-            }
             Command::BackgroundSlots(slots) => {
                 self.queue.set_background_slots(slots);
                 Input::Tick

@@ -65,11 +65,6 @@ fn stamp(info: &PeerInfo) -> [u8; 8] {
 }
 
 impl Membership {
-    /// Makes later rounds send counters. Every member must be able to decode them.
-    pub const fn enable_counters(&mut self) {
-        self.sends_counters = true;
-    }
-
     /// Returns the counters to send, like [`Output::Send`]. Call it after each input.
     pub fn take_counters(&mut self) -> Vec<(PeerId, Counters)> {
         core::mem::take(&mut self.counters)
@@ -77,9 +72,7 @@ impl Membership {
 
     /// Returns whether rounds send counters.
     pub(super) fn uses_counters(&self) -> bool {
-        self.sends_counters
-            && self.listed.is_some()
-            && self.table.records.len() <= SUPPORTED_PEERS_MAX
+        self.listed.is_some() && self.table.records.len() <= SUPPORTED_PEERS_MAX
     }
 
     pub(super) fn send_counters(&mut self, to: PeerId, answer: bool) {

@@ -40,9 +40,7 @@ pub struct Membership {
     /// When the next round is due.
     pub(super) round_at: Instant,
     pub(super) last_round: Option<Instant>,
-    /// Whether every member can decode [`Counters`].
-    pub(super) sends_counters: bool,
-    /// The counters that the driver has yet to take. The released [`Output`] has no variant for them.
+    /// The counters that the driver has yet to take.
     pub(super) counters: Vec<(PeerId, Counters)>,
 }
 
@@ -77,7 +75,6 @@ impl Membership {
             cursor,
             round_at,
             last_round,
-            sends_counters: false,
             counters: Vec::new(),
         })
     }

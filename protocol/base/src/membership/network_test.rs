@@ -149,14 +149,13 @@ impl Network {
         }
     }
 
-    /// Gives a peer the list of the first `count` members, and lets it send counters.
-    fn enable_counters(&mut self, number: u32, count: u32) {
+    /// Gives a peer the list of the first `count` members, after which it sends counters.
+    fn list_members(&mut self, number: u32, count: u32) {
         let facts = |number| {
             let GossipEntry { peer, name, zone, capacity_bytes, addresses, .. } = entry(number, 0);
             MemberFacts { peer, name, zone, capacity_bytes, addresses, draining: false }
         };
         self.handle(id(number), Input::Members { members: (0..count).map(facts).collect() });
-        self.machines.get_mut(&id(number)).unwrap().enable_counters();
     }
 
     fn dial(&mut self, from: PeerId, to: PeerId) {
@@ -310,7 +309,7 @@ fn frozen_peer_is_detected_within_the_timeouts() {
 #[test]
 fn counters_detect_as_fast_and_entries_travel_only_after_a_change() {
     let mut network = settled(1, 48, 10);
-    (0..48).for_each(|number| network.enable_counters(number, 48));
+    (0..48).for_each(|number| network.list_members(number, 48));
     // Each new connection starts with whole entries.
     (0..48).for_each(|one| (0..one).for_each(|other| network.dial(id(one), id(other))));
     let assert_quiet = |network: &mut Network| {
@@ -333,7 +332,7 @@ fn counters_detect_as_fast_and_entries_travel_only_after_a_change() {
 
     // The peer returns with its clock set back.
     network.start(7, 50, Some(8));
-    network.enable_counters(7, 48);
+    network.list_members(7, 48);
     network.run_until(secs(10), |network| network.all_know_all(48));
     assert!(network.deaths.iter().all(|(_, dead)| *dead == id(7)));
 }
@@ -341,7 +340,7 @@ fn counters_detect_as_fast_and_entries_travel_only_after_a_change() {
 #[test]
 fn a_large_cluster_slows_its_rounds_and_suspects_only_a_frozen_peer() {
     let mut network = settled(1, 100, 10);
-    (0..100).for_each(|number| network.enable_counters(number, 100));
+    (0..100).for_each(|number| network.list_members(number, 100));
     (0..100).for_each(|one| (0..one).for_each(|other| network.dial(id(one), id(other))));
     network.machines.values_mut().for_each(|it| it.set_config(Config::for_preset(Wan)));
     let rounds = |network: &Network| network.machines[&id(0)].get(id(0)).unwrap().heartbeat;

@@ -25,13 +25,13 @@ impl Tools {
     /// The parsers of feature level 5. A result lacks them if an older build made it, or if a user
     /// has asked for another attempt.
     pub const CURRENT_PARSERS: Self = Self(128);
-    /// The tools that members know below feature level 5.
-    pub const LEVEL_4: Self = Self::PDFTOTEXT.union(Self::OCR);
+    /// The tools that count first in a rank.
+    const ESSENTIAL: Self = Self::PDFTOTEXT.union(Self::OCR);
 
     /// Orders members by how well they are equipped. Memory counts last, because few files need it.
     #[must_use]
     pub const fn rank(self) -> (u8, u8, u8) {
-        (self.intersection(Self::LEVEL_4).0, self.without(Self::AMPLE_MEMORY).0, self.0)
+        (self.intersection(Self::ESSENTIAL).0, self.without(Self::AMPLE_MEMORY).0, self.0)
     }
 
     #[must_use]

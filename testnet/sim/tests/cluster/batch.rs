@@ -7,7 +7,6 @@ use node_peer::HealSettings;
 use node_services::peers::Placements;
 use protocol_base::topology::ReplicaCount;
 use protocol_base::{Cid, Codec};
-use protocol_metadata::metadata::FeatureLevel;
 use testnet_sim::Oracle;
 use testnet_sim::scenario::cluster::Cluster;
 use testnet_sim::scenario::operator;
@@ -19,8 +18,9 @@ const BLOCKS: u64 = 2_000;
 /// One block in this many is corrupt on each source. No block is corrupt on both.
 const CORRUPT_EVERY: u64 = 100;
 
-/// Lets a peer receive [`BLOCKS`] blocks from the two others. Returns the requests sent meanwhile.
-fn requests_to_repair(level: FeatureLevel) -> u64 {
+/// Lets a peer receive [`BLOCKS`] blocks from the two others. Returns the requests that this
+/// takes beyond those of an idle cluster.
+fn requests_to_repair() -> u64 {
     let mut requests = 0;
     let body = async |world: testnet_sim::World| {
         let mut plan = Plan::draw(&mut world.prng(), Some(3));
@@ -29,7 +29,6 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
         plan.heal = HealSettings { interval, ..HealSettings::default() };
         let cluster = Cluster::new(&world, &Oracle::new(&world), plan, Placements::default());
         let hosts = cluster.hosts();
-        hosts.iter().for_each(|host| host.set_level(level));
         assert!(operator::form(&cluster).await, "the cluster forms");
         world.clock().sleep(Duration::from_secs(10)).await;
         let nodes: Vec<_> =
@@ -56,7 +55,9 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
 
         world.clock().sleep(Duration::from_secs(120)).await;
 
-        requests = sent() - before;
+        let after = sent();
+        world.clock().sleep(Duration::from_secs(120)).await;
+        requests = (after - before).saturating_sub(sent() - after);
         for number in 0..BLOCKS {
             assert_eq!(stores[2].get(cid(number)).await.unwrap(), Some(content(number)));
         }
@@ -67,8 +68,8 @@ fn requests_to_repair(level: FeatureLevel) -> u64 {
 
 #[test]
 #[ignore = "long"]
-fn small_blocks_share_requests_from_level_2_and_corrupt_sources_are_skipped() {
-    let single = requests_to_repair(FeatureLevel::RELEASED);
-    let batched = requests_to_repair(FeatureLevel::LATEST);
-    assert!(batched + BLOCKS / 2 < single, "{batched} requests with batches, {single} without");
+fn small_blocks_share_requests_and_corrupt_sources_are_skipped() {
+    let requests = requests_to_repair();
+    // Without batches, each block takes at least one request.
+    assert!(requests < BLOCKS / 2, "{requests} requests");
 }

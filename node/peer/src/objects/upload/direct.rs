@@ -16,9 +16,7 @@ use protocol_base::erasure::{Coding, StorageClass};
 use protocol_base::limits::{CHUNK_BYTES, LATE_COPY_GRACE, UPLOAD_WINDOW_BYTES};
 use protocol_base::{Cid, Codec, Fault, Instant, Kind, OwnerId};
 use protocol_blocks::transfer::UploadInput;
-use protocol_metadata::metadata::{
-    Actor, BucketName, ClassOp, FeatureLevel, Op, Source, UploadForm, query,
-};
+use protocol_metadata::metadata::{Actor, BucketName, ClassOp, Op, Source, UploadForm, query};
 use tracing::debug;
 
 use super::{BoxFuture, PendingBlock, UploadTask};
@@ -46,10 +44,8 @@ impl LeafForm {
     ) -> Result<Self, Fault> {
         let bucket = bucket.clone();
         let read = move |state: &dyn Source| {
-            Ok(match query::bucket_class(state, &bucket)?.class.coding() {
-                Some(coding) if query::level(state)? >= FeatureLevel::FILES => Self::Whole(coding),
-                Some(_) | None => Self::Replicas,
-            })
+            let coding = query::bucket_class(state, &bucket)?.class.coding();
+            Ok(coding.map_or(Self::Replicas, Self::Whole))
         };
         context.meta.read(Freshness::Local, read).await
     }
@@ -60,7 +56,7 @@ impl LeafForm {
         uploads: Vec<OwnerId>,
     ) -> Result<Self, Fault> {
         let read = move |state: &dyn Source| {
-            if !query::codings(state)?.is_empty() && query::level(state)? >= FeatureLevel::FILES {
+            if !query::codings(state)?.is_empty() {
                 for upload in &uploads {
                     if let Some(coding) = query::upload_form(state, *upload)?.codings().pop_first()
                     {

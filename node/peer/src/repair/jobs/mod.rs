@@ -17,13 +17,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_runtime::env::{DiskError, Env};
-use node_services::meta::Freshness;
 use node_services::peers::Peers;
 use node_services::work::{Inbox, SuitabilityFn, Work, run};
 use protocol_base::PeerId;
 use protocol_blocks::repair::BudgetSettings;
 use protocol_blocks::work::{Affinity, JobAction, JobSpec, Policy, Subject};
-use protocol_metadata::metadata::{FeatureLevel, query};
 use tracing::error;
 
 use super::RepairContext;
@@ -45,8 +43,6 @@ const IDLE_BACKGROUND_SLOTS: usize = 8;
 /// Timeout for a single-block job, longer than the timeouts of all its sources. Without it, a hung
 /// disk would hold the job forever, because the lease is renewed while this peer runs.
 const BLOCK_JOB_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often the feature level is checked until it allows batches.
-const LEVEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the queue's peer list is updated.
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -81,7 +77,6 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
     if !steals {
         (policy.asked, policy.wait_after, policy.comparisons) = (0, 0, 0);
     }
-    context.env.spawn("work.level", enable_batches(context.clone()));
     match run(context.env.clone(), policy, inbox, suitability).await {
         Ok(()) => {}
         // This peer can no longer repair its partitions, but other peers would keep relying on it.
@@ -95,17 +90,6 @@ pub(crate) async fn run_queue<E: Env>(context: RepairContext<E>, inbox: Inbox, s
             context.store.fail(format!("cannot read the job queue: {err}"));
         }
         Err(err) => error!(%err, "job queue stopped"),
-    }
-}
-
-/// Enables batches once every member supports their requests. The feature level never falls.
-async fn enable_batches<E: Env>(context: RepairContext<E>) {
-    loop {
-        let level = context.meta.read(Freshness::Local, query::level).await;
-        if level.is_ok_and(|level| level >= FeatureLevel::ACCESS_CONTROL) {
-            return context.work.enable_batches().await;
-        }
-        context.env.sleep_until(context.env.now().after(LEVEL_POLL_INTERVAL)).await;
     }
 }
 

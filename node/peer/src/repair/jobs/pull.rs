@@ -15,10 +15,8 @@ use futures::StreamExt as _;
 use futures::future::{BoxFuture, join};
 use futures::stream::FuturesOrdered;
 use node_runtime::env::Env;
-use node_services::meta::Freshness;
 use node_services::store::Store;
 use protocol_base::erasure::{Coding, StorageClass};
-use protocol_base::level::feature;
 use protocol_base::limits::{
     REPAIR_BATCH_BLOCKS_MAX, REPAIR_SMALL_BLOCK_BYTES, STORE_QUEUE_BYTES_MAX, UPLOAD_WINDOW_BYTES,
 };
@@ -26,7 +24,6 @@ use protocol_base::wire::{BlockOutcome, OwnedBlock};
 use protocol_base::{Cid, Fault, Instant, Kind, PeerId};
 use protocol_blocks::repair::{ExtentBlock, Meter, ReplicaAssignment, Restore};
 use protocol_blocks::work::{JobKind, JobSpec};
-use protocol_metadata::metadata::query;
 use tracing::debug;
 
 use super::neighbours::{self, Neighbour};
@@ -169,10 +166,7 @@ impl Puller {
         key: Cid,
         job: &Restore,
     ) -> Result<VecDeque<Neighbour>, Fault> {
-        if context.is_full(job.target)
-            || context.store.has(vec![key]).await? == [true]
-            || context.meta.read(Freshness::Local, query::level).await? < feature::BULK_PULLS
-        {
+        if context.is_full(job.target) || context.store.has(vec![key]).await? == [true] {
             return Ok(VecDeque::new());
         }
         for source in self.ranked_sources(context, &key, job) {

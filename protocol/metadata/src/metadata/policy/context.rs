@@ -115,14 +115,6 @@ impl RequestContext {
         self.header(Header::AuthType) == Some("POST")
     }
 
-    /// Returns the part that every member of a cluster at feature level 3 can decode.
-    #[must_use]
-    pub fn for_level_3(&self) -> Self {
-        let mut context = self.clone();
-        context.headers.retain(|(header, _)| !header.needs_level_4());
-        context
-    }
-
     pub(super) fn header(&self, header: Header) -> Option<&str> {
         self.headers.iter().find(|(other, _)| *other == header).map(|(_, value)| value.as_str())
     }
