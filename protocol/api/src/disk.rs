@@ -95,9 +95,9 @@ pub struct DiskStatus {
     pub free_bytes: Option<u64>,
     /// Size of its file system in bytes, shared in the same way.
     pub total_bytes: Option<u64>,
-    /// Identifies a blocks directory, whatever its path is. Null for the data directory, and from older peers.
+    /// Identifies a blocks directory, whatever its path is. Null for the data directory.
     pub id: Option<String>,
-    /// Null from older peers, which do not count errors.
+    /// The errors that the peer has counted on it.
     pub errors: Option<DiskErrors>,
     /// The device number of its file system, which the peer's directories on that file system share.
     #[serde(skip_serializing_if = "Option::is_none")]

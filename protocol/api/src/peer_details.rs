@@ -48,7 +48,7 @@ pub struct PeerDetails {
     pub newer_names: BTreeMap<String, NewerNames>,
     /// The paths of the disks whose rescue copy it has yet to compare with that history.
     pub uncompared_disks: BTreeSet<String>,
-    /// Its data directory, which is `failed` if the metadata is corrupt. Older members omit it. Segment files
+    /// Its data directory, which is `failed` if the metadata is corrupt. Segment files
     /// there have a row in `disks`, which then has the errors.
     pub data_dir: Option<crate::DiskStatus>,
     /// The errors of its data directory, unless that is one of its `disks`.
@@ -72,7 +72,7 @@ pub struct NewerNames {
     pub disks: Vec<String>,
 }
 
-/// A member's response to a statistics request. Older members read it as a `PeerStats`.
+/// A member's response to a statistics request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PeerReport {
     #[serde(flatten)]

@@ -23,7 +23,7 @@ pub struct SearchPage {
     pub next: Option<String>,
     /// Search duration in milliseconds.
     pub took_ms: u64,
-    /// Which contents the search covered. Omitted with `contents=false`, and by older peers.
+    /// Which contents the search covered. Omitted with `contents=false`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<ContentCoverage>,
     /// With `mode=best`, why a term that looks like a filter was searched as text.

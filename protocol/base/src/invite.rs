@@ -219,7 +219,7 @@ enum ResponseBytes {
     Refused { kind: u32, detail: String },
 }
 
-/// What a joining peer says about itself beyond the fields that version 0.1 knows.
+/// What a joining peer says about itself beyond its [`JoinRequest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinOptions {
     /// The highest feature level that the joining peer supports.
@@ -244,14 +244,14 @@ impl JoinRequest {
         [&[JOIN_VERSION_2][..], &bytes_of(&options)[1..], &self.encode()[..]].concat().into()
     }
 
-    /// Decodes a request of either version.
+    /// Decodes the result of [`Self::encode_with`].
     pub fn decode_with_options(bytes: &[u8]) -> Result<(Self, JoinOptions), Fault> {
-        let (options, request) = match bytes.split_first() {
-            Some((&JOIN_VERSION_2, rest)) => postcard::take_from_bytes(rest).map_err(|error| {
-                Fault::new(Kind::Invalid, format!("cannot decode the join request: {error}"))
-            })?,
-            Some(_) | None => (JoinOptions { level: FeatureLevel::RELEASED, rejoin: false }, bytes),
-        };
+        let invalid =
+            |why| Fault::new(Kind::Invalid, format!("cannot decode the join request: {why}"));
+        let rest = bytes.strip_prefix(&[JOIN_VERSION_2]);
+        let rest = rest.ok_or_else(|| invalid("its version is not supported".to_owned()))?;
+        let (options, request) =
+            postcard::take_from_bytes(rest).map_err(|error| invalid(error.to_string()))?;
         Ok((Self::decode(request)?, options))
     }
 
@@ -428,8 +428,7 @@ mod tests {
         let extended = request.encode_with(options);
         assert_eq!(extended, [&[2, 2, 1][..], &request.encode()[..]].concat());
         assert_eq!(JoinRequest::decode_with_options(&extended), Ok((request.clone(), options)));
-        let (_, released) = JoinRequest::decode_with_options(&request.encode()).unwrap();
-        assert_eq!((released.level.0, released.rejoin), (1, false));
+        assert!(JoinRequest::decode_with_options(&request.encode()).is_err());
         let welcome = Welcome {
             cluster_name: "home".to_owned(),
             peers: vec![(

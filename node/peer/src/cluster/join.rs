@@ -43,30 +43,10 @@ pub(super) async fn request_join<E: Env>(
     options: JoinOptions,
     is_part_time: bool,
 ) -> Result<Welcome, Fault> {
-    if is_part_time {
-        let encrypted = if env.is_encrypted() { &[JOIN_ENCRYPTED][..] } else { &[] };
-        let question = [&[JOIN_PART_TIME], encrypted, &request.encode_with(options)].concat();
-        return send(env, ticket, question.into()).await.map_err(|mut fault| {
-            if fault.kind == Kind::Invalid {
-                fault.detail +=
-                    "; if the cluster runs an older version, upgrade it or omit --part-time";
-            }
-            fault
-        });
-    }
-    if env.is_encrypted() {
-        let question = [&[JOIN_ENCRYPTED], &request.encode_with(options)[..]].concat();
-        match send(env, ticket, question.into()).await {
-            // Versions 0.1 and 0.2 cannot decode this request.
-            Err(fault) if fault.kind == Kind::Invalid => {}
-            outcome => return outcome,
-        }
-    }
-    match send(env, ticket, request.encode_with(options)).await {
-        // Version 0.1 cannot decode the options.
-        Err(fault) if fault.kind == Kind::Invalid => send(env, ticket, request.encode()).await,
-        outcome => outcome,
-    }
+    let part_time = is_part_time.then_some(JOIN_PART_TIME);
+    let marks =
+        Vec::from_iter(part_time.into_iter().chain(env.is_encrypted().then_some(JOIN_ENCRYPTED)));
+    send(env, ticket, [&marks, &request.encode_with(options)[..]].concat().into()).await
 }
 
 async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welcome, Fault> {

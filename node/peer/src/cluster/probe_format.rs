@@ -48,7 +48,7 @@ impl ProbeResponse {
         tagged(encode(LABEL, &self, BYTES_MAX))
     }
 
-    /// Returns `None` for a refusal, which is also how versions before 0.5 respond.
+    /// Returns `None` for a refusal.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         decode(LABEL, bytes.strip_prefix(&[PROBE])?, BYTES_MAX).ok()
     }

@@ -11,7 +11,7 @@ use node_runtime::env::Env;
 use protocol_base::limits::{BLOCK_PATH_LENGTH_MAX, CONTENT_SOURCES_MAX};
 use protocol_base::{Cid, Codec, Fault, Kind};
 use protocol_federation::catalog::parts::{Addresses, BlockPath, Delivery, Outgoing, Scheduler};
-use protocol_federation::catalog::{OverlayRequest, OverlayResponse, SourceOutcome};
+use protocol_federation::catalog::{OverlayResponse, SourceOutcome};
 use tokio::sync::{OnceCell, mpsc, oneshot};
 use tracing::debug;
 
@@ -32,9 +32,6 @@ const QUEUE_MAX: usize = 256;
 
 /// How often the scheduler looks for slow sources.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Older peers reject requests at a shorter interval.
-const WHOLE_BLOCK_INTERVAL: Duration = Duration::from_millis(22);
 
 type Wanted = (BlockPath, Addresses, oneshot::Sender<Delivery>);
 
@@ -231,10 +228,6 @@ async fn schedule<E: Env>(env: E, mut wanted: mpsc::Receiver<Wanted>) {
 }
 
 async fn send<E: Env>(env: &E, outgoing: Outgoing) -> (u64, Option<OverlayResponse>) {
-    let sent_at = env.now();
     let response = send_request(env, outgoing.addresses, &outgoing.request).await;
-    if matches!(outgoing.request, OverlayRequest::Block { .. }) {
-        env.sleep_until(sent_at.after(WHOLE_BLOCK_INTERVAL)).await;
-    }
     (outgoing.id, response.map(|(_, response)| response))
 }

@@ -10,7 +10,7 @@ use protocol_base::limits::REMOTE_SEARCH_TIMEOUT;
 use protocol_federation::catalog::{ClusterStatus, OverlayResponse};
 use protocol_federation::search::{
     BestQuery, ContentHit, ContentRequest, ContentResponse, ContentSummary, ContentTerms, Prospect,
-    Query, RankedHit, Strength, SummaryDigest, Tier,
+    RankedHit, SummaryDigest,
 };
 use tokio::sync::oneshot;
 use tracing::debug;
@@ -110,26 +110,19 @@ pub(crate) async fn query_contents<E: Env>(
     }
 }
 
-/// Like [`query_contents`], for the ranked list. An older peer gets `strict`, which may lack the last
-/// words of `query`.
+/// Like [`query_contents`], for the ranked list.
 pub(crate) async fn query_ranked<E: Env>(
     env: &E,
     catalogs: &Catalogs,
     known: &ClusterStatus,
     query: &BestQuery,
-    strict: &Query,
 ) -> Option<Vec<RankedHit>> {
     let request = ContentRequest::Rank { query: query.text.clone() };
     match send_query(env, catalogs, known, request).await? {
-        ContactReply::Response(ContentResponse::Ranked(hits)) => return Some(hits),
-        ContactReply::Response(_) => return None,
-        ContactReply::NoText => {}
+        ContactReply::NoText => Some(Vec::new()),
+        ContactReply::Response(ContentResponse::Ranked(hits)) => Some(hits),
+        ContactReply::Response(_) => None,
     }
-    let hits = query_contents(env, catalogs, known, strict.text.clone()).await?;
-    let tier = if strict.clauses.len() < query.clauses.len() { Tier::Partial } else { Tier::Text };
-    // These hits have only an order, so their scores fall from that of a typical good match.
-    let rate = |(hit, at): (_, u16)| RankedHit::new(hit, tier, Strength(u16::MAX / at), &[]);
-    Some(hits.into_iter().zip(8..).map(rate).collect())
 }
 
 async fn send_query<E: Env>(

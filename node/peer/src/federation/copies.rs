@@ -90,7 +90,7 @@ impl Copies {
     pub(super) async fn remove(&self, env: &impl Env, cluster: ClusterId) -> Result<(), Fault> {
         self.lock().remove(&cluster);
         let (first, end) = (TABLE.key(cluster.as_bytes()), end_of(cluster));
-        // Every pull from an older origin comes here, and range deletions slow the database down.
+        // Every pull of a catalog without a digest comes here, and range deletions slow the database down.
         let any = env.disk().scan(SideTable::MAP, first.clone(), Some(end.clone()), 1).await;
         if any.is_ok_and(|rows| rows.is_empty()) {
             return Ok(());

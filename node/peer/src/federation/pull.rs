@@ -1,7 +1,7 @@
 //! Pulls a remote catalog into the index.
 //!
-//! A catalog with a digest is copied by `ranges`, from any of its `sources`. An older origin signs only
-//! single entries, so it must be asked itself: for the changes (`incremental`) if possible, and
+//! A catalog with a digest is copied by `ranges`, from any of its `sources`. A catalog with large
+//! entries has none, so its origin must be asked itself: for the changes (`incremental`) if possible, and
 //! otherwise by set reconciliation (`reconcile`).
 //!
 //! Every entry is verified before it is indexed. Progress survives a failure, so the next pull has less

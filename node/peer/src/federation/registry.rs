@@ -22,7 +22,7 @@
 //!    the origin's signed *digest* of that version, and then the ranges of entries that differ from it.
 //!    One member fetches them from the origin or from another cluster's copy, and the other members
 //!    from that member. The pull writes the entries to the index, so a search of that catalog is a
-//!    local query. An older origin has no digest, and each member asks it for the changes.
+//!    local query. Without a digest, each member asks the origin for the changes.
 //! 5. The peer keeps the signed entries, and [serves them](super::copy_server) in turn. Other clusters
 //!    get only a catalog that is for everyone, and only while the peer's own audience is everyone.
 //! 6. The index has quotas. Before a pull, less useful catalogs may be evicted to make room. For a

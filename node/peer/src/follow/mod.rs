@@ -33,7 +33,6 @@ use serde::de::DeserializeOwned;
 use crate::federation::{Catalogs, FederationContext};
 use crate::objects::replica::unexpected_reply;
 
-use report::Details;
 pub(crate) use report::Report;
 
 /// How often the coordinator looks for a changed follow, catalog or leader.
@@ -129,47 +128,25 @@ impl<E: Env> Follows<E> {
     pub(crate) async fn reports(&self) -> Result<BTreeMap<u64, Report>, Fault> {
         let no_leader = || Fault::new(Kind::Unavailable, "the cluster has no leader");
         let leader = self.context.coordinator().ok_or_else(no_leader)?;
-        let request = PeerRequest::FollowDetails { import: None };
-        match self.call::<Vec<(u64, Report, Details)>>(leader, request).await {
-            Ok(reports) => {
-                Ok(reports.into_iter().map(|(id, it, more)| (id, it.with(more))).collect())
-            }
-            Err(fault) if fault.kind == Kind::Unavailable => Err(fault),
-            // An older peer rejects the request.
-            Err(_) => self.call(leader, PeerRequest::FollowReports).await,
-        }
+        self.call(leader, None).await
     }
 
     /// Returns what a job must fetch and commit, unless the coordinator no longer wants it.
     async fn details(&self, coordinator: PeerId, id: u64) -> Result<Option<Import>, Fault> {
-        let request = PeerRequest::FollowDetails { import: Some(id) };
-        match self.call::<Option<(Import, _)>>(coordinator, request).await {
-            Ok(job) => Ok(job.map(|(import, original)| Import { original, ..import })),
-            Err(fault) if fault.kind == Kind::Unavailable => Err(fault),
-            Err(_) => self.call(coordinator, PeerRequest::ImportDetails { id }).await,
-        }
+        self.call(coordinator, Some(id)).await
     }
 
-    /// Serves [`PeerRequest::FollowDetails`] and the two requests that older peers send instead.
-    pub(crate) fn serve(&self, request: &PeerRequest) -> Result<Bytes, Fault> {
+    /// Serves [`PeerRequest::FollowDetails`].
+    pub(crate) fn serve(&self, import: Option<u64>) -> Result<Bytes, Fault> {
         if !self.catalogs.is_on() {
             let detail =
                 "the leader's `federate` setting is off; turn it on for every storage peer";
             return Err(Fault::new(Kind::Conflict, detail));
         }
         let state = self.state();
-        let body = if let PeerRequest::ImportDetails { id } = request {
-            // This format cannot say that the copy must await approval.
-            let import = state.imports.get(id).filter(|it| !it.is_adopted());
-            encode(REPLY_NAME, &import, REPLY_BYTES_MAX)
-        } else if let PeerRequest::FollowDetails { import: Some(id) } = request {
-            let import = state.imports.get(id).map(|it| (it, &it.original));
-            encode(REPLY_NAME, &import, REPLY_BYTES_MAX)
-        } else if let PeerRequest::FollowDetails { import: None } = request {
-            let reports = state.reports.iter().map(|(id, it)| (id, it, &it.details));
-            encode(REPLY_NAME, &reports.collect::<Vec<_>>(), REPLY_BYTES_MAX)
-        } else {
-            encode(REPLY_NAME, &state.reports, REPLY_BYTES_MAX)
+        let body = match import {
+            Some(id) => encode(REPLY_NAME, &state.imports.get(&id), REPLY_BYTES_MAX),
+            None => encode(REPLY_NAME, &state.reports, REPLY_BYTES_MAX),
         };
         body.map_err(format_fault)
     }
@@ -177,12 +154,12 @@ impl<E: Env> Follows<E> {
     async fn call<T: DeserializeOwned>(
         &self,
         peer: PeerId,
-        request: PeerRequest,
+        import: Option<u64>,
     ) -> Result<T, Fault> {
         let body = if peer == self.context.peers.view().own() {
-            self.serve(&request)?
+            self.serve(import)?
         } else {
-            let rpc = &self.context.objects.rpc;
+            let (rpc, request) = (&self.context.objects.rpc, PeerRequest::FollowDetails { import });
             let reply =
                 rpc.call(peer, Class::Control, request.into_wire(), REQUEST_TIMEOUT).await?;
             let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };

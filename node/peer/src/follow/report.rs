@@ -47,8 +47,6 @@ pub(crate) struct Report {
     pub(crate) files: u64,
     pub(crate) pending: u64,
     pub(crate) local_edits: u64,
-    /// Sent separately, because older peers decode the other fields. Those peers do not send it.
-    #[serde(skip)]
     pub(crate) details: Details,
 }
 
@@ -61,10 +59,6 @@ pub(crate) struct Details {
 }
 
 impl Report {
-    pub(super) fn with(self, details: Details) -> Self {
-        Self { details, ..self }
-    }
-
     pub(crate) fn checking() -> Self {
         Self { message: CHECKING.to_owned(), ..Self::default() }
     }

@@ -123,7 +123,7 @@ impl<E: Env> SearchRun<'_, E> {
             let (chosen, parts) = choose_clusters(&context.env, catalogs, &sought, clusters).await;
             let mut requests = Vec::new();
             for known in &chosen {
-                requests.push(query_ranked(&context.env, catalogs, known, &query, &strict));
+                requests.push(query_ranked(&context.env, catalogs, known, &query));
             }
             let responses = join_all(requests).await;
             (chosen.into_iter().zip(responses).collect::<Vec<_>>(), parts)

@@ -183,10 +183,8 @@ impl<E: Env> Handler for PeerHandler<E> {
                 Err(Fault::new(Kind::Invalid, "this peer has another version of the extractor"))
             }
             PeerRequest::Text { body } => Box::pin(self.joined()?.texts.serve(&body)).await,
-            request @ (PeerRequest::FollowReports
-            | PeerRequest::ImportDetails { .. }
-            | PeerRequest::FollowDetails { .. }) => {
-                Ok(Reply::Inventory { body: self.joined()?.follows.serve(&request)? })
+            PeerRequest::FollowDetails { import } => {
+                Ok(Reply::Inventory { body: self.joined()?.follows.serve(import)? })
             }
             PeerRequest::Catalog { request } => {
                 let Joined { federation, catalogs, .. } = self.joined()?;
@@ -239,10 +237,10 @@ mod tests {
             (PeerRequest::ConversionSpace, vec![1, 129]),
             (PeerRequest::OfflinePeer, vec![1, 130]),
             (PeerRequest::Text { body: text }, vec![1, 131, 1, 1, 0]),
-            (PeerRequest::FollowReports, vec![1, 132]),
+            (PeerRequest::FollowDetails { import: None }, vec![1, 142]),
             (PeerRequest::ResetDiskErrors { path: "/a".into() }, vec![1, 136, b'/', b'a']),
             (PeerRequest::Catalog { request: "a".into() }, vec![1, 144, b'a']),
-            (PeerRequest::ImportDetails { id: 2 }, vec![1, 133, 0, 0, 0, 0, 0, 0, 0, 2]),
+            (PeerRequest::FollowDetails { import: Some(2) }, vec![1, 142, 0, 0, 0, 0, 0, 0, 0, 2]),
             (PeerRequest::TestAlert { receiver: 2 }, vec![1, 135, 0, 0, 0, 0, 0, 0, 0, 2]),
             (PeerRequest::Extent { key }, [&[1, 134][..], &[7; 32], &[key.form_byte()]].concat()),
         ] {

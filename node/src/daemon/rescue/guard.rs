@@ -181,7 +181,6 @@ impl Guard {
                     }
                     Ok(())
                 }
-                // This also undoes a resumption through a peer of an older build.
                 Ok(_) => {
                     let pause = Op::Control(ControlOp::PauseGc { paused: true });
                     meta.propose(pause, Actor::System, COMMIT_TIMEOUT).await.map(drop)

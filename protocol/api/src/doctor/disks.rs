@@ -153,14 +153,10 @@ pub(super) fn file_systems(check: &mut Check, status: &Status, _: &Facts) {
     }
 }
 
-/// Reports the disks that have returned errors or wrong data. Older peers count neither.
+/// Reports the disks that have returned errors or wrong data.
 pub(super) fn errors(check: &mut Check, status: &Status, _: &Facts) {
-    let mut older = Vec::new();
     for member in &status.peers {
         let (peer, Some(stats)) = (&member.peer, &member.stats) else { continue };
-        if stats.disks.iter().any(|disk| disk.errors.is_none()) {
-            older.push(name(peer));
-        }
         // A disk that is out of use has a finding for that.
         let present = stats.disks.iter().filter(|disk| !disk.state.is_absent());
         for (disk, errors) in present.filter_map(|disk| Some((disk, disk.errors?))) {
@@ -171,10 +167,6 @@ pub(super) fn errors(check: &mut Check, status: &Status, _: &Facts) {
         if let Some(errors) = details.and_then(|details| details.data_dir_errors) {
             report_errors(check, status, peer, None, errors);
         }
-    }
-    if !older.is_empty() {
-        let message = format!("no error counts for the disks of {}", older.join(", "));
-        check.report(Unknown, message, "Upgrade the older peers, one at a time.");
     }
     if !notable_disks(status).any(|(.., disk)| disk.state.is_absent()) {
         check.or_pass("no disk has returned an error or a corrupt block");

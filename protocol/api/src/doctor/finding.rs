@@ -150,7 +150,7 @@ impl Finding {
         self
     }
 
-    /// Raises an alert under a topic that released peers share, whatever the severity is.
+    /// Raises an alert under a topic that every peer shares, whatever the severity is.
     pub(super) const fn alert_as(&mut self, concern: Concern) -> &mut Self {
         self.concern = Some(concern);
         self

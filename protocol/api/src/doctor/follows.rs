@@ -71,7 +71,6 @@ fn remedy(follow: &FollowInfo) -> Option<String> {
             "Check that {} holds nothing private, and then run `shoal follow approve {id}`.",
             follow.to
         ),
-        // An older coordinator also reports this for a folder that is no longer published.
         (FollowState::UpToDate, _) if follow.files + follow.local_edits == 0 => {
             format!("See what {cluster} publishes with `shoal ls {origin}`.")
         }

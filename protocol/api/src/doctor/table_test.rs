@@ -87,9 +87,6 @@ const ROWS: &[Row] = &[
     ("disk-errors", Failure, "the data directory on b has had 3 read errors", ALERTS, |s, _| {
         details(s).data_dir_errors = Some(DiskErrors { read_errors: 3, ..DiskErrors::default() });
     }),
-    ("disk-errors", Severity::Unknown, "no error counts for the disks of b", SILENT, |s, _| {
-        stats(s).disks.push(DiskStatus { state: DiskState::Online, ..DiskStatus::default() });
-    }),
     ("disks", Failure, "the metadata on the system disk of b is corrupt", ALERTS, |s, _| {
         data_dir(s, 1, GIB).state = DiskState::Failed;
     }),

@@ -14,7 +14,7 @@ pub fn notable_disks(status: &Status) -> impl Iterator<Item = (&Peer, &PeerStats
     peers.flat_map(|(peer, stats)| stats.disks.iter().map(move |disk| (peer, stats, disk)))
 }
 
-/// Names a disk with its machine. Older peers report neither errors nor the id that only a blocks directory has.
+/// Names a disk with its machine. Only a blocks directory has an id.
 pub(super) fn disk_name(disk: &DiskStatus, machine: &str) -> String {
     if disk.id.is_none() && (disk.errors.is_some() || disk.device.is_some()) {
         format!("the system disk of {machine}")

@@ -164,7 +164,7 @@ pub const DISABLED_SUBJECT: &str = "disabled";
 /// A problem with single sign-on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OidcWarning {
-    /// The kind of problem, which stays the same while it lasts. Empty from an older peer.
+    /// The kind of problem, which stays the same while it lasts.
     #[serde(default)]
     pub subject: String,
     /// The users whom it concerns, each with the ids of up to ten of their live links.

@@ -133,7 +133,7 @@ pub enum Reply {
         /// Whether the receiver has each block.
         held: Vec<bool>,
         /// For a claim, each block's length, or 0 if it is absent. For [`Request::HasBlocks`], the length of
-        /// each block that is on a failed disk, or else 0. Empty for other requests, from older builds, and for
+        /// each block that is on a failed disk, or else 0. Empty for other requests and for
         /// [`Request::HasBlocks`] while no disk has failed.
         bytes: Vec<u32>,
     },

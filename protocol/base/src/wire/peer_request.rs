@@ -13,8 +13,7 @@ const STATS: u8 = 128;
 const CONVERSION_SPACE: u8 = 129;
 const OFFLINE_PEER: u8 = 130;
 const TEXT: u8 = 131;
-const FOLLOW_REPORTS: u8 = 132;
-const IMPORT_DETAILS: u8 = 133;
+// Kinds 132 and 133 are retired.
 const EXTENT: u8 = 134;
 const TEST_ALERT: u8 = 135;
 const FOLLOW_DETAILS: u8 = 142;
@@ -34,12 +33,8 @@ pub enum PeerRequest {
     OfflinePeer,
     /// An encoded `protocol_federation::text::TextCall`, which starts with its format and kind.
     Text { body: Bytes },
-    /// Asks the leader for the state of each followed folder.
-    FollowReports,
-    /// Asks the origin of an import job what to fetch and commit.
-    ImportDetails { id: u64 },
-    /// Like [`Self::FollowReports`], or like [`Self::ImportDetails`] if it names a job. The response
-    /// adds what those formats lack.
+    /// Asks the leader for the state of each followed folder or, with `import`, what that job must
+    /// fetch and commit.
     FollowDetails { import: Option<u64> },
     /// Asks for the blocks that are stored next to a block or a fragment.
     Extent { key: Cid },
@@ -68,14 +63,10 @@ impl PeerRequest {
                 [INVENTORY_FORMAT, CONVERSION_SPACE] => Self::ConversionSpace,
                 [INVENTORY_FORMAT, OFFLINE_PEER] => Self::OfflinePeer,
                 [INVENTORY_FORMAT, TEXT, ..] => Self::Text { body },
-                [INVENTORY_FORMAT, FOLLOW_REPORTS] => Self::FollowReports,
                 [INVENTORY_FORMAT, FOLLOW_DETAILS] => Self::FollowDetails { import: None },
                 [INVENTORY_FORMAT, FOLLOW_DETAILS, a, b, c, d, e, f, g, h] => Self::FollowDetails {
                     import: Some(u64::from_be_bytes([a, b, c, d, e, f, g, h])),
                 },
-                [INVENTORY_FORMAT, IMPORT_DETAILS, a, b, c, d, e, f, g, h] => {
-                    Self::ImportDetails { id: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
-                }
                 [INVENTORY_FORMAT, TEST_ALERT, a, b, c, d, e, f, g, h] => {
                     Self::TestAlert { receiver: u64::from_be_bytes([a, b, c, d, e, f, g, h]) }
                 }
@@ -113,10 +104,8 @@ impl PeerRequest {
             Self::ConversionSpace => inventory(CONVERSION_SPACE),
             Self::OfflinePeer => inventory(OFFLINE_PEER),
             Self::Text { body } => Request::Inventory { body },
-            Self::FollowReports => inventory(FOLLOW_REPORTS),
             Self::FollowDetails { import: None } => inventory(FOLLOW_DETAILS),
             Self::FollowDetails { import: Some(id) } => numbered(FOLLOW_DETAILS, id),
-            Self::ImportDetails { id } => numbered(IMPORT_DETAILS, id),
             Self::TestAlert { receiver } => numbered(TEST_ALERT, receiver),
             Self::ResetDiskErrors { path } => with(RESET_DISK_ERRORS, &path),
             Self::Catalog { request } => with(CATALOG, &request),

@@ -14,7 +14,7 @@ use super::{
     RemainingEntries, Tally,
 };
 
-/// A request travels as a `Reconcile` for this reserved id, to which older builds respond `NotFound`.
+/// A request travels as a `Reconcile` for this reserved id.
 const MARKER: ClusterId = ClusterId::from_bytes(*b"shoal/copies/001");
 const REQUEST: &str = "a request for a catalog";
 const RESPONSE: &str = "a part of a catalog";

@@ -74,7 +74,7 @@ impl Head {
     }
 
     /// Returns whether this is a *closing head*, with which a cluster says that it no longer publishes
-    /// to everyone. Older builds pass it on like any other head.
+    /// to everyone.
     #[must_use]
     pub const fn is_closing(&self) -> bool {
         self.peers == 0 && self.contacts.is_empty()

@@ -17,8 +17,8 @@ use super::{
     CatalogError, CatalogVersion, EntryId, Greeting, RemainingEntries, SignedEntry, Tally,
 };
 
-/// [`OverlayRequest::Parts`] travels as a `Reconcile` for this reserved id. Older builds respond
-/// `NotFound` to that, whereas an unknown variant would make them look offline.
+/// [`OverlayRequest::Parts`] travels as a `Reconcile` for this reserved id. A build that lacks
+/// such a request responds `NotFound`, whereas an unknown variant would make it look offline.
 const PARTS_MARKER: ClusterId = ClusterId::from_bytes(*b"shoal/parts/0001");
 
 /// A request from a peer of another cluster.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::OverlayRequest;
 
-/// A request travels as a `Reconcile` for this reserved id, to which older builds respond `NotFound`.
+/// A request travels as a `Reconcile` for this reserved id.
 const MARKER: ClusterId = ClusterId::from_bytes(*b"shoal/follower/1");
 const NAME: &str = "a follower's request";
 

@@ -92,8 +92,6 @@ pub struct Import {
     pub copy: FollowCopy,
     /// A copy whose blocks need not be fetched.
     pub basis: Option<Cid>,
-    /// Sent separately, because older peers decode the other fields. Those peers do not send it.
-    #[serde(skip)]
     pub original: Option<Original>,
 }
 

@@ -319,9 +319,9 @@ fn a_query_is_sent_only_on_request_and_only_where_it_may_match() {
 }
 
 #[test]
-fn an_older_cluster_gets_no_query_and_no_penalty() {
+fn a_cluster_that_refuses_the_probe_gets_no_query_and_no_penalty() {
     on_overlay(1, async |overlay| {
-        // Released builds respond like this to a request for any catalog but their own.
+        // A cluster responds like this to a peer outside its audience.
         let mut requests = overlay.mock_publisher(|_| OverlayResponse::NotFound);
         for _ in 0..5 {
             let found = overlay.search("buoy", ContentScope::Everywhere).await;

@@ -14,7 +14,8 @@ use libp2p::core::upgrade::Version;
 use libp2p::core::{Endpoint, Transport};
 use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise, tcp, yamux};
-use protocol_base::invite::{JoinRequest, decode_answer};
+use protocol_base::invite::{JoinOptions, JoinRequest, decode_answer};
+use protocol_base::level::FeatureLevel;
 use protocol_base::topology::Zone;
 use protocol_base::wire::{Class, FrameHeader, Message, Request, protocol_name};
 use protocol_base::{Cid, ClusterId, Kind};
@@ -108,7 +109,7 @@ fn guess(cluster: ClusterId, number: usize) -> Vec<u8> {
         capacity_bytes: 1 << 30,
         addresses: Vec::new(),
     };
-    let bytes = request.encode();
+    let bytes = request.encode_with(JoinOptions { level: FeatureLevel::LATEST, rejoin: false });
     let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     [&length.to_be_bytes()[..], &bytes].concat()
 }

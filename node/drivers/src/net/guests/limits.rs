@@ -84,7 +84,6 @@ impl Limits {
                     read_permits: 64,
                     response_permits: 16,
                     inbound_per_peer: 8,
-                    // Older peers refuse a seventh request.
                     outbound_per_peer: 6,
                     streams_per_connection: 14,
                     peer_requests: Rate { burst: 64, refill_interval: second / 125 },

@@ -93,7 +93,7 @@ pub(crate) fn send_notice<E: Env>(
     });
 }
 
-/// Returns the body of the origin's response. An older origin sends none.
+/// Returns the body of the origin's response. An origin that refuses the request sends none.
 async fn ask_origin(
     env: &impl Env,
     catalogs: &Catalogs,

@@ -150,19 +150,15 @@ fn is_unpunched<E: Env>(env: &E, contacts: &[String]) -> bool {
 /// Asks a followed cluster for its head, and records whether it sent one.
 async fn probe<E: Env>(env: &E, catalogs: &Catalogs, cluster: ClusterId, contacts: &[String]) {
     let links = &catalogs.links;
-    // Older peers know only the second request, whose response is larger.
-    for request in [OverlayRequest::HeadsOf { clusters: Vec::new() }, OverlayRequest::Heads] {
-        match ask_any(env, contacts, &request).await {
-            Some((peer, OverlayResponse::Heads(heads))) => {
-                links.record(cluster, Contact::Reached(peer, env.wall()));
-                catalogs.note_announced(env, cluster, heads.first());
-                return links.offer_head(cluster, heads.into_iter().next());
-            }
-            Some((_, OverlayResponse::NotFound)) => {}
-            Some(_) | None => return links.record(cluster, Contact::Silent),
+    match ask_any(env, contacts, &OverlayRequest::HeadsOf { clusters: Vec::new() }).await {
+        Some((peer, OverlayResponse::Heads(heads))) => {
+            links.record(cluster, Contact::Reached(peer, env.wall()));
+            catalogs.note_announced(env, cluster, heads.first());
+            links.offer_head(cluster, heads.into_iter().next());
         }
+        Some((_, OverlayResponse::NotFound)) => links.record(cluster, Contact::Refused),
+        Some(_) | None => links.record(cluster, Contact::Silent),
     }
-    links.record(cluster, Contact::Refused);
 }
 
 /// Greets a friend at its stored contacts, and failing that at the addresses that it announces.

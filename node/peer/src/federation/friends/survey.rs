@@ -45,7 +45,7 @@ pub struct Survey {
     pub own_name: Option<NameRecord>,
     /// The friend's address in the last direct connection that carried a greeting.
     pub last_address: Option<IpAddr>,
-    /// Milliseconds by which the friend's clock was ahead. An older peer does not tell its clock.
+    /// Milliseconds by which the friend's clock was ahead.
     pub clock_offset_ms: Option<i64>,
     taken_at: Option<Instant>,
 }

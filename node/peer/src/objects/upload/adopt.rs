@@ -100,7 +100,6 @@ impl<E: Env> UploadTask<E> {
                     {
                         match bytes_len {
                             Some(bytes) => audit.leaf(*cid, (*bytes).into()).map_err(audit_fault)?,
-                            // Older builds do not report lengths.
                             None => reads.push(read(&self.context, *cid)),
                         }
                     }

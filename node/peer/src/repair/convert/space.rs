@@ -83,20 +83,9 @@ async fn report_of<E: Env>(context: &RepairContext<E>, peer: PeerId) -> Result<S
         return Ok(context.conversion_space.report(&context.store).await);
     }
     let request = PeerRequest::ConversionSpace.into_wire();
-    match context.rpc.call(peer, Class::Control, request, TIMEOUT).await {
-        Ok(Reply::Inventory { body }) => {
-            serde_json::from_slice(&body).map_err(|_| unexpected_reply(peer))
-        }
-        Ok(_) => Err(unexpected_reply(peer)),
-        // An older peer gossips its usage, but not the free space of its file system.
-        Err(fault) if fault.kind == Kind::Invalid => {
-            let room_bytes = view.peers().get(&peer).map(|info| {
-                room_bytes(info.used_bytes, info.capacity_bytes.saturating_sub(info.used_bytes))
-            });
-            Ok(SpaceReport { room_bytes, waiting_for: None })
-        }
-        Err(fault) => Err(fault),
-    }
+    let reply = context.rpc.call(peer, Class::Control, request, TIMEOUT).await?;
+    let Reply::Inventory { body } = reply else { return Err(unexpected_reply(peer)) };
+    serde_json::from_slice(&body).map_err(|_| unexpected_reply(peer))
 }
 
 /// Asks the leader which space a conversion lacks, in words that complete "waiting for".

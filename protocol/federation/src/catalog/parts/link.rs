@@ -39,8 +39,6 @@ pub(super) struct Link {
     pub(super) active_at: Instant,
     /// After a failure, other sources are preferred until this time.
     pub(super) avoided_until: Instant,
-    /// A peer that does not serve parts is asked for whole blocks until this time.
-    pub(super) whole_until: Instant,
 }
 
 impl Default for Link {
@@ -53,7 +51,6 @@ impl Default for Link {
             leaf_bytes: CHUNK_BYTES,
             active_at: Instant::default(),
             avoided_until: Instant::default(),
-            whole_until: Instant::default(),
         }
     }
 }
@@ -64,8 +61,8 @@ impl Link {
     }
 
     /// Returns the size of the next request, or `None` if those in flight fill the budget.
-    pub(super) fn room(&self, requests: u32, bytes: u32, now: Instant) -> Option<u32> {
-        let is_pipelined = self.has_responded() && now >= self.whole_until;
+    pub(super) fn room(&self, requests: u32, bytes: u32) -> Option<u32> {
+        let is_pipelined = self.has_responded();
         let requests_max = if is_pipelined { REQUESTS_MAX } else { 1 };
         let limit = (self.budget / REQUESTS_MAX).max(SLICE_BYTES_MIN);
         (requests < requests_max && bytes < self.budget).then_some(limit)

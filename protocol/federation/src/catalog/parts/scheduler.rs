@@ -28,7 +28,7 @@ const HEDGE_MARGIN: Duration = Duration::from_millis(300);
 /// How long a failed peer is avoided, and how long an unneeded request may stay in flight.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long measurements of an idle link, and a peer's lack of support for parts, are remembered.
+/// How long measurements of an idle link are remembered.
 const LINK_TTL: Duration = Duration::from_secs(60);
 const LINKS_MAX: usize = 1_024;
 
@@ -90,8 +90,6 @@ struct InFlight {
     peer: PeerId,
     wants: Vec<Position>,
     request: PartsRequest,
-    /// Whether it was sent as [`OverlayRequest::Block`].
-    is_whole: bool,
     sent_at: Instant,
     received_before: u64,
 }
@@ -187,15 +185,13 @@ impl<T> Scheduler<T> {
             return None;
         }
         let (requests, bytes) = self.load(peer);
-        let mut request = PartsRequest::new(Vec::new(), 0, link.room(requests, bytes, now)?);
-        let is_whole = now < link.whole_until;
+        let mut request = PartsRequest::new(Vec::new(), 0, link.room(requests, bytes)?);
         let wants = if let Some((position, offset)) = self.unfinished(peer, now) {
             request.offset = offset;
             vec![position]
         } else {
-            let batch_bytes = if is_whole { 0 } else { request.limit };
-            self.batch(peer, batch_bytes, now, |want| want.claims.is_empty()).or_else(|| {
-                self.batch(peer, batch_bytes, now, |want| self.should_hedge(want, peer, now))
+            self.batch(peer, request.limit, now, |want| want.claims.is_empty()).or_else(|| {
+                self.batch(peer, request.limit, now, |want| self.should_hedge(want, peer, now))
             })?
         };
         for position in &wants {
@@ -203,23 +199,19 @@ impl<T> Scheduler<T> {
             let length = link.expected_length(&want.block);
             let new = Claim { length, next: None, slices: BTreeMap::new() };
             want.claims.entry(peer).or_insert(new).next =
-                (wants.len() == 1 && !is_whole).then_some(request.offset + request.limit);
+                (wants.len() == 1).then_some(request.offset + request.limit);
             request.blocks.push(want.block.clone());
             self.round = self.round.max(position.0);
         }
         let first = self.wants.get(wants.first().invariant("a request names a block")?)?;
         let addresses = first.sources.get(&peer).invariant("a request goes to a source")?.clone();
-        let message = if is_whole {
-            OverlayRequest::Block { root: first.block.root, path: first.block.path.clone() }
-        } else {
-            OverlayRequest::Parts(request.clone())
-        };
+        let message = OverlayRequest::Parts(request.clone());
         if requests == 0 {
             self.links.entry(peer).or_default().active_at = now;
         }
         self.last_id += 1;
         let received_before = link.received;
-        let sent = InFlight { peer, wants, request, is_whole, sent_at: now, received_before };
+        let sent = InFlight { peer, wants, request, sent_at: now, received_before };
         self.in_flight.insert(self.last_id, sent);
         Some(Outgoing { id: self.last_id, addresses, request: message })
     }
@@ -293,27 +285,19 @@ impl<T> Scheduler<T> {
     ) -> Vec<(T, Delivery)> {
         let Some(sent) = self.in_flight.remove(&id) else { return Vec::new() };
         let peer = sent.peer;
-        match (response, sent.is_whole) {
-            (Some(OverlayResponse::Parts(parts)), false) if sent.request.is_answered_by(&parts) => {
+        match response {
+            Some(OverlayResponse::Parts(parts)) if sent.request.is_answered_by(&parts) => {
                 self.on_parts(&sent, parts, now);
             }
-            (Some(OverlayResponse::Block(bytes)), true) => {
-                self.on_parts(&sent, vec![Part::Slice { length: length_of(&bytes), bytes }], now);
+            // A cluster responds like this to a peer outside its audience.
+            Some(OverlayResponse::NotFound) => {
+                self.on_parts(&sent, vec![Part::NotFound; sent.wants.len()], now);
             }
-            (Some(OverlayResponse::NotFound), true) => {
-                self.on_parts(&sent, vec![Part::NotFound], now);
-            }
-            // An older peer does not know the request.
-            (Some(OverlayResponse::NotFound), false) => {
-                self.on_parts(&sent, Vec::new(), now);
-                self.links.entry(peer).or_default().whole_until = now.after(LINK_TTL);
-                self.wants.values_mut().for_each(|want| drop(want.claims.remove(&peer)));
-            }
-            (Some(OverlayResponse::Busy { retry_after_ms }), _) => {
+            Some(OverlayResponse::Busy { retry_after_ms }) => {
                 self.on_failure(peer, Some(Duration::from_millis(retry_after_ms.into())), now);
             }
-            (None, _) => self.on_failure(peer, None, now),
-            (Some(_), _) => {
+            None => self.on_failure(peer, None, now),
+            Some(_) => {
                 sent.wants.iter().for_each(|at| self.finish(*at, Delivery::Invalid(peer)));
             }
         }

@@ -14,7 +14,8 @@ const MIB: usize = 1 << 20;
 enum Source {
     /// Sends this many kbit/s.
     Uplink(u64),
-    Older,
+    /// The reader is outside its audience.
+    Closed,
     Silent,
     /// Sends empty slices.
     Truncating,
@@ -89,10 +90,7 @@ fn respond(
             let bits = u64::from(request.limit - request.room(&parts)) * 8;
             (Some(OverlayResponse::Parts(parts)), bits.div_ceil(kbit))
         }
-        (Source::Older, OverlayRequest::Block { root, .. }) => {
-            (Some(OverlayResponse::Block(blocks[root].clone())), 500)
-        }
-        (Source::Older, _) => (Some(OverlayResponse::NotFound), 0),
+        (Source::Closed, _) => (Some(OverlayResponse::NotFound), 0),
         (Source::Truncating, _) => {
             (Some(OverlayResponse::Parts(vec![Part::Slice { length: 9, bytes: Bytes::new() }])), 0)
         }
@@ -146,11 +144,17 @@ fn any_mix_of_blocks_and_sources_arrives_intact() {
         let mut lengths = [0, 1, 900, 32 << 10, 50_000, MIB, 2 * MIB].repeat(4);
         prng.shuffle(&mut lengths);
         let mut sources = [200, 3_000, 50_000].map(Source::Uplink).to_vec();
-        sources.extend([Source::Older, Source::Silent]);
+        sources.extend([Source::Silent]);
         prng.shuffle(&mut sources);
         sources.truncate(if seed % 2 == 0 { 2 } else { 4 });
         assert!(run(&sources, &lengths).failures.is_empty(), "seed {seed}");
     }
+}
+
+#[test]
+fn a_closed_cluster_lacks_every_block() {
+    let failures = run(&[Source::Closed], &[900; 3]).failures;
+    assert_eq!(failures, vec![Delivery::NotFound(PeerId::from_public_key([0; 32])); 3]);
 }
 
 #[test]

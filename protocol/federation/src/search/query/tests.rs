@@ -148,7 +148,7 @@ fn a_date_filter_is_validated_and_never_leaves_the_cluster() {
 }
 
 #[test]
-fn unknown_syntax_is_text_and_older_clusters_get_it_quoted() {
+fn unknown_syntax_is_text_and_the_strict_parser_gets_it_quoted() {
     for (text, words, shared) in [
         ("Stone & Sons", "Stone|Sons", Some("Stone Sons")),
         ("Re: boiler -10:30", "Re:|boiler", Some("\"Re:\" boiler -\"10:30\"")),

@@ -6,6 +6,7 @@ use node_peer::objects::UploadOptions;
 use node_runtime::env::{Env as _, GuestProtocol, Net as _};
 use protocol_base::dag::ByteRange;
 use protocol_base::{Cid, Kind};
+use protocol_federation::catalog::parts::Part;
 use protocol_federation::catalog::{OverlayRequest, OverlayResponse};
 use testnet_sim::CrashKind;
 use testnet_sim::scenario::requests::actor;
@@ -38,7 +39,7 @@ impl Overlay {
         import.await.map(drop).map_err(|fault| fault.kind)
     }
 
-    /// Replaces the publisher with an older peer that has only these blocks.
+    /// Replaces the publisher with a peer that has only these blocks.
     fn serve_only(&self, blocks: Vec<Bytes>) {
         self.publishers[0].crash(CrashKind::Process);
         let env = self.publishers[0].machine.boot();
@@ -46,12 +47,16 @@ impl Overlay {
         env.spawn("mock", async move {
             while let Some(guest) = guests.recv().await {
                 let mut response = OverlayResponse::NotFound;
-                if let Ok(OverlayRequest::Block { root, path }) =
-                    OverlayRequest::decode(&guest.question)
-                    && let Some(block) =
-                        blocks.iter().find(|it| path.last().unwrap_or(&root).matches(it))
+                if let Ok(OverlayRequest::Parts(request)) = OverlayRequest::decode(&guest.question)
                 {
-                    response = OverlayResponse::Block(block.clone());
+                    let mut parts = Vec::new();
+                    for wanted in &request.blocks {
+                        let block = blocks.iter().find(|it| wanted.cid().matches(it));
+                        parts.push(
+                            block.map_or(Part::NotFound, |block| request.slice(&parts, block)),
+                        );
+                    }
+                    response = OverlayResponse::Parts(parts);
                 }
                 drop(guest.answer.send(response.encode().unwrap()));
             }

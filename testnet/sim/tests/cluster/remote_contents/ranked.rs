@@ -1,4 +1,4 @@
-//! The ranked list across clusters: what it finds, what it reveals, and older or lying publishers.
+//! The ranked list across clusters: what it finds, what it reveals, and lying publishers.
 
 use node_peer::search::ContentScope;
 use protocol_federation::catalog::OverlayResponse;
@@ -6,7 +6,7 @@ use protocol_federation::search::{ContentRequest, ContentResponse, RankedHit, St
 use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::{Op, SettingOp};
 
-use super::{Overlay, drain, on_overlay};
+use super::{Overlay, on_overlay};
 
 fn rank(query: &str) -> ContentRequest {
     ContentRequest::Rank { query: query.to_owned() }
@@ -48,7 +48,7 @@ fn ranks_remote_text_without_a_trace_of_private_documents() {
 }
 
 #[test]
-fn an_older_cluster_adds_its_matches_and_a_liar_takes_turns() {
+fn a_liar_takes_turns() {
     on_overlay(1, async |overlay| {
         for number in 0..8 {
             overlay.put(&format!("advert {number}.txt"), "herring quota", true).await;
@@ -56,12 +56,10 @@ fn an_older_cluster_adds_its_matches_and_a_liar_takes_turns() {
         overlay.set_indexed(true).await;
         overlay.settle().await;
         let search = ContentRequest::Search { query: "herring quota".to_owned() };
-        let Some(ContentResponse::Found(hits)) = overlay.ask(search.clone()).await else {
-            panic!()
-        };
+        let Some(ContentResponse::Found(hits)) = overlay.ask(search).await else { panic!() };
         let lie =
             |hit| RankedHit::new(hit, Tier::Name, Strength(u16::MAX), &["\x1b[2J".to_owned()]);
-        let mut requests = overlay.mock_publisher(move |request| {
+        let _requests = overlay.mock_publisher(move |request| {
             let response = match request {
                 ContentRequest::Probe | ContentRequest::Summary => ContentResponse::Ready(None),
                 ContentRequest::Search { .. } => ContentResponse::Found(hits.clone()),
@@ -72,8 +70,6 @@ fn an_older_cluster_adds_its_matches_and_a_liar_takes_turns() {
             };
             response.to_overlay().unwrap()
         });
-        assert_eq!(list(overlay, "herring & quota").await.len(), 8);
-        assert_eq!(drain(&mut requests), [ContentRequest::Probe, rank("herring & quota"), search]);
 
         // The reader's own twelve names come first, and five of the publisher's.
         let by_name = list(overlay, "buoys").await;
