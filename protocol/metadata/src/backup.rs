@@ -16,6 +16,7 @@ use protocol_base::record::checksum;
 use protocol_base::{ClusterId, WallTime};
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::feature;
 use crate::metadata::{DisplayName, FeatureLevel, UnsupportedLevel};
 use columns::CompressedPage;
 pub use columns::{OBJECT_TABLES, take_aligned};
@@ -112,7 +113,7 @@ impl BackupEncoder {
     }
 
     /// Like [`Self::rows`], but sorts and compresses the page. The header's level must be at least
-    /// [`FeatureLevel::FILES`].
+    /// 4.
     ///
     /// # Errors
     /// [`FormatError::TooLong`] if the page is too large.
@@ -169,7 +170,7 @@ impl BackupDecoder {
                 return Err(corrupt);
             }
             let may_be_compressed =
-                self.header.as_ref().is_some_and(|header| header.level >= FeatureLevel::FILES);
+                self.header.as_ref().is_some_and(|header| header.level >= feature::FILES);
             match (self.next_frame()?, self.header.is_some()) {
                 (None, _) => return Ok(rows),
                 (Some(Frame::Header(header)), false) => {
@@ -243,7 +244,7 @@ mod tests {
     fn frames(level: FeatureLevel) -> Vec<Bytes> {
         let (mut encoder, start) = BackupEncoder::start(header(level)).unwrap();
         let first = encoder.rows(vec![row("a")]).unwrap();
-        let second = match level >= FeatureLevel::FILES {
+        let second = match level >= feature::FILES {
             true => encoder.compressed_rows(vec![row("b")]).unwrap(),
             false => encoder.rows(vec![row("b")]).unwrap(),
         };
@@ -261,16 +262,16 @@ mod tests {
 
     #[test]
     fn a_backup_reads_back_however_it_is_split() {
-        let file = frames(FeatureLevel::RELEASED).concat();
+        let file = frames(feature::INITIAL).concat();
         for chunk_bytes in 1..=file.len() {
-            let expected = (header(FeatureLevel::RELEASED), vec![row("a"), row("b")]);
+            let expected = (header(feature::INITIAL), vec![row("a"), row("b")]);
             assert_eq!(read(&file, chunk_bytes), Ok(expected));
         }
     }
 
     #[test]
     fn the_format_is_fixed() {
-        let file = frames(FeatureLevel::RELEASED).concat();
+        let file = frames(feature::INITIAL).concat();
         let hex: String = file.iter().map(|byte| format!("{byte:02x}")).collect();
         let expected = [
             "53484f414c42414b",
@@ -312,8 +313,8 @@ mod tests {
             "0000001f010302020700090900046f62006b03016c050503010978000404036d6435000e307893813d0d7e",
             "000000020102312f61a27e88bc8d",
         ]);
-        assert_eq!(compressed(FeatureLevel::FILES, rows.clone()), file);
-        assert_eq!(read(&file, 7), Ok((header(FeatureLevel::FILES), rows)));
+        assert_eq!(compressed(feature::FILES, rows.clone()), file);
+        assert_eq!(read(&file, 7), Ok((header(feature::FILES), rows)));
 
         // The output of zstd depends on its version, so a column that uses it is only decoded.
         let file = unhex(&[
@@ -327,7 +328,7 @@ mod tests {
 
     #[test]
     fn a_compressed_page_below_level_4_is_refused() {
-        let file = compressed(FeatureLevel::DATA_SAFETY, vec![row("a")]);
+        let file = compressed(feature::DATA_SAFETY, vec![row("a")]);
         assert!(matches!(read(&file, 64), Err(BackupError::Corrupt { .. })));
     }
 

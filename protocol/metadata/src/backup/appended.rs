@@ -177,14 +177,15 @@ impl Additions {
 
 #[cfg(test)]
 mod tests {
+    use protocol_base::level::FeatureLevel;
+
     use super::super::tests::{header, unhex};
     use super::*;
-    use crate::metadata::FeatureLevel;
 
     const KEY: DataKey = DataKey::from_bytes([1; 32]);
 
     fn at(index: u64) -> BackupHeader {
-        BackupHeader { index, ..header(FeatureLevel::EVIDENCE) }
+        BackupHeader { index, ..header(FeatureLevel(6)) }
     }
 
     fn addition(

@@ -5,7 +5,7 @@
 //! diverge if their audit logs differ. `protocol/tests/vectors/commands.txt` pins the rows.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use protocol_base::level::{FeatureLevel, feature};
+use protocol_base::level::FeatureLevel;
 
 use super::access::AccessOp;
 use super::accounts::oidc::{OidcOp, Verdict};
@@ -24,12 +24,13 @@ use super::s3::{BucketChange, S3Op, VersionChange};
 use super::setting::{BucketSetting, SettingOp};
 use super::share::ShareOp;
 use super::trash::TrashOp;
+use crate::metadata::feature;
 use Audit::{ByHandler, Never, Verbatim};
 
-const RELEASED: FeatureLevel = FeatureLevel::RELEASED;
-const ACCESS_CONTROL: FeatureLevel = FeatureLevel::ACCESS_CONTROL;
-const DATA_SAFETY: FeatureLevel = FeatureLevel::DATA_SAFETY;
-const FILES: FeatureLevel = FeatureLevel::FILES;
+const INITIAL: FeatureLevel = feature::INITIAL;
+const ACCESS_CONTROL: FeatureLevel = feature::ACCESS_CONTROL;
+const DATA_SAFETY: FeatureLevel = feature::DATA_SAFETY;
+const FILES: FeatureLevel = feature::FILES;
 
 /// How the audit log records a command that succeeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,8 +73,8 @@ impl Op {
             | Self::SetMember { .. }
             | Self::Drain { .. }
             | Self::Undrain { .. }
-            | Self::RemoveMember { .. } => (RELEASED, Verbatim),
-            Self::CreateBucket { .. } => (RELEASED, ByHandler),
+            | Self::RemoveMember { .. } => (INITIAL, Verbatim),
+            Self::CreateBucket { .. } => (INITIAL, ByHandler),
             Self::Found { .. }
             | Self::Put { .. }
             | Self::Delete { .. }
@@ -102,7 +103,7 @@ impl Op {
             | Self::Drained { .. }
             | Self::SetTopology { .. }
             | Self::RetireTopologies { .. }
-            | Self::SetCatalogKey { .. } => (RELEASED, Never),
+            | Self::SetCatalogKey { .. } => (INITIAL, Never),
             Self::CreateS3Key(_) => (ACCESS_CONTROL, ByHandler),
             Self::ScanBucket { .. } => (ACCESS_CONTROL, Never),
             Self::Control(op) => op.rules(),
@@ -124,7 +125,7 @@ impl ControlOp {
     const fn rules(&self) -> Rules {
         match self {
             // These raise the level. Their proposer checks that every member can decode them.
-            Self::RaiseLevel { .. } | Self::Recover { .. } => (RELEASED, Verbatim),
+            Self::RaiseLevel { .. } | Self::Recover { .. } => (INITIAL, Verbatim),
             Self::PauseGc { .. } | Self::SetTimeouts { .. } => (ACCESS_CONTROL, Verbatim),
         }
     }

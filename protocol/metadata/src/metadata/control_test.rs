@@ -8,6 +8,7 @@ use super::{
     ControlOp, FeatureLevel, Op, Precondition, Refusal, TicketState, UploadState, query,
     recovery_index,
 };
+use crate::metadata::feature;
 
 fn raise(level: FeatureLevel, members: &[u64]) -> Op {
     Op::Control(ControlOp::RaiseLevel { level, members: members.iter().copied().collect() })
@@ -35,9 +36,9 @@ fn the_level_rises_only_for_checked_members_and_never_falls() {
     let latest = FeatureLevel::LATEST;
     assert!(matches!(world.user("ann", raise(latest, &[1, 2])), Err(Refusal::Denied { .. })));
     assert!(matches!(world.system(raise(latest, &[1])), Err(Refusal::Invalid { .. })));
-    assert_eq!(query::level(&world.map), Ok(FeatureLevel::RELEASED));
+    assert_eq!(query::level(&world.map), Ok(feature::INITIAL));
     world.user("admin", raise(latest, &[1, 2])).unwrap();
-    world.system(raise(FeatureLevel::RELEASED, &[1, 2])).unwrap();
+    world.system(raise(feature::INITIAL, &[1, 2])).unwrap();
     assert_eq!(query::level(&world.map), Ok(latest));
 }
 
@@ -54,7 +55,7 @@ fn an_unknown_level_stops_the_peer() {
 #[test]
 fn a_new_command_is_refused_below_its_level() {
     let required = pause_gc(true).required_level();
-    assert_eq!(FeatureLevel::RELEASED.require(required).unwrap_err().kind, Kind::Conflict);
+    assert_eq!(feature::INITIAL.require(required).unwrap_err().kind, Kind::Conflict);
     assert_eq!(FeatureLevel::LATEST.require(required), Ok(()));
 }
 
@@ -120,7 +121,7 @@ fn only_administrators_set_the_timeout_preset() {
     use protocol_base::timeouts::TimeoutPreset::{Lan, Wan};
     let (mut world, _) = World::founded();
     let set = |preset| Op::Control(ControlOp::SetTimeouts { preset });
-    assert_eq!(set(Wan).required_level(), FeatureLevel::ACCESS_CONTROL);
+    assert_eq!(set(Wan).required_level(), feature::ACCESS_CONTROL);
     assert!(matches!(world.user("ann", set(Wan)), Err(Refusal::Denied { .. })));
     assert_eq!(query::timeouts(&world.map), Ok(Lan));
     world.user("admin", set(Wan)).unwrap();

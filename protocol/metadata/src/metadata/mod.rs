@@ -24,6 +24,7 @@ mod command_rules;
 mod control;
 mod desired;
 mod effect;
+pub(crate) mod feature;
 pub mod feed;
 pub mod files;
 pub mod follows;

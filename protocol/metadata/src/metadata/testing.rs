@@ -21,6 +21,7 @@ use super::{
     ClockReading, ControlOp, Draft, Effect, FeatureLevel, Outcome, Refusal, StampedCommand,
     apply_stamped, keys, s3, table,
 };
+use crate::metadata::feature;
 
 pub(super) const GRACE_MS: u64 = 1000;
 
@@ -359,7 +360,7 @@ impl World {
             listed.filter(|at| at[1] == 0).map(|at| at.slice(2..)).collect();
         assert!(listed.is_superset(&due), "uploads without references are due");
         // From level 3, an upload that recently lost one of several references is also listed.
-        let is_exact = super::query::level(&self.map).unwrap() < FeatureLevel::DATA_SAFETY;
+        let is_exact = super::query::level(&self.map).unwrap() < feature::DATA_SAFETY;
         assert!(!is_exact || listed == due, "referenced uploads are not due");
         // The two indexes of the due list agree.
         let entries: BTreeMap<Bytes, DueEntry> = self.all(keys::table::DUE);

@@ -3,8 +3,7 @@
 //! Links and path grants follow an item there like anywhere else, which lets them follow it back.
 //! From feature level 6, they give no access in between.
 
-use protocol_base::level::feature;
-
+use crate::metadata::feature;
 use crate::metadata::query;
 use crate::metadata::source::{Source, SourceError};
 

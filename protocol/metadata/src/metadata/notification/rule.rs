@@ -1,11 +1,12 @@
 //! A bucket's notification rule: which events of which keys go to which webhook.
 
 use percent_encoding::percent_decode_str;
-use protocol_base::level::{FeatureLevel, feature};
+use protocol_base::level::FeatureLevel;
 use protocol_base::limits::KEY_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use super::{EventKind, WebhookName};
+use crate::metadata::feature;
 
 const TEXT_BYTES_MAX: usize = 255;
 

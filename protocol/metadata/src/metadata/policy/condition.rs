@@ -12,6 +12,7 @@ use super::corrections::{equals_ignoring_case, tag_ignoring_case};
 use super::network::Network;
 use super::operation::{Fact, Operation};
 use super::pattern::Pattern;
+use crate::metadata::feature;
 use crate::metadata::name::Tags;
 
 /// The `aws:userid` of an anonymous client, which has no `aws:username`.
@@ -111,7 +112,7 @@ impl Condition {
                 .and_then(|address| Some(networks.iter().any(|each| each.contains(address))))
         } else {
             let text = self.text(request);
-            if request.level >= FeatureLevel::FILES
+            if request.level >= feature::FILES
                 && let Some(result) = self.special_case(request, text.as_deref())
             {
                 return result;
@@ -132,7 +133,7 @@ impl Condition {
         };
         match &self.test {
             Test::Text(patterns) => matches(patterns, text),
-            Test::TextIgnoringCase(patterns) if request.level >= FeatureLevel::FILES => {
+            Test::TextIgnoringCase(patterns) if request.level >= feature::FILES => {
                 patterns.iter().any(|pattern| equals_ignoring_case(pattern, text, request.user))
             }
             Test::TextIgnoringCase(patterns) => matches(patterns, &text.to_ascii_lowercase()),
@@ -148,7 +149,7 @@ impl Condition {
         let Request { user, context, operation, .. } = *request;
         let tag = |tags: Fact<&'a Tags>, name: &str| {
             if let Fact::Is(tags) = tags
-                && request.level >= FeatureLevel::FILES
+                && request.level >= feature::FILES
             {
                 return tag_ignoring_case(tags, name);
             }

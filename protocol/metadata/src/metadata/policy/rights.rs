@@ -23,6 +23,7 @@ use super::operation::{Fact, NewVersion, Operation};
 use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
 use crate::metadata::access::Access;
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, Tags, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Need, Refusal};
@@ -100,7 +101,7 @@ impl Rights {
         // Levels differ only in what a policy means, so other buckets are spared the read.
         let level = match settings.policy {
             Some(_) => query::level(source)?,
-            None => FeatureLevel::DATA_SAFETY,
+            None => feature::DATA_SAFETY,
         };
         Ok(Self {
             level,
@@ -173,7 +174,7 @@ impl Rights {
     #[must_use]
     pub fn is_listed(&self) -> bool {
         let is_personal = |it: &Statement| {
-            it.is_personal() || (self.level >= FeatureLevel::FILES && it.names_users_in_condition())
+            it.is_personal() || (self.level >= feature::FILES && it.names_users_in_condition())
         };
         self.base_access().is_some() || self.offered().any(is_personal)
     }
@@ -205,7 +206,7 @@ impl Rights {
     /// Returns the Allow statements that some request by this client could satisfy.
     fn offered(&self) -> impl Iterator<Item = &Statement> {
         self.allowing().filter(|statement| {
-            self.level < FeatureLevel::FILES
+            self.level < feature::FILES
                 || !statement
                     .excludes_client(&self.request(&Operation::on_bucket(Action::ListBucket)))
         })

@@ -7,6 +7,7 @@ use super::action::Action;
 use super::condition::{Condition, Key, Request};
 use super::operation::Fact;
 use super::pattern::Pattern;
+use crate::metadata::feature;
 use crate::metadata::name::UserName;
 
 /// A parsed bucket policy.
@@ -68,13 +69,13 @@ impl Policy {
             let mut conditions = statement.conditions.as_slice();
             while let [condition, rest @ ..] = conditions {
                 if matches!(condition.key, Key::Header(header) if header.needs_level_4()) {
-                    return FeatureLevel::FILES;
+                    return feature::FILES;
                 }
                 conditions = rest;
             }
             statements = rest;
         }
-        FeatureLevel::DATA_SAFETY
+        feature::DATA_SAFETY
     }
 
     pub(in crate::metadata) fn users(&self) -> impl Iterator<Item = &UserName> {

@@ -7,13 +7,14 @@ use protocol_base::level::FeatureLevel;
 use protocol_base::timeouts::TimeoutPreset;
 
 use crate::metadata::control::Recovery;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 
 /// Returns the cluster's feature level.
 pub fn level(source: &dyn Source) -> Result<FeatureLevel, SourceError> {
-    Ok(table::get(source, keys::LEVEL)?.unwrap_or(FeatureLevel::RELEASED))
+    Ok(table::get(source, keys::LEVEL)?.unwrap_or(feature::INITIAL))
 }
 
 /// Returns whether garbage collection is paused.

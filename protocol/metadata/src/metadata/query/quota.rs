@@ -1,7 +1,6 @@
 //! Queries for user quotas and usage. Every function fails only if the state cannot be read.
 
-use protocol_base::level::FeatureLevel;
-
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::quota::{self, CountProgress, Usage, UserQuota};
@@ -27,7 +26,7 @@ pub fn user_history(source: &dyn Source, user: &UserName) -> Result<u64, SourceE
 
 /// Returns whether some buckets or pins that predate level 3 have yet to be counted.
 pub fn is_counting_usage(source: &dyn Source) -> Result<bool, SourceError> {
-    Ok(super::level(source)? >= FeatureLevel::DATA_SAFETY
+    Ok(super::level(source)? >= feature::DATA_SAFETY
         && table::get(source, quota::PROGRESS_KEY)? != Some(CountProgress::Complete))
 }
 

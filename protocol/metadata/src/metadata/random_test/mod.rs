@@ -19,6 +19,7 @@ use protocol_base::{OwnerId, Prng};
 
 use super::testing::{World, bucket, object, upload, user};
 use super::{Actor, FeatureLevel, ObjectName, Op, Outcome, Refusal, UserName, query};
+use crate::metadata::feature;
 
 const USERS: [&str; 4] = ["admin", "ann", "bob", "eve"];
 const BUCKETS: [&str; 3] = ["docs", "pics", "temp"];
@@ -46,7 +47,7 @@ impl Generator {
 
     fn start_at(seed: u64, level: FeatureLevel) -> (World, Self) {
         let (mut world, session) = World::at_level(level);
-        if level > FeatureLevel::RELEASED {
+        if level > feature::INITIAL {
             world.user("bob", s3_ops::create_bucket(bucket("pics"), true)).unwrap();
         }
         (world, Self::new(seed, session))
@@ -83,7 +84,7 @@ impl Generator {
 
     /// Returns a random command. At level 1, only a few require a higher level.
     fn op(&mut self, world: &World) -> Op {
-        if query::level(&world.map).unwrap() > FeatureLevel::RELEASED || self.one_in(20) {
+        if query::level(&world.map).unwrap() > feature::INITIAL || self.one_in(20) {
             match self.below(10) {
                 0..=4 => return Op::S3(self.s3_op(world)),
                 5 => return self.access_op(world),

@@ -44,7 +44,7 @@ impl Generator {
             secret_hash: [world.index.to_le_bytes()[0]; 32],
             client: Label::default(),
         };
-        if query::level(&world.map).unwrap() < FeatureLevel::RESILIENCE {
+        if query::level(&world.map).unwrap() < FeatureLevel(5) {
             return OidcOp::SignIn(Box::new(sign_in));
         }
         let refresh_token = self.one_in(2).then(|| RefreshToken::new(world.index.to_string()));
@@ -90,7 +90,7 @@ impl Generator {
 }
 
 fn has_evidence(world: &World) -> bool {
-    query::level(&world.map).unwrap() >= FeatureLevel::EVIDENCE
+    query::level(&world.map).unwrap() >= FeatureLevel(6)
 }
 
 fn revision(world: &World) -> u64 {

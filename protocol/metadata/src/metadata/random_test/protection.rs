@@ -9,6 +9,7 @@ use super::accounts::{GroupModel, check_change};
 use super::side_tables::{multiparts, names, versions};
 use super::{BUCKETS, Generator, USERS};
 use crate::metadata::accounts::query::grants_on as group_grants;
+use crate::metadata::feature;
 use crate::metadata::policy::access_settings;
 use crate::metadata::s3::{self, Origin, RetentionMode, S3Op, Version, VersionChange};
 use crate::metadata::testing::{World, bucket, user};
@@ -265,7 +266,7 @@ impl Change<'_> {
 }
 
 fn is_latest(world: &World) -> bool {
-    query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY
+    query::level(&world.map).unwrap() >= feature::DATA_SAFETY
 }
 
 /// Returns what a lock protects. Below level 3, tagging can still renumber a locked version.
@@ -309,7 +310,7 @@ proptest! {
     #[test]
     #[ignore = "long"]
     fn permissions_locks_and_quotas_hold(seed: u64, is_upgraded: bool) {
-        run(seed, if is_upgraded { FeatureLevel::LATEST } else { FeatureLevel::ACCESS_CONTROL });
+        run(seed, if is_upgraded { FeatureLevel::LATEST } else { feature::ACCESS_CONTROL });
     }
 }
 

@@ -7,6 +7,7 @@ use protocol_base::{Cid, WallTime};
 
 use super::Generator;
 use super::side_tables::names;
+use crate::metadata::feature;
 use crate::metadata::testing::World;
 use crate::metadata::trash::{self, RevertAction, Scope, TrashOp, TrashRefusal, rows};
 use crate::metadata::{
@@ -52,7 +53,7 @@ pub(super) fn check(world: &World) {
     let groups = accounts::query::groups(&world.map).unwrap();
     let joined = Vec::from_iter(groups.iter().map(|it| rows::group_joined(&it.name)));
     assert!(section(9).all(|key| joined.contains(&key)), "an admission without a group");
-    let is_latest = query::level(&world.map).unwrap() >= FeatureLevel::DATA_SAFETY;
+    let is_latest = query::level(&world.map).unwrap() >= feature::DATA_SAFETY;
     for ObjectName { bucket, key } in names() {
         let is_timed = world.map.contains_key(&rows::deletion(&bucket, &key)[..]);
         let is_due = world.map.contains_key(&keys::due_at(&Due::Object { bucket, key })[..]);

@@ -1,10 +1,10 @@
 //! Applies [`AccessOp`]: restricts users and changes grants.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::GRANTS_MAX;
 
 use crate::metadata::access::{Access, AccessOp, Account, Grant};
 use crate::metadata::apply::step::{Step, Stop, check_limit, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::Action;
@@ -14,7 +14,7 @@ use crate::metadata::{keys, query};
 
 impl Step<'_> {
     pub(crate) fn change_access(&mut self, op: &AccessOp) -> Result<Outcome, Stop> {
-        if self.level()? < FeatureLevel::ACCESS_CONTROL {
+        if self.level()? < feature::ACCESS_CONTROL {
             return Err(invalid("this needs feature level 2; run `shoal cluster upgrade`"));
         }
         match op {

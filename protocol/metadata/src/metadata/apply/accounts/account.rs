@@ -1,7 +1,5 @@
 //! Applies [`AccountOp`], and records that a user has departed.
 
-use protocol_base::level::feature;
-
 use super::users::AdminAccess;
 use crate::metadata::accounts::keys::{self, Section};
 use crate::metadata::accounts::maker::{self, Dependents, Issued};
@@ -9,6 +7,7 @@ use crate::metadata::accounts::state::{Profile, disturbs_layout};
 use crate::metadata::accounts::{AccountOp, AccountRefusal, DisabledBy, query};
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::notification;
 use crate::metadata::outcome::Outcome;

@@ -1,10 +1,10 @@
 //! Creates homes, and keeps their rows consistent with users and buckets.
 
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{BUCKETS_MAX, HOME_TRASH_MS};
 
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::setting::SettingRefusal;
@@ -18,7 +18,7 @@ const NUMBERED_NAMES_MAX: u64 = 9;
 impl Step<'_> {
     /// Creates the actor's home, unless they have one.
     pub(crate) fn create_home(&mut self) -> Result<(), Stop> {
-        self.require_level(FeatureLevel::FILES)?;
+        self.require_level(feature::FILES)?;
         let user = self.existing_user(&self.require_user()?)?;
         if home::of(&self.draft, &user.name)?.is_some() {
             return Ok(());
@@ -31,7 +31,7 @@ impl Step<'_> {
     /// Creates a home for a user who signs in for the first time, if the limits allow one. An
     /// administrator gets none, so that setting up a cluster creates no bucket.
     pub(super) fn offer_home(&mut self, user: &UserName) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::FILES || home::of(&self.draft, user)?.is_some() {
+        if self.level()? < feature::FILES || home::of(&self.draft, user)?.is_some() {
             return Ok(());
         }
         let record = self.existing_user(user)?;

@@ -1,7 +1,6 @@
 //! Applies [`LoginOp`]: passwords, invitations and browser sessions.
 
 use protocol_base::WallTime;
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{
     LIST_ROWS_MAX, LOGIN_TTL_MS_MAX, SESSION_PURGE_STEP, USER_SESSIONS_MAX,
 };
@@ -14,6 +13,7 @@ use crate::metadata::accounts::{
 use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Privilege, Step, Stop, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::keys::{prefix_end, token_id};
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
@@ -74,7 +74,7 @@ impl Step<'_> {
     }
 
     pub(super) fn require_accounts_level(&self) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::DATA_SAFETY {
+        if self.level()? < feature::DATA_SAFETY {
             return Err(invalid("this needs feature level 3; run `shoal cluster upgrade`"));
         }
         Ok(())

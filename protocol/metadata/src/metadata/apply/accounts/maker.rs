@@ -1,13 +1,12 @@
 //! Records who makes each credential, and which tokens end with a device password.
 
-use protocol_base::level::feature;
-
 use crate::metadata::accounts::maker::{
     self, DEPENDENT_TOKENS_MAX, Dependents, DeviceUse, Issued, Maker,
 };
 use crate::metadata::accounts::{AccountRefusal, keys};
 use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::value::Token;
 
 impl Step<'_> {

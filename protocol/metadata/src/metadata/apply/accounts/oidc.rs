@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{LOGIN_TTL_MS_MAX, USER_NAME_BYTES_MAX};
 
 use crate::metadata::access::AccessOp;
@@ -16,6 +15,7 @@ use crate::metadata::actor::Actor;
 use crate::metadata::apply::step::{Privilege, Step, Stop, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::query::{token_expiry, user_ignoring_case};
@@ -30,7 +30,7 @@ const NAME_NUMBER_MAX: u64 = 9;
 
 impl Step<'_> {
     pub(super) fn change_oidc(&mut self, op: &OidcOp) -> Result<Outcome, Stop> {
-        if self.level()? < FeatureLevel::FILES {
+        if self.level()? < feature::FILES {
             return Err(invalid("this needs feature level 4; run `shoal cluster upgrade`"));
         }
         self.require_level(op.rules().0)?;

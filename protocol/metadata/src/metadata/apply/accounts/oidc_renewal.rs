@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use protocol_base::WallTime;
-use protocol_base::level::feature;
 
 use crate::metadata::accounts::keys::Section;
 use crate::metadata::accounts::oidc::{
@@ -13,6 +12,7 @@ use crate::metadata::accounts::oidc::{
 };
 use crate::metadata::accounts::{DisabledBy, GroupName, clean_display_name, query};
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 

@@ -1,7 +1,6 @@
 //! Creates and removes users and their tokens.
 
 use protocol_base::WallTime;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::cost::ADMIN_SEARCH_ROWS_MAX;
 use protocol_base::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 
@@ -9,6 +8,7 @@ use crate::metadata::access::Account;
 use crate::metadata::accounts::{self, maker};
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::name::{Label, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::Recipient;
@@ -47,7 +47,7 @@ impl Step<'_> {
         self.set(keys::user(name), &user)?;
         let created = self.index;
         self.set(keys::user_created(name), &created)?;
-        if self.level()? >= FeatureLevel::ACCESS_CONTROL {
+        if self.level()? >= feature::ACCESS_CONTROL {
             self.set(keys::account(name), &Account { restricted: false, since: Some(created) })?;
         }
         Ok(Outcome::Done)

@@ -1,9 +1,8 @@
 //! Applies [`AlertOp`].
 
-use protocol_base::level::feature;
-
 use crate::metadata::alerts::{self, AlertOp, RECEIVER_BYTES_MAX, RECEIVERS_MAX, Receiver};
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::notification::keys;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::setting::SettingRefusal;

@@ -1,12 +1,12 @@
 //! Marks members as part-time, and records their absences.
 
 use protocol_base::PeerId;
-use protocol_base::level::feature;
 use protocol_base::topology::{Epoch, Topology};
 
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::attendance::{self, Attendance};
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::{keys, query};
 
 impl Step<'_> {

@@ -9,6 +9,7 @@ use protocol_base::topology::{Epoch, Topology, TopologyPeer};
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::control::{ControlOp, Recovery};
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::source::ApplyError;
 use crate::metadata::value::{Member, Ticket, TicketState};
@@ -51,7 +52,7 @@ impl Step<'_> {
         if level > previous {
             self.set(keys::LEVEL.to_vec(), &level)?;
             self.start_history()?;
-            if previous < FeatureLevel::FILES {
+            if previous < feature::FILES {
                 self.start_binding_links()?;
             }
         }

@@ -1,11 +1,10 @@
 //! Applies [`SettingOp`].
 
-use protocol_base::level::{FeatureLevel, feature};
-
 use crate::metadata::address::parse_base_url;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::name::BucketName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{
@@ -26,7 +25,7 @@ impl From<SettingRefusal> for Stop {
 
 impl Step<'_> {
     pub(crate) fn setting(&mut self, op: &SettingOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::DATA_SAFETY)?;
+        self.require_level(feature::DATA_SAFETY)?;
         match op {
             SettingOp::Bucket { name, setting } => self.set_bucket_setting(name, setting)?,
             SettingOp::AuthenticatedRead { name, version } => {
@@ -112,7 +111,7 @@ impl Step<'_> {
 
     fn check_cluster_option(&self) -> Result<(), Stop> {
         self.require_admin()?;
-        self.require_level(FeatureLevel::FILES)
+        self.require_level(feature::FILES)
     }
 
     fn set_bucket_setting(
@@ -127,7 +126,7 @@ impl Step<'_> {
             return self.set_trash_period(name, *period);
         }
         if let BucketSetting::IndexContents(is_on) = setting {
-            self.require_level(FeatureLevel::FILES)?;
+            self.require_level(feature::FILES)?;
             self.authorize_owner(name, setting.action())?;
             return self.set_index_contents(name, *is_on);
         }

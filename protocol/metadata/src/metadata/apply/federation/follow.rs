@@ -1,13 +1,13 @@
 //! Applies [`FollowOp`], and keeps other commands from breaking the rules of follows.
 
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::level::feature;
 
 use crate::metadata::actor::Actor;
 use crate::metadata::apply::objects::object::check;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::follows::keys::CopyRow;
 use crate::metadata::follows::{
     Adoption, Consent, CopyRecord, FOLLOWS_MAX, Folder, Follow, FollowCopy, FollowOp,

@@ -3,12 +3,12 @@
 use protocol_base::address::parse_host;
 use protocol_base::cluster_key::PublicKey;
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::level::feature;
 use protocol_base::{ClusterId, WallTime};
 
 use crate::metadata::accounts::maker::Issued;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::follows::{self, Follow};
 use crate::metadata::friends::{
     Audience, Friend, FriendName, FriendOp, FriendRefusal, INVITATIONS_MAX, Invitation, Roster,

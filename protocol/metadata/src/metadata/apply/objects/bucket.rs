@@ -1,10 +1,10 @@
 //! Creates, changes and removes buckets.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
 
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};
@@ -18,7 +18,7 @@ impl Step<'_> {
         if let Some(bucket) = self.get::<Bucket>(&keys::bucket(name))? {
             self.require_visible(&bucket)?;
             // A public policy does not reveal the bucket's owner.
-            if self.level()? >= FeatureLevel::FILES
+            if self.level()? >= feature::FILES
                 && self.rights(name)?.is_some_and(|rights| !rights.is_listed())
             {
                 return Err(Refusal::BucketNameTaken { bucket: name.clone() }.into());
@@ -66,7 +66,7 @@ impl Step<'_> {
             bytes: 0,
         };
         self.set_bucket_value(&bucket)?;
-        if self.level()? >= FeatureLevel::FILES {
+        if self.level()? >= feature::FILES {
             let created = self.index;
             self.set(files::rows::bucket_created(name), &created)?;
         }

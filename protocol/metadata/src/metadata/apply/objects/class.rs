@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::OwnerId;
 use protocol_base::erasure::{Coding, StorageClass};
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{CLASS_SCAN_STEP, CODED_BYTES_MIN, MIXED_UPLOADS_MAX};
 
 use super::upload::Release;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::class::{self, BucketClass, ClassOp, ClassScan, PendingVersion, UploadForm};
+use crate::metadata::feature;
 use crate::metadata::lease::LeaseId;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
@@ -267,7 +267,7 @@ impl Step<'_> {
     /// Returns whether an uncommitted upload keeps its form because it is still open, and if so
     /// schedules the next check. A client can renew its lease for days.
     pub(super) fn keep_open_upload(&mut self, upload: OwnerId) -> Result<bool, Stop> {
-        let is_kept = self.level()? >= FeatureLevel::FILES
+        let is_kept = self.level()? >= feature::FILES
             && query::liveness(&self.draft, upload)? == Liveness::Open;
         if is_kept {
             let next_check = self.cluster_time().after_millis(UNCOMMITTED_CHECK_MS);

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use protocol_base::level::feature;
-
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, Tags};
 use crate::metadata::notification::{Event, EventKind, Rule, keys, query};
 use crate::metadata::s3::{self, Origin, S3Op, Versioning};

@@ -1,8 +1,7 @@
 //! Writes the records of [`renamed_folder`].
 
-use protocol_base::level::feature;
-
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};

@@ -1,11 +1,11 @@
 //! Records the changes that a return to an earlier time needs, and expires those records.
 
 use protocol_base::WallTime;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{HISTORY_MS_MIN, PURGE_STEP};
 use serde::Serialize;
 
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{self, Versioning};
@@ -17,7 +17,7 @@ use crate::metadata::{keys, table};
 impl Step<'_> {
     /// Records that the cluster begins to keep history.
     pub(crate) fn start_history(&mut self) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::DATA_SAFETY && !self.draft_has(&rows::history_start())? {
+        if self.level()? >= feature::DATA_SAFETY && !self.draft_has(&rows::history_start())? {
             let now = self.at;
             self.set(rows::history_start(), &now)?;
         }
@@ -26,7 +26,7 @@ impl Step<'_> {
 
     /// Records that a bucket's changes up to `at` may have no record.
     pub(super) fn cut_history(&mut self, bucket: &BucketName, at: WallTime) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::DATA_SAFETY && self.draft_has(&keys::bucket(bucket))? {
+        if self.level()? >= feature::DATA_SAFETY && self.draft_has(&keys::bucket(bucket))? {
             let mut trash = BucketTrash::of(&self.draft, bucket)?;
             trash.history_start = trash.history_start.max(Some(at));
             self.set(rows::bucket(bucket), &trash)?;
@@ -35,7 +35,7 @@ impl Step<'_> {
     }
 
     fn keeps_history(&self, bucket: &BucketName) -> Result<bool, Stop> {
-        Ok(self.level()? >= FeatureLevel::DATA_SAFETY
+        Ok(self.level()? >= feature::DATA_SAFETY
             && s3::query::config(&self.draft, bucket)?.versioning != Versioning::Unversioned)
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{PURGE_STEP, S3_RULES_MAX};
 
 use crate::metadata::accounts::maker::Issued;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::BucketName;
 use crate::metadata::notification::{
     Authorization, ERROR_BYTES_MAX, NotificationOp, NotificationRefusal, Outbox, Rule,
@@ -24,7 +24,7 @@ impl From<NotificationRefusal> for Stop {
 
 impl Step<'_> {
     pub(crate) fn notification(&mut self, op: &NotificationOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::DATA_SAFETY)?;
+        self.require_level(feature::DATA_SAFETY)?;
         if !matches!(op, NotificationOp::SetRules { .. }) {
             self.require_admin()?;
         }
@@ -114,7 +114,7 @@ impl Step<'_> {
         name: &WebhookName,
         authorization: Option<&Authorization>,
     ) -> Result<(), Stop> {
-        self.require_level(FeatureLevel::FILES)?;
+        self.require_level(feature::FILES)?;
         if !self.draft_has(&keys::outbox(name))? {
             return Err(NotificationRefusal::NoWebhook(name.clone()).into());
         }
@@ -243,7 +243,7 @@ impl Step<'_> {
         rules: &[Rule],
     ) -> Result<BTreeMap<String, Vec<Rule>>, Stop> {
         let mut spellings = BTreeMap::new();
-        if self.level()? >= FeatureLevel::FILES {
+        if self.level()? >= feature::FILES {
             let both = |rule: &Rule| Some((rule.id.clone(), vec![rule.decoded()?, rule.clone()]));
             spellings.extend(rules.iter().take(S3_RULES_MAX).filter_map(both));
         }

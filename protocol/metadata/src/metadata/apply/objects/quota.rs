@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::OwnerId;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{HISTORY_QUOTA_FACTOR, RESTORE_OBJECTS_FACTOR, USAGE_COUNT_STEP};
 
 use crate::metadata::access::Access;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::lease::LeaseId;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
@@ -36,7 +36,7 @@ type Cost = Option<(UserName, Usage, u64)>;
 
 impl Step<'_> {
     pub(crate) fn quota(&mut self, op: &QuotaOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::DATA_SAFETY)?;
+        self.require_level(feature::DATA_SAFETY)?;
         match op {
             QuotaOp::Set { user, bytes, buckets } => {
                 self.require_admin()?;
@@ -128,7 +128,7 @@ impl Step<'_> {
     /// Records the change in usage that `op` made, and rejects growth beyond a quota. `op` is `None`
     /// for the rehearsal of a write.
     pub(crate) fn settle_quotas(&mut self, op: Option<&Op>) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::DATA_SAFETY {
+        if self.level()? < feature::DATA_SAFETY {
             return Ok(());
         }
         let Some(progress) = self.get::<CountProgress>(quota::PROGRESS_KEY)? else {

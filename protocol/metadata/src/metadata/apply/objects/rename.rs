@@ -1,7 +1,6 @@
 //! Moves an object to another name. From feature level 3 its older versions move with it.
 
 use bytes::Bytes;
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::MOVE_VERSIONS_MAX;
 
 use super::object::{NewVersion, check, no_object};
@@ -9,6 +8,7 @@ use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::clock::{VersionTimes, saved_at};
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::name::ObjectName;
 use crate::metadata::notification::EventKind;
@@ -77,7 +77,7 @@ impl Step<'_> {
         to: &ObjectName,
         target: &Bucket,
     ) -> Result<Option<Vec<ObjectVersion>>, Stop> {
-        if self.level()? < FeatureLevel::DATA_SAFETY || self.save.leaves_history {
+        if self.level()? < feature::DATA_SAFETY || self.save.leaves_history {
             return Ok(None);
         }
         let ObjectName { bucket, key } = from;

@@ -7,13 +7,13 @@
 //!
 //! A *drive* is a WebDAV drive or a mounted folder.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{HELD_PURGE_DELAY_MS, SAVE_GAP_MS, SAVE_MS_MAX, SAVE_VERSIONS_MAX};
 
 use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::{Command, Op};
+use crate::metadata::feature;
 use crate::metadata::files::rows::{self, Backup};
 use crate::metadata::files::{is_recent, scratch::is_scratch_for};
 use crate::metadata::keys;
@@ -45,7 +45,7 @@ impl Step<'_> {
     /// Runs a command, as a step of a save if it comes from a drive.
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other command is part of a save")]
     pub(crate) fn dispatch_saving(&mut self, command: &Command) -> Result<Outcome, Stop> {
-        if self.drive_user().is_none() || self.level()? < FeatureLevel::FILES {
+        if self.drive_user().is_none() || self.level()? < feature::FILES {
             return self.dispatch(command);
         }
         match &command.op {

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use protocol_base::level::feature;
 use protocol_base::limits::{
     BURST_GAP_MS, THIN_ROWS_STEP, THIN_VERSIONS_STEP, THINNED_VERSIONS_MAX,
 };
@@ -12,6 +11,7 @@ use protocol_base::{Cid, WallTime};
 
 use super::upload::Release;
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::policy::{Policy, access_settings};
 use crate::metadata::quota::CountProgress;

@@ -2,13 +2,13 @@
 
 use protocol_base::WallTime;
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{KEEP_DELETED_MS_MAX, KEEP_DELETED_MS_MIN, PURGE_STEP};
 
 use super::object::{NewVersion, check};
 use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::outcome::{Outcome, Written};
 use crate::metadata::path_grant::history::SharedHistory;
@@ -27,7 +27,7 @@ impl From<TrashRefusal> for Stop {
 
 impl Step<'_> {
     pub(crate) fn trash(&mut self, op: &TrashOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::DATA_SAFETY)?;
+        self.require_level(feature::DATA_SAFETY)?;
         match op {
             TrashOp::Undelete { name, version } => self.undelete(name, *version),
             TrashOp::Discard { name, marker } => self.discard(name, *marker),
@@ -72,7 +72,7 @@ impl Step<'_> {
     /// Schedules the purge of an object that was just deleted.
     pub(super) fn enter_trash(&mut self, bucket: &BucketName, key: &ObjectKey) -> Result<(), Stop> {
         let now = self.cluster_time();
-        if self.level()? >= FeatureLevel::DATA_SAFETY {
+        if self.level()? >= feature::DATA_SAFETY {
             self.set(rows::deletion(bucket, key), &now)?;
         }
         let end = now.after_millis(trash::period(&self.draft, bucket)?);
@@ -116,7 +116,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: u64,
     ) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::FILES
+        if self.level()? >= feature::FILES
             && let Some(name) = trash::obstacle_to_version(&self.draft, bucket, key, version)?
         {
             return Err(TrashRefusal::Obstructed(name).into());
@@ -205,7 +205,7 @@ impl Step<'_> {
         check(precondition, current.as_ref())?;
         // After a move, this key's history can hold the version that another key returns to.
         self.spares_history =
-            self.level()? >= FeatureLevel::FILES && !Bugs::injected().has(Bug::TrimOnRevert);
+            self.level()? >= feature::FILES && !Bugs::injected().has(Bug::TrimOnRevert);
         match trash::difference(&self.draft, &record, key, current.as_ref(), to)? {
             Difference::Same => Ok(Outcome::Done),
             Difference::Created => self.delete_object(bucket, key, precondition),

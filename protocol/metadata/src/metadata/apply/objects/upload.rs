@@ -5,13 +5,13 @@
 //! log index, so a closed one never reopens. An upload that is purged while its session is open
 //! leaves a tombstone until the session closes.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::MEMBER_SESSIONS_MAX;
 use protocol_base::{Cid, OwnerId};
 
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::class::UploadForm;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::lease::LeaseId;
 use crate::metadata::name::UserName;
@@ -64,7 +64,7 @@ impl Step<'_> {
         upload.count = upload.count.saturating_sub(1);
         let due = Due::Upload(id);
         // From level 3 each removed reference starts a grace period, and the latest end applies.
-        let tracks_each = self.level()? >= FeatureLevel::DATA_SAFETY;
+        let tracks_each = self.level()? >= feature::DATA_SAFETY;
         let pending = if tracks_each { self.due_at(&due)? } else { None };
         if upload.count == 0 && release == Release::Now && pending.is_none() {
             return self.purge_upload(id);
@@ -199,7 +199,7 @@ impl Step<'_> {
         self.end_upload(upload)?;
         // Otherwise the session would keep the blocks until its other uploads have finished.
         if may_discard
-            && query::level(&self.draft)? >= FeatureLevel::DATA_SAFETY
+            && query::level(&self.draft)? >= feature::DATA_SAFETY
             && query::liveness(&self.draft, upload)? == query::Liveness::Open
         {
             self.purge_upload(upload)?;

@@ -5,13 +5,13 @@
 //! the object table and the owner index. Each version with content holds one reference to its
 //! upload.
 
-use protocol_base::level::feature;
 use protocol_base::limits::TRIM_VERSIONS_STEP;
 
 use super::upload::Release;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::clock::VersionTimes;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::path_grant;

@@ -1,11 +1,10 @@
 //! Refuses a late edit that would gain readers, and records the admissions that this check needs.
 
-use protocol_base::level::feature;
-
 use crate::metadata::access::AccessOp;
 use crate::metadata::accounts::GroupOp;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::name::BucketName;
 use crate::metadata::setting::{BucketSetting, SettingOp};
 use crate::metadata::share::{Scope, ShareOp};

@@ -3,12 +3,12 @@
 //! It compares the object table before and after each command, so it covers every way in which a
 //! name appears or disappears.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{FOLDER_MOVE_GAP_MS, SHARE_BIND_STEP, SHARE_FOLLOW_MAX};
 
 use super::link::validate_scope;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::files::rows::{self, Absence, LinkBinding, LinkGroup, LinkTarget};
 use crate::metadata::files::{is_within, scratch, sharing};
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
@@ -25,7 +25,7 @@ impl Step<'_> {
     pub(crate) fn settle_names(&mut self, op: &Op) -> Result<(), Stop> {
         let changed = self.draft.changed_under(&[keys::table::OBJECT]);
         let names: Vec<ObjectName> = changed.filter_map(object_name).collect();
-        if names.is_empty() || self.level()? < FeatureLevel::FILES {
+        if names.is_empty() || self.level()? < feature::FILES {
             return self.settle_tenures(op);
         }
         // Stale links to a move's destination must end before those of its source arrive.
@@ -194,7 +194,7 @@ impl Step<'_> {
         from: &str,
         to: Option<&str>,
     ) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::FILES)?;
+        self.require_level(feature::FILES)?;
         let share = query::share(&self.draft, id)?;
         let share = share.filter(|it| from.ends_with('/') && it.scope.key() == from);
         let share = share.ok_or(ShareRefusal::NoShare(id))?;
@@ -251,7 +251,7 @@ impl Step<'_> {
         share: &Share,
         first_key: Option<String>,
     ) -> Result<(), Stop> {
-        if self.level()? < FeatureLevel::FILES {
+        if self.level()? < feature::FILES {
             return Ok(());
         }
         let mut binding = LinkBinding { group: None, first_key };
@@ -306,7 +306,7 @@ impl Step<'_> {
 
     /// Begins to bind the links from before level 4. One step completes that in most clusters.
     pub(crate) fn start_binding_links(&mut self) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::FILES {
+        if self.level()? >= feature::FILES {
             self.set(rows::binding_cursor(), &0_u64)?;
         }
         self.bind_older_links()

@@ -6,12 +6,12 @@
 
 use protocol_base::WallTime;
 use protocol_base::fault_injection::{Bug, Bugs};
-use protocol_base::level::feature;
 
 use super::moves::object_name;
 use super::path_grant::scope_of;
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::files::rows::{self, LinkTarget, Tenure};
 use crate::metadata::files::sharing::{self, Sharing};
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};

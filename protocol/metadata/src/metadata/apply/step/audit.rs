@@ -1,12 +1,12 @@
 //! Appends to the audit log and drops its oldest entries.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::AUDIT_LOG_ENTRIES;
 
 use super::{Privilege, Step, Stop};
 use crate::metadata::audit::AuditEntry;
 use crate::metadata::command::Op;
 use crate::metadata::command_rules::Audit;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::keys::AuditClass;
 
@@ -14,7 +14,7 @@ impl Step<'_> {
     /// Records `op` as done by this command's actor. A command records at most one entry.
     pub(crate) fn audit(&mut self, op: Op) -> Result<(), Stop> {
         debug_assert!(op.audit() != Audit::Never, "the rules of a recorded command say so");
-        if self.level()? < FeatureLevel::ACCESS_CONTROL {
+        if self.level()? < feature::ACCESS_CONTROL {
             return Ok(());
         }
         let class = match self.privilege {

@@ -3,13 +3,13 @@
 //! The bounds count stored data and not the reads of this build, so an optimisation cannot change
 //! a command's result.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::KEY_BYTES_MAX;
 use protocol_base::limits::cost::{
     COMMAND_COST_MAX, NAME_BYTE_COST, REMOVED_SHARES_STEP, REMOVED_UPLOADS_STEP, VERSION_COST,
 };
 
 use super::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::notification::Rule;
 use crate::metadata::policy::{Action, Operation, Rights};
@@ -33,7 +33,7 @@ const VERSIONS_MIN: usize = 2;
 impl Step<'_> {
     /// Returns whether the bounds in [`protocol_base::limits::cost`] apply.
     pub(crate) fn is_bounded(&self) -> Result<bool, Stop> {
-        Ok(self.level()? >= FeatureLevel::FILES)
+        Ok(self.level()? >= feature::FILES)
     }
 
     /// Returns `limit`, or fewer if that many of an object's newest versions would cost too much.

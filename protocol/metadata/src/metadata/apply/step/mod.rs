@@ -20,6 +20,7 @@ use crate::metadata::accounts::{self, AccountRefusal};
 use crate::metadata::actor::Actor;
 use crate::metadata::clock::ClusterClock;
 use crate::metadata::effect::Effect;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, LockName, UserName};
 use crate::metadata::policy::RequestContext;
@@ -118,7 +119,7 @@ impl<'a> Step<'a> {
         if self.draft.get(keys::SETTINGS)?.is_none() {
             return Err(Refusal::NotFounded.into());
         }
-        if self.is_s3 && actor.is_anonymous() && self.level()? >= FeatureLevel::DATA_SAFETY {
+        if self.is_s3 && actor.is_anonymous() && self.level()? >= feature::DATA_SAFETY {
             (self.actor, self.privilege) = (actor.clone(), Privilege::User(UserName::anonymous()));
             return Ok(());
         }

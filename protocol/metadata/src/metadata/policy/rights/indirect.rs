@@ -1,9 +1,8 @@
 //! Checks of requests that write, remove or reveal something without naming the action for it.
 
-use protocol_base::level::FeatureLevel;
-
 use super::Rights;
 use crate::metadata::access::Access;
+use crate::metadata::feature;
 use crate::metadata::name::{Tags, UserName};
 use crate::metadata::policy::condition::Request;
 use crate::metadata::policy::operation::Fact;
@@ -17,7 +16,7 @@ impl Rights {
     /// `upload`. Its initiator met those on headers when creating it. Anyone else must be allowed to
     /// create the same upload with this request.
     pub fn check_upload(&self, upload: &Multipart) -> Result<(), Refusal> {
-        if self.level < FeatureLevel::FILES {
+        if self.level < feature::FILES {
             return Ok(());
         }
         if self.user.clone().unwrap_or_else(UserName::anonymous) != upload.initiator {
@@ -34,7 +33,7 @@ impl Rights {
         tags: Option<&Tags>,
     ) -> Result<(), Refusal> {
         let put = Operation::on_object(Action::PutObject, key).with_existing_tags(tags);
-        if self.level < FeatureLevel::FILES {
+        if self.level < feature::FILES {
             return self.check(&put.continuing());
         }
         self.check(&Operation { request_tags: Fact::of(tags), ..put })
@@ -78,7 +77,7 @@ impl Rights {
     pub(in crate::metadata) fn must_keep_versions(&self, key: &str) -> bool {
         let remove = Operation::on_object(Action::DeleteObjectVersion, key);
         self.edits_by_share(key)
-            || (self.level >= FeatureLevel::FILES
+            || (self.level >= feature::FILES
                 && self.denies(&Operation { existing_tags: Fact::Unknown, ..remove }))
     }
 }

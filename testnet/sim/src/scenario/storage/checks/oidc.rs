@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol_base::WallTime;
-use protocol_base::level::feature;
 use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_metadata::metadata::accounts::oidc::{
     self, OidcOp, OidcProvider, OidcSignIn, ProfileHistory, RefreshToken, Renewal, RenewalEvidence,
@@ -14,7 +13,7 @@ use protocol_metadata::metadata::accounts::{
     self, DisabledBy, GroupName, GroupOp, LoginOp, LoginSession,
 };
 use protocol_metadata::metadata::{
-    ClusterClock, Command, FeatureLevel, Op, Principal, Source, SourceError, UserName, query,
+    ClusterClock, Command, Op, Principal, Source, SourceError, UserName, query,
 };
 
 use crate::scenario::storage::timeline::timestamp;
@@ -40,7 +39,6 @@ struct LinkedUser {
 pub(super) struct OidcView {
     provider: Option<OidcProvider>,
     asks_consent: bool,
-    level: FeatureLevel,
     clock: Option<ClusterClock>,
     users: BTreeSet<UserName>,
     linked: BTreeMap<UserName, LinkedUser>,
@@ -52,7 +50,6 @@ impl OidcView {
         let mut view = Self {
             provider: accounts::query::oidc_provider(state)?,
             asks_consent: oidc::query::asks_consent(state)?,
-            level: query::level(state)?,
             clock: query::cluster_clock(state)?,
             users: BTreeSet::new(),
             linked: BTreeMap::new(),
@@ -235,17 +232,16 @@ fn check_renewal<'a>(
         return Err(format!("a renewal of {name} had no lease, or lost the next token"));
     }
     let provider = before.provider.as_ref().filter(|it| it.revision < result.lease);
-    let has_evidence = before.level >= feature::OIDC_OUTAGES;
     let is_accepted = result.refresh_token.is_some()
         || matches!(result.verdict, Verdict::Confirmed { .. } | Verdict::Renewed { .. });
     let accepted = |user: &LinkedUser| user.evidence.as_ref().and_then(|it| it.token_accepted);
-    if accepted(new) != if has_evidence && is_accepted { Some(at) } else { accepted(old) } {
+    if accepted(new) != if is_accepted { Some(at) } else { accepted(old) } {
         return Err(format!("{:?} left the evidence {:?}", result.verdict, new.evidence));
     }
     let confirmed = old.renewal.as_ref().map_or(at, |it| it.confirmed);
     let follows_outage = |provider: &OidcProvider, last: WallTime| {
         let gap_ms = at.as_unix_millis().abs_diff(last.as_unix_millis());
-        has_evidence && gap_ms > (provider.lifetime_ms / 4 * 3).min(15 * 60_000)
+        gap_ms > (provider.lifetime_ms / 4 * 3).min(15 * 60_000)
     };
     let had_profile =
         old.evidence.as_ref().is_some_and(|it| matches!(it.profile, ProfileHistory::Sent(_)));

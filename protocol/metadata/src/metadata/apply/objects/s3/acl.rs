@@ -1,8 +1,7 @@
 //! Keeps a withdrawn `public-read` ACL from taking effect again. It needs feature level 3.
 
-use protocol_base::level::FeatureLevel;
-
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::policy::Acl;
 use crate::metadata::s3::keys::Section;
@@ -12,7 +11,7 @@ use crate::metadata::value::ObjectVersion;
 impl Step<'_> {
     /// Records that a native bucket becomes a versioned one.
     pub(super) fn end_native_mode(&mut self, bucket: &BucketName) -> Result<(), Stop> {
-        if self.level()? >= FeatureLevel::DATA_SAFETY && self.purges_deleted(bucket)? {
+        if self.level()? >= feature::DATA_SAFETY && self.purges_deleted(bucket)? {
             let index = self.index;
             self.set(Section::NativeUntil.of(bucket), &index)?;
         }
@@ -56,7 +55,7 @@ impl Step<'_> {
         key: &ObjectKey,
         number: u64,
     ) -> Result<bool, Stop> {
-        Ok(self.level()? >= FeatureLevel::DATA_SAFETY
+        Ok(self.level()? >= feature::DATA_SAFETY
             && self.current(bucket, key)?.is_none_or(|current| current.version != number)
             && !keeps_acl(&self.draft, bucket, number)?)
     }

@@ -2,11 +2,11 @@
 //!
 //! No hook writes anything for a bucket or version that has no S3 state.
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::S3_UPLOADS_MAX;
 
 use crate::metadata::apply::objects::upload::Release;
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::s3::keys::{self, Section};
 use crate::metadata::s3::{Attributes, PackedAttributes, S3Refusal, VersionId, Versioning, query};
@@ -39,7 +39,7 @@ impl Step<'_> {
         key: &ObjectKey,
         version: u64,
     ) -> Result<bool, Stop> {
-        Ok(self.level()? >= FeatureLevel::DATA_SAFETY && self.is_locked(bucket, key, version)?)
+        Ok(self.level()? >= feature::DATA_SAFETY && self.is_locked(bucket, key, version)?)
     }
 
     /// Applies the bucket's mode and default retention to a version that was just added.
@@ -122,7 +122,7 @@ impl Step<'_> {
             self.set(keys::alias(bucket, key, id), &version.version)?;
         }
         if let Some((assembly, content)) = attributes.assembly.zip(version.content.as_ref())
-            && self.level()? >= FeatureLevel::DATA_SAFETY
+            && self.level()? >= feature::DATA_SAFETY
         {
             self.set(crate::metadata::keys::manifest(content.upload), &assembly.manifest)?;
         }

@@ -7,9 +7,8 @@ mod metadata;
 mod multipart;
 mod object;
 
-use protocol_base::level::FeatureLevel;
-
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::s3::{S3Op, S3Refusal};
 
@@ -21,7 +20,7 @@ impl From<S3Refusal> for Stop {
 
 impl Step<'_> {
     pub(crate) fn s3(&mut self, op: &S3Op) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::ACCESS_CONTROL)?;
+        self.require_level(feature::ACCESS_CONTROL)?;
         match op {
             S3Op::CreateBucket { name, object_lock, public_read, location } => {
                 self.create_s3_bucket(name, *object_lock, *public_read, location)

@@ -1,13 +1,12 @@
 //! Writes, changes, deletes and expires versions for the S3 API.
 
-use protocol_base::level::FeatureLevel;
-
 use crate::metadata::apply::objects::events::tagging;
 use crate::metadata::apply::objects::object::NewVersion;
 use crate::metadata::apply::objects::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::notification::EventKind;
@@ -53,7 +52,7 @@ impl Step<'_> {
                 // A conversion may have replaced the source's upload since the gateway read it.
                 if let Some(source) = source.ok_or(S3Refusal::SourceChanged)?.content
                     && source.root == *root
-                    && self.level()? >= FeatureLevel::DATA_SAFETY
+                    && self.level()? >= feature::DATA_SAFETY
                     && liveness(&self.draft, upload)? == Liveness::Dead
                 {
                     upload = source.upload;
@@ -148,7 +147,7 @@ impl Step<'_> {
         let is_versioned = query::config(&self.draft, bucket)?.versioning.is_configured();
         let is_marked = found.as_ref().is_some_and(|found| found.object.is_delete_marker());
         let exists = found.is_some() && !is_marked;
-        if is_marked && condition.if_match.is_some() && self.level()? >= FeatureLevel::FILES {
+        if is_marked && condition.if_match.is_some() && self.level()? >= feature::FILES {
             return Err(S3Refusal::PreconditionFailed.into());
         }
         // As in S3, an unconditional delete in a versioned bucket adds a marker even if the key

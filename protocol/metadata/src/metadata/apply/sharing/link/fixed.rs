@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use protocol_base::Cid;
-use protocol_base::level::feature;
 use protocol_base::limits::SAVE_VERSIONS_MAX;
 
 use crate::metadata::apply::sharing::moves::object_name;
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::share::fixed::{Anchor, FixedLink};
 use crate::metadata::share::{Scope, Share, keys};

@@ -2,7 +2,6 @@
 
 mod fixed;
 
-use protocol_base::level::FeatureLevel;
 use protocol_base::limits::{
     BUCKET_SHARES_MAX, DROP_FILES_MAX, DROP_PREFIX_BYTES_MAX, KEY_BYTES_MAX, LIST_ROWS_MAX,
     SHARE_MEMORY_MS, SHARE_PURGE_STEP, SHARE_TTL_MS_MAX, USER_SHARES_MAX,
@@ -11,6 +10,7 @@ use protocol_base::limits::{
 use crate::metadata::apply::objects::object::NewVersion;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::command::Op;
+use crate::metadata::feature;
 use crate::metadata::files::desktop_trash;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName, Tags, UserName};
 use crate::metadata::outcome::Outcome;
@@ -35,7 +35,7 @@ impl From<ShareRefusal> for Stop {
 
 impl Step<'_> {
     pub(crate) fn share(&mut self, op: &ShareOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::DATA_SAFETY)?;
+        self.require_level(feature::DATA_SAFETY)?;
         match op {
             ShareOp::Create(new) => self.create_share(new, false),
             ShareOp::CreateFixed(new) => self.create_share(new, true),
@@ -44,7 +44,7 @@ impl Step<'_> {
                 self.receive_file(*id, name, content, Attributes::default())
             }
             ShareOp::ReceiveWithMetadata { id, name, content, metadata } => {
-                self.require_level(FeatureLevel::FILES)?;
+                self.require_level(feature::FILES)?;
                 let attributes = Attributes { metadata: metadata.clone(), ..Attributes::default() };
                 self.receive_file(*id, name, content, attributes)
             }

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use protocol_base::level::feature;
-
 use crate::metadata::apply::step::{Step, Stop};
+use crate::metadata::feature;
 use crate::metadata::keys;
 use crate::metadata::name::{BucketName, ObjectKey, ObjectName};
 use crate::metadata::path_grant::history::{SharedHistory, paths_to};

@@ -6,12 +6,12 @@ mod moves;
 
 use core::slice;
 
-use protocol_base::level::{FeatureLevel, feature};
 use protocol_base::limits::{PATH_RECIPIENTS_MAX, RECEIVED_PATH_GRANTS_MAX};
 
 use crate::metadata::access::Access;
 use crate::metadata::accounts::{self, AccountRefusal};
 use crate::metadata::apply::step::{Step, Stop, invalid};
+use crate::metadata::feature;
 use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows::{self, SharedPath};
@@ -24,7 +24,7 @@ use indexes::check_count;
 
 impl Step<'_> {
     pub(super) fn path_grant(&mut self, op: &PathGrantOp) -> Result<Outcome, Stop> {
-        self.require_level(FeatureLevel::FILES)?;
+        self.require_level(feature::FILES)?;
         let outcome = match op {
             PathGrantOp::Set { bucket, key, recipient, access } => {
                 Outcome::created(self.set_path_grant(bucket, key, recipient, *access)?)
