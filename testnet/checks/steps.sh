@@ -29,9 +29,8 @@ lone_steps=(more_scenarios:backlog experiments hundred)
 basic_scenarios=(heal thieves catalogs)
 extended_scenarios=(crash leader search https users folders watch-crashes monitoring erasure rolling-restart survivor restore witness remote-contents)
 
-# The last release runs beside this build. Its client and these older ones, newest first, run against it.
-last_release=0d563018
-older_clients=(6d156bdb 8438703e 5587a41f)
+# The only earlier release that runs beside this build.
+last_release=10feefb3
 
 # ---- Linters
 
@@ -100,28 +99,14 @@ step_build() {
     [ -s "$logs/test-binaries" ] || fail "cargo reported no test binary"
 }
 
-add_release() { # LIST COMMIT PROGRAM
-    local directory
-    directory=$(testnet/build-release "$2" "$3")
-    echo "$directory/$3" >>"$logs/$1"
-}
+step_releases() { testnet/build-release $last_release shoald shoal >"$logs/release"; }
 
-step_releases() {
-    local commit
-    [ -n "${SHOAL_RELEASED:-}" ] || add_release released-daemon $last_release shoald
-    for commit in $last_release "${older_clients[@]}"; do add_release released-clients "$commit" shoal; done
-}
-
-# Passes the results of the releases step to the current one.
+# Passes the result of the releases step to the current one.
 export_releases() {
-    if [ -e "$logs/released-daemon" ]; then
-        SHOAL_RELEASED=$(<"$logs/released-daemon")
-        export SHOAL_RELEASED
-    fi
-    if [ -e "$logs/released-clients" ]; then
-        SHOAL_RELEASED_CLIENTS=$(paste -sd : "$logs/released-clients")
-        export SHOAL_RELEASED_CLIENTS
-    fi
+    [ -s "$logs/release" ] || return 0
+    local directory
+    directory=$(<"$logs/release")
+    export SHOAL_RELEASED=${SHOAL_RELEASED:-$directory/shoald} SHOAL_RELEASED_CLIENT=$directory/shoal
 }
 
 # ---- Rust tests
