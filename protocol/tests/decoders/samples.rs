@@ -163,10 +163,10 @@ pub(super) fn letters() -> Vec<Vec<u8>> {
         RaftRequest::PreVote(raft::VoteRequest { ballot, last: committed, transfer: false }),
         RaftRequest::Page { transfer: 300, number: 1, entries: vec![(blob(), blob())] },
         RaftRequest::Propose(Bytes::from_static(b"put")),
-        RaftRequest::Seats,
+        RaftRequest::Members,
         RaftRequest::CheckIn(raft::Marks::first(300).next(5)),
     ];
-    encoded(asks.map(|ask| RaftEnvelope { cluster: [1; 16], from: 2, to: 300, ask }))
+    encoded(asks.map(|ask| RaftEnvelope { cluster: [1; 16], from: 2, to: 300, request: ask }))
 }
 
 pub(super) fn raft_answers() -> Vec<Vec<u8>> {
@@ -174,7 +174,7 @@ pub(super) fn raft_answers() -> Vec<Vec<u8>> {
         raft::RaftResponse::Appended(Appended::Part(Some(PLACE))),
         raft::RaftResponse::Proposed(Bytes::from_static(b"done")),
         raft::RaftResponse::NotLeader(Some((300, [7; 32]))),
-        raft::RaftResponse::Seats(vec![(2, [3; 32]), (300, [4; 32])]),
+        raft::RaftResponse::Members(vec![(2, [3; 32]), (300, [4; 32])]),
         raft::RaftResponse::Outdated(raft::Mark { number: 300, nonce: 5 }),
     ])
 }
@@ -182,7 +182,7 @@ pub(super) fn raft_answers() -> Vec<Vec<u8>> {
 pub(super) fn raft_records() -> Vec<Vec<u8>> {
     let configuration = raft::Configuration {
         voters: vec![[1].into(), [1, 300].into()],
-        seats: [(1, [1; 32]), (300, [2; 32])].into(),
+        members: [(1, [1; 32]), (300, [2; 32])].into(),
     };
     let contents = [Content::Blank, Content::Configuration(configuration)];
     encoded(contents.map(|content| Record { at: PLACE, content }))
@@ -384,7 +384,7 @@ pub(super) fn catalog_heads() -> Vec<Vec<u8>> {
     let head = Head {
         key: key.public(),
         name: DisplayName::new("reef").expect("it keeps the rules"),
-        standing: CatalogVersion { epoch: 1, sequence: 9 },
+        version: CatalogVersion { epoch: 1, sequence: 9 },
         entries: 3,
         peers: 1,
         contacts: vec![format!("/ip4/192.0.2.1/tcp/4779/p2p/{peer}")],
@@ -415,7 +415,7 @@ fn catalog_ids() -> Vec<EntryId> {
 
 pub(super) fn catalog_answers() -> Vec<Vec<u8>> {
     let text = || Bytes::from_static(b"message");
-    let standing = CatalogVersion { epoch: 1, sequence: 9 };
+    let version = CatalogVersion { epoch: 1, sequence: 9 };
     let answers = [
         OverlayResponse::Heads(vec![Blob(text())]),
         OverlayResponse::Reconcile { head: text(), message: text() },
@@ -423,7 +423,7 @@ pub(super) fn catalog_answers() -> Vec<Vec<u8>> {
         OverlayResponse::Block(text()),
         OverlayResponse::NotFound,
         OverlayResponse::Busy { retry_after_ms: 500 },
-        OverlayResponse::Summary { standing, length: 70, part: text() },
+        OverlayResponse::Summary { version, length: 70, part: text() },
         OverlayResponse::Found(catalog_entries()),
         OverlayResponse::Found(Vec::new()),
         OverlayResponse::Compared(text()),

@@ -53,7 +53,7 @@ fn signed_digest(ranges: &[u8]) -> Bytes {
     let head = Head {
         key: key.public(),
         name: "reef".parse().expect("it is a name"),
-        standing: CatalogVersion::default(),
+        version: CatalogVersion::default(),
         entries: 0,
         peers: 1,
         contacts: Vec::new(),

@@ -4,24 +4,15 @@
 //! Each request records its start and end. If its process crashed or its result was indeterminate,
 //! it may have taken effect or may still do so.
 
-use std::fmt;
-
 use protocol_base::{Cid, Kind};
 
 /// An object version that a client observed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObservedVersion {
     /// The version number.
     pub version: u64,
     /// The root of its content.
     pub root: Cid,
-}
-
-/// Prints the type's earlier name, because the trace digest covers this text.
-impl fmt::Debug for ObservedVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Seen").field("version", &self.version).field("root", &self.root).finish()
-    }
 }
 
 /// The precondition of a write.

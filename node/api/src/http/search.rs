@@ -296,7 +296,7 @@ pub(super) fn state_of(part: &Part) -> api::SearchState {
         None => {}
     }
     match (part.reach, part.age) {
-        (Some(Reachability::CutOff), _) => api::SearchState::CutOff,
+        (Some(Reachability::Banned), _) => api::SearchState::CutOff,
         (Some(Reachability::TooLarge), _) => api::SearchState::TooLarge,
         (Some(Reachability::Unreached), _) => api::SearchState::Unreachable,
         (_, None) => api::SearchState::Building,

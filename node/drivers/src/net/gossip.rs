@@ -214,9 +214,9 @@ impl GossipValidator {
         }
         self.waiting.push(Box::pin(async move {
             let acceptance = match validated.await {
-                Ok(GossipVerdict::ACCEPT) => MessageAcceptance::Accept,
-                Ok(GossipVerdict::REJECT) => MessageAcceptance::Reject,
-                Ok(GossipVerdict::IGNORE) | Err(_) => MessageAcceptance::Ignore,
+                Ok(GossipVerdict::Accept) => MessageAcceptance::Accept,
+                Ok(GossipVerdict::Reject) => MessageAcceptance::Reject,
+                Ok(GossipVerdict::Ignore) | Err(_) => MessageAcceptance::Ignore,
             };
             (propagation_source, message_id, acceptance)
         }));

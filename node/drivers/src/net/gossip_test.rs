@@ -55,7 +55,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     let gossip = publish_until_received(&hostile, "true", &mut at_host).await;
     assert_eq!(gossip.from, hostile.id);
     let payload = gossip.bytes.clone();
-    gossip.verdict.send(GossipVerdict::ACCEPT).unwrap();
+    gossip.verdict.send(GossipVerdict::Accept).unwrap();
     let passed = async {
         loop {
             let gossip = at_honest.recv().await.unwrap();
@@ -69,7 +69,7 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     for _ in 0..INVALID_TO_GRAYLIST {
         let gossip = publish_until_received(&hostile, "lie", &mut at_host).await;
         if gossip.from == hostile.id {
-            gossip.verdict.send(GossipVerdict::REJECT).unwrap();
+            gossip.verdict.send(GossipVerdict::Reject).unwrap();
         }
     }
     for number in 0..50 {
@@ -97,13 +97,13 @@ async fn forwards_valid_messages_and_graylists_invalid_senders() {
     let mut requests = host.net.take_guests(GuestProtocol::Overlay).unwrap();
     tokio::spawn(async move {
         while let Some(guest) = requests.recv().await {
-            let _closed = guest.answer.send(guest.question).is_err();
+            let _closed = guest.reply.send(guest.payload).is_err();
         }
     });
     let request = async |peer: &TestPeer| {
         let address = vec![host.named_address()];
-        let question = Bytes::from_static(b"1");
-        let sent = peer.net.ask_guest(GuestProtocol::Overlay, address, question);
+        let payload = Bytes::from_static(b"1");
+        let sent = peer.net.ask_guest(GuestProtocol::Overlay, address, payload);
         within_deadline("an answer or none", sent).await.is_ok()
     };
     assert!(request(&honest).await && !request(&hostile).await);
@@ -150,7 +150,7 @@ async fn delivers_a_burst_of_heads() {
         while !missing.is_empty() {
             let gossip = at_host.recv().await.unwrap();
             missing.remove(&gossip.bytes);
-            gossip.verdict.send(GossipVerdict::IGNORE).unwrap();
+            gossip.verdict.send(GossipVerdict::Ignore).unwrap();
         }
     };
     within_deadline("all of them", all).await;
@@ -163,18 +163,18 @@ async fn overlay_requests_respect_size_limits_and_record_peers() {
     assert!(host.net.take_guests(GuestProtocol::Overlay).is_none());
     tokio::spawn(async move {
         while let Some(guest) = requests.recv().await {
-            let text = String::from_utf8_lossy(&guest.question);
+            let text = String::from_utf8_lossy(&guest.payload);
             let length: usize = text.trim().parse().unwrap();
-            let _closed = guest.answer.send(Bytes::from(vec![5; length])).is_err();
+            let _closed = guest.reply.send(Bytes::from(vec![5; length])).is_err();
         }
     });
     let request = async |length: usize, request_bytes: usize| {
-        let mut question = length.to_string().into_bytes();
-        question.resize(request_bytes, b' ');
+        let mut payload = length.to_string().into_bytes();
+        payload.resize(request_bytes, b' ');
         let sent = honest.net.ask_guest(
             GuestProtocol::Overlay,
             vec![host.named_address()],
-            question.into(),
+            payload.into(),
         );
         within_deadline("an answer", sent).await.ok().map(|(_, answer)| answer.len())
     };

@@ -21,20 +21,20 @@ fn serve(host: &TestPeer) -> Arc<AtomicUsize> {
     tokio::spawn(async move {
         while let Some(guest) = guests.recv().await {
             count.fetch_add(1, Ordering::Relaxed);
-            let text = String::from_utf8_lossy(&guest.question);
+            let text = String::from_utf8_lossy(&guest.payload);
             if let Ok(length) = text.trim().parse() {
-                let _closed = guest.answer.send(Bytes::from(vec![5; length])).is_err();
+                let _closed = guest.reply.send(Bytes::from(vec![5; length])).is_err();
             }
         }
     });
     served
 }
 
-async fn request(guest: &TestPeer, addresses: Vec<String>, question: &[u8]) -> Option<Bytes> {
+async fn request(guest: &TestPeer, addresses: Vec<String>, payload: &[u8]) -> Option<Bytes> {
     let served = guest.net.ask_guest(
         GuestProtocol::Join,
         addresses.clone(),
-        Bytes::copy_from_slice(question),
+        Bytes::copy_from_slice(payload),
     );
     match within_deadline("an answer", served).await {
         Ok((_, answer)) => Some(answer),
@@ -86,9 +86,9 @@ async fn enforces_message_size_limits() {
     let served = serve(&host);
     let address = vec![host.named_address()];
     for length in [0, 1, JOIN_RESPONSE_BYTES_MAX] {
-        let mut question = length.to_string().into_bytes();
-        question.resize(JOIN_REQUEST_BYTES_MAX, b' ');
-        let answer = request(&guest, address.clone(), &question).await.unwrap();
+        let mut payload = length.to_string().into_bytes();
+        payload.resize(JOIN_REQUEST_BYTES_MAX, b' ');
+        let answer = request(&guest, address.clone(), &payload).await.unwrap();
         assert_eq!(answer, vec![5; length]);
     }
     let too_much = (JOIN_RESPONSE_BYTES_MAX + 1).to_string();

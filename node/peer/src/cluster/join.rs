@@ -49,7 +49,7 @@ pub(super) async fn request_join<E: Env>(
     send(env, ticket, [&marks, &request.encode_with(options)[..]].concat().into()).await
 }
 
-async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welcome, Fault> {
+async fn send<E: Env>(env: &E, ticket: &Ticket, payload: Bytes) -> Result<Welcome, Fault> {
     let mut last = Fault::new(Kind::Unavailable, "no peer in the ticket was contacted");
     for attempt in 0..JOIN_ATTEMPTS {
         if attempt > 0 {
@@ -57,7 +57,7 @@ async fn send<E: Env>(env: &E, ticket: &Ticket, question: Bytes) -> Result<Welco
         }
         match env
             .net()
-            .ask_guest(GuestProtocol::Join, ticket.addresses.clone(), question.clone())
+            .ask_guest(GuestProtocol::Join, ticket.addresses.clone(), payload.clone())
             .await
         {
             Ok((_, response)) => match decode_answer(&response) {
@@ -87,17 +87,17 @@ pub(crate) async fn serve_joins<E: Env>(
 ) {
     let ClusterContext { env, meta, .. } = context.clone();
     let mut limiter = LogLimiter::new();
-    while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
-        if let Some(probe) = Probe::decode(&question) {
+    while let Some(GuestRequest { from, payload, reply }) = requests.recv().await {
+        if let Some(probe) = Probe::decode(&payload) {
             let response = serve_probe(&meta, probe).await.map(ProbeResponse::encode);
             drop(reply.send(response.unwrap_or_else(|fault| encode_answer(&Err(fault)))));
             continue;
         }
-        if let Some(request) = question.strip_prefix(&[adoption::KEY_REQUEST]) {
+        if let Some(request) = payload.strip_prefix(&[adoption::KEY_REQUEST]) {
             drop(reply.send(adoption::respond(&context, request).await));
             continue;
         }
-        let outcome = admit(&meta, cluster, from, &question).await;
+        let outcome = admit(&meta, cluster, from, &payload).await;
         match &outcome {
             Ok(_) => info!(peer = %from, "peer joined"),
             // Non-members can trigger this message, so it is rate-limited.
@@ -115,12 +115,12 @@ async fn admit<E: Env>(
     meta: &Meta<E>,
     cluster: ClusterId,
     from: PeerId,
-    question: &[u8],
+    payload: &[u8],
 ) -> Result<Welcome, Fault> {
-    let part_time = question.strip_prefix(&[JOIN_PART_TIME]);
-    let question = part_time.unwrap_or(question);
-    let encrypted = question.strip_prefix(&[JOIN_ENCRYPTED]);
-    let (request, options) = JoinRequest::decode_with_options(encrypted.unwrap_or(question))?;
+    let part_time = payload.strip_prefix(&[JOIN_PART_TIME]);
+    let payload = part_time.unwrap_or(payload);
+    let encrypted = payload.strip_prefix(&[JOIN_ENCRYPTED]);
+    let (request, options) = JoinRequest::decode_with_options(encrypted.unwrap_or(payload))?;
     if request.cluster != cluster {
         return Err(Fault::new(
             Kind::Denied,

@@ -46,15 +46,15 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
     let mut gossiped = None;
     loop {
         // Read before announcing, so that any later change triggers another announcement.
-        let standing = context.meta.read(Freshness::Local, query::catalog).await.ok();
+        let version = context.meta.read(Freshness::Local, query::catalog).await.ok();
         let is_coordinator = context.is_coordinator();
         if is_coordinator {
             match own.head(&context).await {
                 Ok(Some(head)) => {
-                    let is_needed = gossiped != standing || !has_only_friends(&context, &catalogs);
+                    let is_needed = gossiped != version || !has_only_friends(&context, &catalogs);
                     if is_needed && context.is_open().await {
                         context.env.net().gossip(head);
-                        gossiped = standing;
+                        gossiped = version;
                     }
                 }
                 Ok(None) => {}
@@ -70,7 +70,7 @@ pub(crate) async fn announce_catalog<E: Env>(context: FederationContext<E>, cata
                     Some(EffectEvent::Effect(_) | EffectEvent::Missed) => {
                         debounce(&context, &mut effects).await;
                         let now = context.meta.read(Freshness::Local, query::catalog).await.ok();
-                        if now != standing || context.env.now() >= refresh {
+                        if now != version || context.env.now() >= refresh {
                             break;
                         }
                     }

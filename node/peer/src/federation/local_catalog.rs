@@ -90,8 +90,8 @@ impl EntryList {
     }
 
     /// Returns the catalog version. The entries are at least this recent.
-    pub(super) const fn standing(&self) -> CatalogVersion {
-        standing(&self.catalog)
+    pub(super) const fn version(&self) -> CatalogVersion {
+        version(&self.catalog)
     }
 
     /// Returns whether these are the entries of exactly that version. A later change would have added
@@ -146,7 +146,7 @@ impl EntryList {
     }
 }
 
-pub(super) const fn standing(catalog: &Catalog) -> CatalogVersion {
+pub(super) const fn version(catalog: &Catalog) -> CatalogVersion {
     CatalogVersion { epoch: catalog.epoch, sequence: catalog.sequence }
 }
 
@@ -210,9 +210,9 @@ impl LocalCatalog {
         context: &FederationContext<E>,
     ) -> Result<Option<Bytes>, Fault> {
         let catalog = context.meta.read(Freshness::Local, query::catalog).await?;
-        let standing = standing(&catalog);
+        let version = version(&catalog);
         let now = context.env.now();
-        let is_fresh = |(at, of, _): &CachedHead| *of == standing && now.since(*at) < HEAD_TTL;
+        let is_fresh = |(at, of, _): &CachedHead| *of == version && now.since(*at) < HEAD_TTL;
         let cached = self.head.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some((.., head)) = cached.filter(is_fresh) {
             return Ok(Some(head));
@@ -220,7 +220,7 @@ impl LocalCatalog {
         let signed = sign(context, catalog, self.issue(context).await, contacts(context)).await?;
         if let Some(head) = &signed {
             let mut cached = self.head.lock().unwrap_or_else(PoisonError::into_inner);
-            *cached = Some((now, standing, head.clone()));
+            *cached = Some((now, version, head.clone()));
         }
         Ok(signed)
     }
@@ -484,7 +484,7 @@ async fn sign<E: Env>(
     let head = Head {
         key: key.public(),
         name: settings.name,
-        standing: standing(&catalog),
+        version: version(&catalog),
         entries: catalog.entries,
         peers,
         contacts,

@@ -20,7 +20,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tracing::warn;
 
 use super::FederationContext;
-use super::local_catalog::{entry, standing};
+use super::local_catalog::{entry, version};
 use super::server::BUSY_MS;
 
 /// A summary is cached for at least this long, or for a multiple of its build time. The multiple is
@@ -100,7 +100,7 @@ impl LocalSummary {
         let length = cached.bytes.len();
         let from = usize::try_from(from).unwrap_or(length).min(length);
         let part = cached.bytes.slice(from..length.min(from + SUMMARY_PART_BYTES));
-        Ok(OverlayResponse::Summary { standing: standing(&cached.of), length: length as u64, part })
+        Ok(OverlayResponse::Summary { version: version(&cached.of), length: length as u64, part })
     }
 }
 

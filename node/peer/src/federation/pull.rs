@@ -116,13 +116,13 @@ enum PullError {
     Deferred,
     /// The catalog exceeds its reserved quota. The next pull reserves the size in the new head.
     OverQuota,
-    Lied(String),
+    Invalid(String),
     Failed(Fault),
 }
 
 impl From<CatalogError> for PullError {
     fn from(error: CatalogError) -> Self {
-        Self::Lied(error.to_string())
+        Self::Invalid(error.to_string())
     }
 }
 
@@ -164,16 +164,16 @@ pub(super) async fn pull<E: Env>(
     };
     let ended = Box::pin(puller.run()).await;
     let pulled = match ended {
-        Ok(standing) => Some(PullOutcome::Whole { standing, entries: puller.held.unwrap_or(0) }),
+        Ok(version) => Some(PullOutcome::Complete { version, entries: puller.held.unwrap_or(0) }),
         Err(PullError::Deferred) => None,
         Err(PullError::Unreached) => Some(PullOutcome::Unreached),
         Err(PullError::OverQuota) => {
             debug!(%cluster, "remote catalog is larger than announced");
             Some(PullOutcome::Unreached)
         }
-        Err(PullError::Lied(why)) => {
+        Err(PullError::Invalid(why)) => {
             warn!(%cluster, why, "remote cluster sent an invalid catalog");
-            Some(PullOutcome::Lied)
+            Some(PullOutcome::Invalid)
         }
         Err(PullError::Failed(err)) => {
             warn!(%cluster, %err, "cannot store remote catalog");
@@ -181,7 +181,7 @@ pub(super) async fn pull<E: Env>(
         }
     };
     let is_relayed =
-        !puller.has_reached_origin && matches!(pulled, Some(PullOutcome::Whole { .. }));
+        !puller.has_reached_origin && matches!(pulled, Some(PullOutcome::Complete { .. }));
     PullResult {
         cluster,
         pulled,
@@ -230,12 +230,12 @@ impl<E: Env> CatalogPull<E> {
         self.progress = Progress::default();
         // A copy that no pull updates would keep withdrawn names.
         self.catalogs.copies.remove(&self.context.env, self.pull.cluster).await?;
-        if let Some(standing) = self.pull_changes().await? {
-            return Ok(standing);
+        if let Some(version) = self.pull_changes().await? {
+            return Ok(version);
         }
         for _ in 0..ATTEMPTS_MAX {
-            if let Some(standing) = self.reconcile().await? {
-                return Ok(standing);
+            if let Some(version) = self.reconcile().await? {
+                return Ok(version);
             }
         }
         Err(PullError::Unreached)
@@ -292,17 +292,18 @@ impl<E: Env> CatalogPull<E> {
             };
             let received = Head::checked(head)?;
             if received.cluster() != self.pull.cluster {
-                return Err(PullError::Lied("response contains another cluster's head".to_owned()));
+                return Err(PullError::Invalid(
+                    "response contains another cluster's head".to_owned(),
+                ));
             }
-            if received.standing >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging)
-            {
+            if received.version >= self.pull.version || self.context.bugs.has(Bug::BelieveLagging) {
                 // Later responses must be at least this recent.
-                self.pull.standing = self.pull.standing.max(received.standing);
+                self.pull.version = self.pull.version.max(received.version);
                 self.last_head = Some(head.clone());
                 if received.entries > self.pull.entries_max {
                     return Err(PullError::OverQuota);
                 }
-                return Ok((received.standing, response));
+                return Ok((received.version, response));
             }
             // This contact is lagging and could resurrect withdrawn entries.
             self.pull.contacts.rotate_left(1);

@@ -291,30 +291,30 @@ impl<E: Env> RegistryTask<E> {
             // An honest peer may forward a burst of heads, but not a burst in an unknown format
             // version.
             if bytes.first() == Some(&FORMAT_VERSION) {
-                GossipVerdict::IGNORE
+                GossipVerdict::Ignore
             } else {
-                GossipVerdict::REJECT
+                GossipVerdict::Reject
             }
         } else {
             match self.on_gossiped_head(&bytes) {
                 HeadOutcome::New(_) => {
                     self.neighbours.put(from, ());
                     if is_open || Head::checked(&bytes).is_ok_and(|head| head.is_closing()) {
-                        GossipVerdict::ACCEPT
+                        GossipVerdict::Accept
                     } else {
-                        GossipVerdict::IGNORE
+                        GossipVerdict::Ignore
                     }
                 }
                 // Undecodable data is misbehaviour, unless it uses a newer format version.
                 HeadOutcome::Soon
                 | HeadOutcome::Old
                 | HeadOutcome::Refused(CatalogError::Format(FormatError::Version { .. })) => {
-                    GossipVerdict::IGNORE
+                    GossipVerdict::Ignore
                 }
                 HeadOutcome::Refused(err) => {
                     debug!(peer = %from, %err, "invalid catalog head in gossip");
                     self.context.metrics.heads_refused.inc();
-                    GossipVerdict::REJECT
+                    GossipVerdict::Reject
                 }
             }
         };

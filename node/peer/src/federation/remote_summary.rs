@@ -68,7 +68,7 @@ async fn fetch<E: Env>(
         }
         let request = OverlayRequest::Summary { cluster, from: all.len() as u64 };
         let response = send_pull_request(context, meter, contact.to_owned(), &request).await;
-        let Ok(OverlayResponse::Summary { standing, length, part }) = response else {
+        let Ok(OverlayResponse::Summary { version, length, part }) = response else {
             tries += 1;
             if tries > ATTEMPTS_MAX || !matches!(response, Ok(OverlayResponse::Busy { .. })) {
                 return None;
@@ -79,9 +79,9 @@ async fn fetch<E: Env>(
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         if bytes > SUMMARY_BYTES_MAX || part.len() > bytes.saturating_sub(all.len()) {
             warn!(%cluster, bytes, "catalog summary exceeds its size limit");
-            return Some(PullOutcome::Lied);
+            return Some(PullOutcome::Invalid);
         }
-        if of.is_some_and(|of| of != (standing, length)) || part.is_empty() {
+        if of.is_some_and(|of| of != (version, length)) || part.is_empty() {
             tries += 1;
             if tries > ATTEMPTS_MAX {
                 return None;
@@ -90,7 +90,7 @@ async fn fetch<E: Env>(
             of = None;
             continue;
         }
-        of = Some((standing, length));
+        of = Some((version, length));
         if !catalogs.summaries().expect(cluster, bytes, context.env.now()) {
             info!(%cluster, bytes, "catalog summary does not fit in the summary cache");
             return Some(PullOutcome::Crowded);
@@ -103,14 +103,14 @@ async fn fetch<E: Env>(
                 Ok(summary) => {
                     debug!(%cluster, bytes, names = summary.names(), "catalog summary fetched");
                     let is_stored = catalogs.summaries().keep(cluster, summary, context.env.now());
-                    let summed = PullOutcome::Summed { standing, bytes: length };
+                    let summed = PullOutcome::Summed { version, bytes: length };
                     Some(if is_stored { summed } else { PullOutcome::Crowded })
                 }
                 // A newer format is not misbehaviour.
                 Err(FormatError::Version { .. }) => Some(PullOutcome::Crowded),
                 Err(err) => {
                     warn!(%cluster, %err, "cannot decode catalog summary");
-                    Some(PullOutcome::Lied)
+                    Some(PullOutcome::Invalid)
                 }
             };
         }

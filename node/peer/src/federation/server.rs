@@ -123,7 +123,7 @@ pub(crate) async fn serve<E: Env>(
     let for_friends = Capacity::new(None);
     let for_strangers =
         Capacity::new(Some(Allowance::new(STRANGER_TIME_BURST * STRANGER_TIME_DIVISOR)));
-    while let Some(GuestRequest { from, question, answer: reply }) = requests.recv().await {
+    while let Some(GuestRequest { from, payload, reply }) = requests.recv().await {
         let is_friend = catalogs.links.is_friend_peer(from);
         let capacity = Arc::clone(if is_friend { &for_friends } else { &for_strangers });
         let Ok(permit) = Arc::clone(&capacity.slots).try_acquire_owned() else {
@@ -137,7 +137,7 @@ pub(crate) async fn serve<E: Env>(
         let search = search.clone();
         context.env.clone().spawn("catalog.answer", async move {
             context.metrics.requests.inc();
-            let result = match OverlayRequest::decode(&question) {
+            let result = match OverlayRequest::decode(&payload) {
                 Ok(question) => {
                     Box::pin(respond(&context, &catalogs, &search, &capacity, from, question)).await
                 }
@@ -295,7 +295,7 @@ async fn head_and_entries<E: Env>(
     let listed = own.listed(context).await?;
     let result =
         Head::checked(&head).map_err(|error| Fault::new(Kind::Internal, error.to_string()))?;
-    if listed.standing() < result.standing {
+    if listed.version() < result.version {
         return Ok(Err(OverlayResponse::Busy { retry_after_ms: BUSY_MS }));
     }
     Ok(Ok((head, listed)))

@@ -140,7 +140,7 @@ pub(super) async fn sources<E: Env>(
     let listed: Vec<ClusterId> =
         listed.iter().filter_map(|entry| Some(entry.listed?.0)).chain(origin).collect();
     let known = catalogs.known();
-    let is_allowed = |known: &&ClusterStatus| known.reach != Reachability::CutOff;
+    let is_allowed = |known: &&ClusterStatus| known.reach != Reachability::Banned;
     let lists = known.iter().filter(is_allowed).filter(|known| listed.contains(&known.cluster));
     let mut lists: Vec<&ClusterStatus> = lists.collect();
     // Shuffle, or an attacker could rank first by creating clusters with low IDs.

@@ -110,7 +110,7 @@ fn candidates<E: Env>(
         let cluster = known.cluster;
         let is_late =
             catalogs.is_late(cluster, now) || catalogs.content_routes().is_late(cluster, now);
-        if is_late || known.reach == Reachability::CutOff {
+        if is_late || known.reach == Reachability::Banned {
             parts.insert(cluster, QueryOutcome::Late);
         } else if catalogs.content_routes().has_no_text(cluster, now) {
             parts.insert(cluster, QueryOutcome::PassedOver);

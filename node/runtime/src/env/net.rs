@@ -167,19 +167,11 @@ pub struct Gossip {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GossipVerdict {
     /// Accept the message and forward it.
-    Pass,
+    Accept,
     /// Ignore it: do not forward it, and do not penalise the sender.
-    Keep,
+    Ignore,
     /// Reject it and penalise the peer that forwarded it.
-    Blame,
-}
-
-/// Gossipsub's names for the verdicts, which internal code uses. The variants cannot be renamed,
-/// because the released [`Net`] trait exposes them.
-impl GossipVerdict {
-    pub const ACCEPT: Self = Self::Pass;
-    pub const IGNORE: Self = Self::Keep;
-    pub const REJECT: Self = Self::Blame;
+    Reject,
 }
 
 /// A request from a guest, which waits at most [`protocol_base::limits::NON_MEMBER_REQUEST_TIMEOUT`] for
@@ -189,10 +181,10 @@ pub struct GuestRequest {
     /// The authenticated sender. Any peer can create new identities at no cost.
     pub from: PeerId,
     /// The request payload, within the protocol's size limit.
-    pub question: Bytes,
+    pub payload: Bytes,
     /// Receives the response, which must fit the protocol's size limit. Dropping it refuses the
     /// request.
-    pub answer: oneshot::Sender<Bytes>,
+    pub reply: oneshot::Sender<Bytes>,
 }
 
 /// A peer's network. Clones share it.

@@ -189,10 +189,8 @@ impl Compiler<'_> {
                     })),
                 }
             }
-            Condition::Tag { name, value } => match wanted.taken_range() {
-                Some(range) => taken_within(self.taken, range),
-                None => exact(fields.tag, &tag_term(name, value.as_deref())),
-            },
+            Condition::Tag { name, value } => exact(fields.tag, &tag_term(name, value.as_deref())),
+            Condition::Taken(range) => taken_within(self.taken, *range),
             Condition::Type(text) if text.contains('/') => exact(fields.content_type, text),
             // A single word is a main type or a subtype.
             Condition::Type(text) => {

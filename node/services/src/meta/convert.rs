@@ -36,18 +36,18 @@ pub(super) fn vote(ballot: Ballot) -> Vote {
 }
 
 pub(super) fn configuration(membership: &Membership) -> Configuration {
-    let seats = membership.nodes().map(|(id, node)| (*id, *node.peer.public_key()));
-    Configuration { voters: membership.get_joint_config().clone(), seats: seats.collect() }
+    let members = membership.nodes().map(|(id, node)| (*id, *node.peer.public_key()));
+    Configuration { voters: membership.get_joint_config().clone(), members: members.collect() }
 }
 
 fn membership(configuration: Configuration) -> Result<Membership, FormatError> {
-    if configuration.voters.is_empty() && configuration.seats.is_empty() {
+    if configuration.voters.is_empty() && configuration.members.is_empty() {
         return Ok(Membership::default());
     }
     let node = |key| RaftNode { peer: PeerId::from_public_key(key) };
-    let seats: BTreeMap<u64, RaftNode> =
-        configuration.seats.into_iter().map(|(id, key)| (id, node(key))).collect();
-    Membership::new(configuration.voters, seats).map_err(|error| FormatError::Malformed {
+    let members: BTreeMap<u64, RaftNode> =
+        configuration.members.into_iter().map(|(id, key)| (id, node(key))).collect();
+    Membership::new(configuration.voters, members).map_err(|error| FormatError::Malformed {
         what: "configuration",
         detail: error.to_string(),
     })
@@ -112,12 +112,12 @@ mod tests {
 
     #[test]
     fn entries_round_trip() {
-        let seats = [1, 2, 300].map(|id: u64| {
+        let members = [1, 2, 300].map(|id: u64| {
             let key = [u8::try_from(id % 256).unwrap(); 32];
             (id, RaftNode { peer: PeerId::from_public_key(key) })
         });
         let voters = vec![[1].into(), [1, 300].into()];
-        let membership = Membership::new(voters, BTreeMap::from(seats)).unwrap();
+        let membership = Membership::new(voters, BTreeMap::from(members)).unwrap();
         let at = raft::LogId { term: 3, leader: 300, index: 7 };
         for content in [
             Content::Blank,
@@ -127,7 +127,7 @@ mod tests {
             let before = Record { at, content };
             assert_eq!(record(&entry(before.clone()).unwrap()), before);
         }
-        let unknown_voter = Configuration { voters: vec![[9].into()], seats: BTreeMap::new() };
+        let unknown_voter = Configuration { voters: vec![[9].into()], members: BTreeMap::new() };
         assert!(entry(Record { at, content: Content::Configuration(unknown_voter) }).is_err());
     }
 }

@@ -35,17 +35,17 @@ struct LeaseTimers {
 
 impl LeaseTimers {
     /// Starts a timer, unless one is running for the same renewal count.
-    fn start_unless_running(&mut self, id: LeaseId, renewals: u64, ends: Instant) {
-        if self.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
+    fn start_unless_running(&mut self, id: LeaseId, renewed_index: u64, ends: Instant) {
+        if self.leases.get(&id).is_some_and(|(_, seen)| *seen == renewed_index) {
             return;
         }
-        self.set(id, renewals, ends);
+        self.set(id, renewed_index, ends);
     }
 
-    fn set(&mut self, id: LeaseId, renewals: u64, ends: Instant) {
+    fn set(&mut self, id: LeaseId, renewed_index: u64, ends: Instant) {
         self.end(&id);
         self.order.insert((ends, id.clone()));
-        self.leases.insert(id, (ends, renewals));
+        self.leases.insert(id, (ends, renewed_index));
     }
 
     fn end(&mut self, id: &LeaseId) {
@@ -86,9 +86,9 @@ pub(super) async fn expire<E: Env>(meta: Meta<E>) {
         tokio::select! {
             biased; // renewals first, because they postpone deadlines
             event = effects.next() => match event {
-                Some(EffectEvent::Effect(Effect::LeaseChanged { id, ttl_ms, renewals })) => {
+                Some(EffectEvent::Effect(Effect::LeaseChanged { id, ttl_ms, renewed_index })) => {
                     let ends = env.now().after(Duration::from_millis(ttl_ms));
-                    timers.set(id, renewals, ends);
+                    timers.set(id, renewed_index, ends);
                 }
                 Some(EffectEvent::Effect(Effect::LeaseEnded { id })) => timers.end(&id),
                 Some(EffectEvent::Effect(_)) => {}
@@ -122,10 +122,10 @@ async fn load<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) -> bool {
         let now = meta.env().now();
         let is_last = page.len() < LIST_ROWS_MAX;
         after = page.last().map(|lease| lease.id.clone());
-        for Lease { id, ttl_ms, renewals, .. } in page {
+        for Lease { id, ttl_ms, renewed_index, .. } in page {
             let whole = Duration::from_millis(ttl_ms);
             let left = if meta.bugs().has(Bug::LeaseCutShort) { Duration::ZERO } else { whole };
-            timers.start_unless_running(id.clone(), renewals, now.after(left));
+            timers.start_unless_running(id.clone(), renewed_index, now.after(left));
             seen.insert(id);
         }
         if is_last {
@@ -141,23 +141,23 @@ async fn load<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) -> bool {
 /// Proposes the expiry of the leases whose deadline has passed.
 async fn propose<E: Env>(meta: &Meta<E>, timers: &mut LeaseTimers) {
     let expired = timers.expired(meta.env().now());
-    let proposals = expired.iter().map(|(lease, renewals)| {
-        let op = Op::Expire { lease: lease.clone(), renewals: *renewals };
+    let proposals = expired.iter().map(|(lease, renewed_index)| {
+        let op = Op::Expire { lease: lease.clone(), renewed_index: *renewed_index };
         meta.propose(op, Actor::System, PROPOSAL_TIMEOUT)
     });
     let outcomes = join_all(proposals).await;
-    for ((id, renewals), outcome) in expired.into_iter().zip(outcomes) {
+    for ((id, renewed_index), outcome) in expired.into_iter().zip(outcomes) {
         match outcome {
             // The lease has ended or was renewed. Its effect reports which.
             Ok(_) => {
-                if timers.leases.get(&id).is_some_and(|(_, seen)| *seen == renewals) {
+                if timers.leases.get(&id).is_some_and(|(_, seen)| *seen == renewed_index) {
                     timers.end(&id);
                 }
             }
             Err(fault) => {
                 debug!(lease = %id, err = %fault, "cannot expire lease");
                 let again = meta.env().now().after(RETRY_DELAY);
-                timers.set(id, renewals, again);
+                timers.set(id, renewed_index, again);
             }
         }
     }

@@ -31,15 +31,18 @@ impl<E: Env> Meta<E> {
         peer: PeerId,
         timeout: Duration,
     ) -> Result<Vec<(RaftId, PeerId)>, Fault> {
-        let RaftResponse::Seats(seats) =
-            self.transport().call(ANY_RAFT_ID, peer, RaftRequest::Seats, timeout).await?
+        let RaftResponse::Members(members) =
+            self.transport().call(ANY_RAFT_ID, peer, RaftRequest::Members, timeout).await?
         else {
             return Err(Fault::new(
                 Kind::Unavailable,
                 format!("peer {peer} did not return a member list"),
             ));
         };
-        Ok(seats.into_iter().map(|(id, key)| (RaftId(id), PeerId::from_public_key(key))).collect())
+        Ok(members
+            .into_iter()
+            .map(|(id, key)| (RaftId(id), PeerId::from_public_key(key)))
+            .collect())
     }
 
     /// Adds a learner without waiting for it to catch up. An existing member is left unchanged.
@@ -48,8 +51,8 @@ impl<E: Env> Meta<E> {
     /// [`Kind::Conflict`] if another change is in progress, or [`Kind::Unavailable`] if this peer
     /// is not the leader.
     pub async fn add_learner(&self, raft_id: RaftId, peer: PeerId) -> Changed {
-        let seats = BTreeMap::from([(raft_id.0, RaftNode { peer })]);
-        self.change(ChangeMembers::AddNodes(seats), None).await
+        let members = BTreeMap::from([(raft_id.0, RaftNode { peer })]);
+        self.change(ChangeMembers::AddNodes(members), None).await
     }
 
     /// Replaces the voters, if the membership is still `expected`. Returns once the change is

@@ -98,8 +98,8 @@ impl<E: Env> RaftTransport<E> {
         let internal = |error: FormatError| {
             Fault::new(Kind::Internal, format!("invalid Raft message: {error}"))
         };
-        let body =
-            seal("Raft request", &RaftEnvelope { cluster, from, to, ask }).map_err(internal)?;
+        let body = seal("Raft request", &RaftEnvelope { cluster, from, to, request: ask })
+            .map_err(internal)?;
         let timeout = self.stretched(timeout).saturating_add(transfer_time(body.len() as u64));
         let request = Request::Meta { body };
         match self.rpc.call(peer, Class::Control, request, timeout).await? {

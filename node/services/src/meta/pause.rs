@@ -68,9 +68,9 @@ async fn can_others_elect<E: Env>(meta: &Meta<E>, status: &MetaStatus) -> bool {
     let timeout = meta.settings().election.1;
     let voters = status.members.iter().filter(|member| member.is_voter);
     let probes = voters.filter(|voter| voter.raft_id != status.raft_id).map(|voter| {
-        meta.transport().call(voter.raft_id.0, voter.peer, RaftRequest::Seats, timeout)
+        meta.transport().call(voter.raft_id.0, voter.peer, RaftRequest::Members, timeout)
     });
     let responses = join_all(probes).await;
-    let reachable = responses.iter().filter(|it| matches!(it, Ok(RaftResponse::Seats(_))));
+    let reachable = responses.iter().filter(|it| matches!(it, Ok(RaftResponse::Members(_))));
     2 * reachable.count() > status.voters().len()
 }

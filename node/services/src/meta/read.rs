@@ -244,7 +244,7 @@ impl<E: Env> Meta<E> {
                 | RaftResponse::Proposed(_)
                 | RaftResponse::InDoubt
                 | RaftResponse::Misdelivered
-                | RaftResponse::Seats(_)
+                | RaftResponse::Members(_)
                 | RaftResponse::Noted
                 | RaftResponse::Version { .. }
                 | RaftResponse::Outdated(_) => {}

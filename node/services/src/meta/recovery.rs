@@ -198,7 +198,7 @@ fn recovery_batch(
     apply(&mut state, id.index, &command).map_err(failed)??;
 
     let configuration =
-        Configuration { voters: vec![[raft_id].into()], seats: [(raft_id, key)].into() };
+        Configuration { voters: vec![[raft_id].into()], members: [(raft_id, key)].into() };
     let configured = StoredConfiguration { at: Some(id), configuration };
     let progress = Progress { generation, applied: Some(id), configured };
     let progress = encode("progress", &progress).map_err(failed)?;

@@ -32,7 +32,7 @@ impl<E: Env> Meta<E> {
         let invalid = |error: FormatError| Fault::new(Kind::Invalid, error.to_string());
         let envelope: RaftEnvelope = open("Raft request", &body).map_err(invalid)?;
         let response = if self.is_addressed_to_us(from, &envelope) {
-            self.handle_request(from, envelope.from, envelope.ask).await?
+            self.handle_request(from, envelope.from, envelope.request).await?
         } else {
             self.metrics().messages_refused.inc();
             RaftResponse::Misdelivered
@@ -44,7 +44,8 @@ impl<E: Env> Meta<E> {
         let Identity { raft_id, cluster } = self.identity();
         // Accept an unknown sender, because it may be a leader that joined recently.
         let member = self.peer_of(envelope.from);
-        let is_member_query = envelope.to == ANY_RAFT_ID && envelope.ask == RaftRequest::Seats;
+        let is_member_query =
+            envelope.to == ANY_RAFT_ID && envelope.request == RaftRequest::Members;
         envelope.cluster == cluster
             && (envelope.to == raft_id || is_member_query)
             && envelope.from != raft_id
@@ -76,7 +77,7 @@ impl<E: Env> Meta<E> {
             RaftRequest::Propose(_)
             | RaftRequest::ReadIndex
             | RaftRequest::ReadIndexAt(_)
-            | RaftRequest::Seats
+            | RaftRequest::Members
             | RaftRequest::CheckIn(_)
             | RaftRequest::Version => {}
         }
@@ -144,10 +145,10 @@ impl<E: Env> Meta<E> {
             RaftRequest::ReadIndexAt(ballot) => {
                 Ok(self.expedited(self.read_index_for(from, ballot).await))
             }
-            RaftRequest::Seats => {
+            RaftRequest::Members => {
                 let members = self.status().members.into_iter();
                 let members = members.map(|member| (member.raft_id.0, *member.peer.public_key()));
-                Ok(RaftResponse::Seats(members.collect()))
+                Ok(RaftResponse::Members(members.collect()))
             }
             RaftRequest::CheckIn(marks) => self.note(from, &marks).await,
             RaftRequest::Version => {

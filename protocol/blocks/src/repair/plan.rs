@@ -62,7 +62,7 @@ pub struct PlanUpdate {
     pub stopped: Vec<RepairId>,
     /// Bytes of waiting repairs that became obsolete, because another peer copied the block or it
     /// is no longer needed.
-    pub bytes_brought: u64,
+    pub bytes_received: u64,
 }
 
 /// The waiting and started repairs of one peer.
@@ -155,8 +155,8 @@ impl Plan {
         for id in self.in_flight.keys() {
             *self.in_flight_by_target.entry(id.target).or_default() += 1;
         }
-        let bytes_brought = lacked.into_values().map(u64::from).fold(0, u64::saturating_add);
-        PlanUpdate { stopped, bytes_brought }
+        let bytes_received = lacked.into_values().map(u64::from).fold(0, u64::saturating_add);
+        PlanUpdate { stopped, bytes_received }
     }
 
     /// Records that a started repair ended, and returns the bytes that it accounts for. That is 0

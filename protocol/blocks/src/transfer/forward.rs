@@ -20,9 +20,9 @@ pub struct ForwardPolicy {
     /// Smaller blocks are always sent directly.
     pub block_bytes_min: u32,
     /// How long a block's other replicas wait for the first while its peer stores nothing.
-    pub first_patience: Duration,
+    pub first_timeout: Duration,
     /// How long a holder may forward nothing before the gateway sends the replica itself.
-    pub bring_patience: Duration,
+    pub forward_timeout: Duration,
 }
 
 impl Default for ForwardPolicy {
@@ -30,8 +30,8 @@ impl Default for ForwardPolicy {
         Self {
             after_bytes: 256 << 10,
             block_bytes_min: 64 << 10,
-            first_patience: Duration::from_millis(500),
-            bring_patience: Duration::from_secs(1),
+            first_timeout: Duration::from_millis(500),
+            forward_timeout: Duration::from_secs(1),
         }
     }
 }
@@ -41,8 +41,8 @@ impl ForwardPolicy {
     #[must_use]
     pub const fn scaled(self, preset: TimeoutPreset) -> Self {
         Self {
-            first_patience: preset.scale(self.first_patience),
-            bring_patience: preset.scale(self.bring_patience),
+            first_timeout: preset.scale(self.first_timeout),
+            forward_timeout: preset.scale(self.forward_timeout),
             ..self
         }
     }

@@ -148,7 +148,7 @@ impl Routes {
         gateway: &Gateway,
         uplink: &mut Uplink,
     ) -> Vec<Departure> {
-        let timeout = self.policy.first_patience;
+        let timeout = self.policy.first_timeout;
         let is_stalled = |hop: &Hop, uplink: &Uplink| {
             let HopState::Started(since) = hop.state else { return false };
             let stalls_at = uplink.stalls_at(since, hop.target.peer, None, timeout);

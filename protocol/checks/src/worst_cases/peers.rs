@@ -109,7 +109,7 @@ pub(super) fn members(world: &mut World) {
             open,
             Op::RenewSession { session },
             Op::CloseSession { session },
-            Op::Expire { lease: LeaseId::Session(session), renewals: session },
+            Op::Expire { lease: LeaseId::Session(session), renewed_index: session },
             Op::RevokeTicket { id },
             Op::Join { secret_hash, member: last.clone() },
             Op::Setting(SettingOp::JoinEncrypted { secret_hash, member: Box::new(last.clone()) }),

@@ -26,7 +26,7 @@ pub(super) fn head(seed: u8, sequence: u64) -> Head {
     Head {
         key: key(seed).public(),
         name: DisplayName::new("reef").unwrap(),
-        standing: CatalogVersion { epoch: 1, sequence },
+        version: CatalogVersion { epoch: 1, sequence },
         entries: 3,
         peers: 1,
         contacts: vec![format!("/ip4/127.0.0.1/tcp/4779/p2p/{peer}")],

@@ -163,7 +163,7 @@ impl Digest {
 
     #[must_use]
     pub const fn version(&self) -> CatalogVersion {
-        self.head.standing
+        self.head.version
     }
 
     /// Returns the range that covers a sequence number.

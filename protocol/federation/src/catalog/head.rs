@@ -36,7 +36,7 @@ pub struct Head {
     /// The cluster's display name, which need not be unique.
     pub name: DisplayName,
     /// The catalog's version.
-    pub standing: CatalogVersion,
+    pub version: CatalogVersion,
     /// Number of entries in the catalog.
     pub entries: u64,
     /// Number of peers in the cluster.
@@ -70,7 +70,7 @@ impl Head {
     /// Returns the key that orders the heads of one cluster.
     #[must_use]
     pub const fn order(&self) -> (CatalogVersion, WallTime) {
-        (self.standing, self.issued)
+        (self.version, self.issued)
     }
 
     /// Returns whether this is a *closing head*, with which a cluster says that it no longer publishes
@@ -131,7 +131,7 @@ impl Head {
         if !head.key.verify(Signed::Head, &signed.head, &signed.signature) {
             return Err(CatalogError::Signature { what: "a catalog head" });
         }
-        let CatalogVersion { epoch, sequence } = head.standing;
+        let CatalogVersion { epoch, sequence } = head.version;
         if epoch >> (u64::BITS - SEQUENCE_BITS) != 0 || sequence >> SEQUENCE_BITS != 0 {
             return Err(CatalogError::Standing);
         }

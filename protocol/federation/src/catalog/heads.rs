@@ -32,7 +32,7 @@ impl Heads {
         heads: impl Iterator<Item = (&'a Head, &'a Bytes)>,
     ) -> Self {
         let entry = |(head, signed): (&Head, &Bytes)| {
-            let version = head.standing.epoch << SEQUENCE_BITS | head.standing.sequence;
+            let version = head.version.epoch << SEQUENCE_BITS | head.version.sequence;
             (head.cluster(), ((version, head.issued.as_unix_millis()), signed.clone()))
         };
         let latest: BTreeMap<_, _> = heads.map(entry).collect();
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn higher_epoch_wins_over_issue_time() {
         let (later, signed) = of(1, 5);
-        let later = Head { standing: CatalogVersion { epoch: 2, sequence: 1 }, ..later };
+        let later = Head { version: CatalogVersion { epoch: 2, sequence: 1 }, ..later };
         let one = heads(limits(), &[of(1, 9)]);
         let other = heads(limits(), &[(later, signed)]);
         assert_eq!((compare(&one, &other).0.len(), compare(&other, &one).0.len()), (1, 0));

@@ -130,7 +130,7 @@ pub enum OverlayResponse {
     /// Part of a catalog summary.
     Summary {
         /// A lower bound on the catalog version that was summarised. The same in all parts.
-        standing: CatalogVersion,
+        version: CatalogVersion,
         /// Total size of the summary in bytes.
         length: u64,
         /// The bytes from the requested offset.

@@ -23,7 +23,7 @@ pub struct ClusterRecord {
     #[serde(with = "blob")]
     pub head: Bytes,
     /// The version of the stored entries.
-    pub standing: Option<CatalogVersion>,
+    pub version: Option<CatalogVersion>,
     /// Number of stored entries.
     pub held: u64,
     /// When the stored entries were last known to be complete and current.
@@ -39,7 +39,7 @@ pub struct ClusterRecord {
 struct LegacyRecord {
     #[serde(with = "blob")]
     head: Bytes,
-    standing: Option<CatalogVersion>,
+    version: Option<CatalogVersion>,
     held: u64,
     current_at: Option<WallTime>,
 }
@@ -61,9 +61,9 @@ impl ClusterRecord {
         decode(FORMAT_NAME, bytes, ROW_BYTES_MAX).or_else(|error| {
             let before: LegacyRecord =
                 decode(FORMAT_NAME, bytes, ROW_BYTES_MAX).map_err(|_| error)?;
-            let LegacyRecord { head, standing, held, current_at } = before;
+            let LegacyRecord { head, version, held, current_at } = before;
             // Past use is unknown, so treat the catalog as first stored when it was last current.
-            Ok(Self { head, standing, held, current_at, since: current_at, used_at: None })
+            Ok(Self { head, version, held, current_at, since: current_at, used_at: None })
         })
     }
 }
@@ -83,7 +83,7 @@ mod tests {
         let time = |millis| Some(WallTime::from_unix_millis(millis));
         let kept = ClusterRecord {
             head: Bytes::from_static(b"head"),
-            standing: Some(CatalogVersion { epoch: 1, sequence: 2 }),
+            version: Some(CatalogVersion { epoch: 1, sequence: 2 }),
             held: 3,
             current_at: time(4),
             since: time(5),
@@ -92,9 +92,9 @@ mod tests {
         let bytes = kept.encode().unwrap();
         assert_eq!(bytes[..], [&b"\x01\x04head"[..], &[1, 1, 2, 3, 1, 4, 1, 5, 1, 6]].concat());
         assert_eq!(ClusterRecord::decode(&bytes).unwrap(), kept);
-        let ClusterRecord { head, standing, held, current_at, .. } = kept.clone();
+        let ClusterRecord { head, version, held, current_at, .. } = kept.clone();
         let before =
-            encode(FORMAT_NAME, &LegacyRecord { head, standing, held, current_at }, 99).unwrap();
+            encode(FORMAT_NAME, &LegacyRecord { head, version, held, current_at }, 99).unwrap();
         let expected = ClusterRecord { since: time(4), used_at: None, ..kept };
         assert_eq!(ClusterRecord::decode(&before).unwrap(), expected);
         assert!(ClusterRecord::decode(&before[..before.len() - 1]).is_err());
@@ -105,7 +105,7 @@ mod tests {
         let most = Some(WallTime::from_unix_millis(u64::MAX));
         let kept = ClusterRecord {
             head: vec![1; CATALOG_HEAD_BYTES_MAX].into(),
-            standing: Some(CatalogVersion { epoch: u64::MAX, sequence: u64::MAX }),
+            version: Some(CatalogVersion { epoch: u64::MAX, sequence: u64::MAX }),
             held: u64::MAX,
             current_at: most,
             since: most,

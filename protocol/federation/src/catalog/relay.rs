@@ -50,7 +50,7 @@ impl Latest {
     /// soon.
     pub(super) fn is_superseded_by(&self, head: &Head, now: Instant) -> bool {
         let is_soon = now.since(self.received_at) < CATALOG_HEAD_PAUSE;
-        head.order() > self.order && !(is_soon && head.standing == self.order.0)
+        head.order() > self.order && !(is_soon && head.version == self.order.0)
     }
 }
 

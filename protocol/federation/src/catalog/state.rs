@@ -23,7 +23,7 @@ pub enum Reachability {
     /// The cluster's catalog does not fit, so its entries are not copied.
     TooLarge,
     /// The cluster is temporarily banned for sending invalid data.
-    CutOff,
+    Banned,
 }
 
 /// The status of a remote cluster.
@@ -175,7 +175,7 @@ impl ClusterState {
     /// Records a newer head and reschedules the next pull.
     pub(super) fn update_head(&mut self, now: Instant, wall: WallTime, head: Head, signed: Bytes) {
         invariant!(head.order() > self.head.order(), "a cluster's head never goes back");
-        if self.stored_version >= Some(head.standing) {
+        if self.stored_version >= Some(head.version) {
             // Use the issue time, so that a delayed head does not make the entries look fresher.
             self.current_at = self.current_at.max(Some(wall.min(head.issued)));
         }
@@ -188,12 +188,12 @@ impl ClusterState {
         let may_pull = !self.is_too_large || head.entries < self.head.entries / 2;
         if may_pull && self.failures > 0 {
             self.next_pull_at = self.next_pull_at.min(now.after(CATALOG_RETRY_HEARD));
-        } else if may_pull && self.head.standing != head.standing {
+        } else if may_pull && self.head.version != head.version {
             // A catalog's wait for a pull starts when the catalog became outdated.
             self.next_pull_at = if self.is_behind() { self.next_pull_at.min(now) } else { now };
         }
         self.next_pull_at = self.next_pull_at.max(self.throttled_until);
-        if self.stored_version == Some(self.head.standing) && self.head.standing != head.standing {
+        if self.stored_version == Some(self.head.version) && self.head.version != head.version {
             self.outdated_at = Some(now);
             self.is_partial |= self.is_pulling;
         }
@@ -204,7 +204,7 @@ impl ClusterState {
     /// Returns whether the stored entries, or the summary of an oversized catalog, are outdated.
     pub(super) fn is_behind(&self) -> bool {
         let known = if self.is_too_large { self.summary_version } else { self.stored_version };
-        known < Some(self.head.standing)
+        known < Some(self.head.version)
     }
 
     pub(super) fn needs_pull(&self) -> bool {
@@ -266,7 +266,7 @@ impl ClusterState {
     pub(super) fn record(&self) -> ClusterRecord {
         ClusterRecord {
             head: self.signed.clone(),
-            standing: self.stored_version,
+            version: self.stored_version,
             held: self.stored_entries,
             current_at: self.current_at,
             since: self.stored_since,
@@ -282,7 +282,7 @@ impl ClusterState {
         };
         let is_silent = is_down || now.since(self.last_seen) > silent;
         let reach = match self {
-            _ if self.is_banned(now) => Reachability::CutOff,
+            _ if self.is_banned(now) => Reachability::Banned,
             Self { is_too_large: true, .. } if !is_silent => Reachability::TooLarge,
             Self { failures: 0, .. } if !is_silent => Reachability::Reached,
             _ => Reachability::Unreached,

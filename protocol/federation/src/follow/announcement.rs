@@ -23,7 +23,7 @@ impl Announcement {
     /// Returns the state after a contact at `now`. An origin that never published has no head.
     #[must_use]
     pub fn next(self, head: Option<&Head>, stored: Option<CatalogVersion>, now: WallTime) -> Self {
-        let version = head.map(|head| head.standing).unwrap_or_default();
+        let version = head.map(|head| head.version).unwrap_or_default();
         let issued = head.map_or(now, |head| head.issued);
         let is_older = Some(version) < stored;
         Self {

@@ -15,10 +15,6 @@ use crate::media::TakenRange;
 
 pub use best::{BEST_QUERY_BYTES_MAX, BestQuery, Tier};
 
-/// The variants of [`Condition`] are frozen, so `taken:` is a condition on a tag of this name. No
-/// object can have the tag, because its name has a control character.
-const TAKEN_TAG: &str = "\0taken";
-
 /// A parsed query: a conjunction of clauses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
@@ -45,7 +41,7 @@ pub enum Condition {
     Prefix(String),
     /// These exact words occur in the name, tags or content type, in this order.
     Phrase(String),
-    /// The object has this tag. A `taken:` filter also has this form, with a reserved name.
+    /// The object has this tag.
     Tag {
         name: String,
         /// The tag's required value. `None` matches any value.
@@ -56,6 +52,8 @@ pub enum Condition {
     Type(String),
     /// The content length in bytes is within this inclusive range.
     Size { least: u64, most: u64 },
+    /// The photo or video was taken within these dates.
+    Taken(TakenRange),
     /// This user wrote the object.
     Owner(String),
     /// The object is in this bucket.
@@ -68,8 +66,7 @@ impl Condition {
     /// Returns the dates that a `taken:` filter selects, or `None` for any other condition.
     #[must_use]
     pub fn taken_range(&self) -> Option<TakenRange> {
-        let Self::Tag { name, value: Some(value) } = self else { return None };
-        if name == TAKEN_TAG { TakenRange::parse(value) } else { None }
+        if let Self::Taken(range) = self { Some(*range) } else { None }
     }
 }
 
@@ -132,10 +129,8 @@ impl Query {
             let before = reader.rest;
             let Ok(Some((_, Clause { excludes, wanted }))) = reader.clause() else { break };
             match wanted {
-                Condition::Tag { name, .. } if name == TAKEN_TAG && !excludes => return None,
-                Condition::Tag { name, .. } if name == TAKEN_TAG => {}
-                Condition::Owner(_) if !excludes => return None,
-                Condition::Owner(_) | Condition::Cluster(_) => {}
+                Condition::Owner(_) | Condition::Taken(_) if !excludes => return None,
+                Condition::Owner(_) | Condition::Taken(_) | Condition::Cluster(_) => {}
                 Condition::Word(_)
                 | Condition::Prefix(_)
                 | Condition::Phrase(_)
@@ -265,11 +260,11 @@ impl<'a> QueryParser<'a> {
                     return Self::error(at, detail);
                 }
             },
-            "taken" if TakenRange::parse(value).is_none() => {
+            "taken" => {
                 let detail = "expected a date such as 2024, 2024-07, >=2024-07-14 or 2020..2024-06";
-                return Self::error(at, detail);
+                let Some(range) = TakenRange::parse(value) else { return Self::error(at, detail) };
+                Condition::Taken(range)
             }
-            "taken" => Condition::Tag { name: TAKEN_TAG.to_owned(), value: Some(text) },
             "owner" => Condition::Owner(text),
             "bucket" => Condition::Bucket(text),
             "cluster" => Condition::Cluster(text),

@@ -137,8 +137,8 @@ impl SummaryQuery {
                 }
                 Condition::Type(text) => (text.clone(), FieldScope::Rest, false),
                 Condition::Bucket(text) => (text.clone(), FieldScope::Name, false),
-                // Catalogs do not reveal owners.
-                Condition::Owner(_) => {
+                // Catalogs reveal neither owners nor the dates of photos.
+                Condition::Owner(_) | Condition::Taken(_) => {
                     summary_query.matches_nothing |= !excludes;
                     continue;
                 }

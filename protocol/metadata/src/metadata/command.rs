@@ -284,7 +284,7 @@ pub enum Op {
         /// The lease.
         lease: LeaseId,
         /// The value of [`super::Lease::renewals`] that the leader saw.
-        renewals: u64,
+        renewed_index: u64,
     },
 
     /// Acquires a lock or joins its queue. If the owner already holds or awaits it, renews that

@@ -18,7 +18,7 @@ pub enum Effect {
         /// The lease's time to live, in milliseconds.
         ttl_ms: u64,
         /// The log index of this renewal, which an `Expire` must match.
-        renewals: u64,
+        renewed_index: u64,
     },
     /// A lease ended.
     LeaseEnded {

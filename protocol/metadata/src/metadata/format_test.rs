@@ -129,7 +129,7 @@ fn ops() -> Vec<Op> {
         Op::BeginUpload { upload, ttl_ms },
         Op::RenewUpload { upload },
         Op::EndUpload { upload },
-        Op::Expire { lease: leases().remove(2), renewals: 300 },
+        Op::Expire { lease: leases().remove(2), renewed_index: 300 },
         Op::LockAcquire { name: name.clone(), owner: owner.clone(), ttl_ms },
         Op::LockRenew { name: name.clone(), owner: owner.clone(), fence: 300, ttl_ms },
         Op::LockRelease { name: name.clone(), owner: owner.clone(), fence: 300 },
@@ -191,7 +191,7 @@ fn outcomes() -> Vec<Outcome> {
         Outcome::Unpinned { pins: 1, more: false },
         Outcome::Purged { entries: 1, versions: 2, more: true },
         Outcome::SessionOpened { session: 300 },
-        Outcome::Leased { renewals: 300 },
+        Outcome::Leased { renewed_index: 300 },
         Outcome::Expired { ended: true },
         Outcome::Granted { fence: 300, ttl_ms: 5 },
         Outcome::Queued { position: 3 },
@@ -335,7 +335,7 @@ fn values(golden: &mut Golden) {
     let upload = upload(300, 2);
     golden.value(&Pin { root, user: user.clone(), size: 300, upload, created });
     for id in leases() {
-        golden.value(&Lease { id, ttl_ms: 300, renewals: 301, user: Some(user.clone()) });
+        golden.value(&Lease { id, ttl_ms: 300, renewed_index: 301, user: Some(user.clone()) });
     }
     golden.value(&Session { raft_id: 300 });
     let holder = LockHolder { owner: lock_name("host:1"), fence: 300 };

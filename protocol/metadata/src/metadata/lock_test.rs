@@ -67,12 +67,12 @@ fn a_lease_that_was_renewed_meanwhile_does_not_expire() {
     let renew = Op::LockRenew { name: lock.clone(), owner: a, fence, ttl_ms: 2000 };
     world.system(renew).unwrap();
     let id = lease.id.clone();
-    let renewals = world.index;
-    assert_eq!(world.effects, [Effect::LeaseChanged { id, ttl_ms: 2000, renewals }]);
-    let expire = Op::Expire { lease: lease.id.clone(), renewals: lease.renewals };
+    let renewed_index = world.index;
+    assert_eq!(world.effects, [Effect::LeaseChanged { id, ttl_ms: 2000, renewed_index }]);
+    let expire = Op::Expire { lease: lease.id.clone(), renewed_index: lease.renewed_index };
     assert_eq!(world.system(expire), Ok(Outcome::Expired { ended: false }));
     assert!(query::lock(&world.map, &lock).unwrap().is_some());
-    let expire = Op::Expire { lease: lease.id, renewals };
+    let expire = Op::Expire { lease: lease.id, renewed_index };
     assert_eq!(world.system(expire), Ok(Outcome::Expired { ended: true }));
     assert_eq!(query::lock(&world.map, &lock).unwrap(), None);
 }
@@ -185,7 +185,7 @@ proptest! {
                         }
                         LeaseId::Session(_) | LeaseId::Upload(_) => continue,
                     }
-                    let expire = Op::Expire { lease: lease.id, renewals: lease.renewals };
+                    let expire = Op::Expire { lease: lease.id, renewed_index: lease.renewed_index };
                     prop_assert_eq!(world.system(expire), Ok(Outcome::Expired { ended: true }));
                 }
             }

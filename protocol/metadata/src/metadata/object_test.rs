@@ -415,8 +415,8 @@ fn a_recreated_user_inherits_no_uploads() {
     // The orphaned lease expires like any other.
     let lease = LeaseId::Upload(begun);
     let leases = query::leases(&world.map, None, 10).unwrap();
-    let renewals = leases.iter().find(|other| other.id == lease).unwrap().renewals;
-    let ended = world.system(Op::Expire { lease, renewals });
+    let renewed_index = leases.iter().find(|other| other.id == lease).unwrap().renewed_index;
+    let ended = world.system(Op::Expire { lease, renewed_index });
     assert_eq!(ended, Ok(Outcome::Expired { ended: true }));
     world.check();
 }

@@ -69,7 +69,7 @@ pub enum Outcome {
     /// A lease was granted or renewed.
     Leased {
         /// The log index of this renewal, which an `Expire` must match.
-        renewals: u64,
+        renewed_index: u64,
     },
     /// The result of an `Expire`.
     Expired {

@@ -168,8 +168,8 @@ pub struct Lease {
     pub id: LeaseId,
     /// The lease's time to live, in milliseconds.
     pub ttl_ms: u64,
-    /// The log index of its creation or last renewal. Despite the name, it is not a count.
-    pub renewals: u64,
+    /// The log index of its creation or last renewal.
+    pub renewed_index: u64,
     /// The user who holds it, or `None` for a peer.
     pub user: Option<UserName>,
 }

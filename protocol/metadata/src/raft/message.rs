@@ -41,7 +41,7 @@ pub fn open<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, 
 }
 
 /// A wildcard Raft id that addresses whichever directory the peer has now. It is valid only for
-/// [`RaftRequest::Seats`].
+/// [`RaftRequest::Members`].
 pub const ANY_RAFT_ID: u64 = 0;
 
 /// A Raft request with its sender and receiver.
@@ -54,7 +54,7 @@ pub struct RaftEnvelope {
     /// The receiver's Raft id, or [`ANY_RAFT_ID`].
     pub to: u64,
     /// The request.
-    pub ask: RaftRequest,
+    pub request: RaftRequest,
 }
 
 /// The arguments of a vote or pre-vote request.
@@ -121,7 +121,7 @@ pub enum RaftRequest {
     /// Requests the log index that must be applied before a linearizable read.
     ReadIndex,
     /// Requests the Raft members that the receiver knows.
-    Seats,
+    Members,
     /// Reports the sender's incarnation markers for rollback detection. The sender exchanges no
     /// votes or entries with the receiver until it has recorded them.
     CheckIn(Marks),
@@ -179,8 +179,8 @@ pub enum RaftResponse {
     NotLeader(Option<(u64, [u8; 32])>),
     /// The request was for another directory or cluster, or its sender id is wrong.
     Misdelivered,
-    /// Response to [`RaftRequest::Seats`]: each member's Raft id and peer key.
-    Seats(Vec<(u64, [u8; 32])>),
+    /// Response to [`RaftRequest::Members`]: each member's Raft id and peer key.
+    Members(Vec<(u64, [u8; 32])>),
     /// Response to [`RaftRequest::CheckIn`]: the marker is stored durably.
     Noted,
     /// Response to [`RaftRequest::CheckIn`]: the sender's markers do not descend from this earlier one, so
@@ -202,7 +202,7 @@ mod tests {
     #[test]
     fn rejects_any_flipped_bit() {
         let request =
-            RaftEnvelope { cluster: [1; 16], from: 2, to: 3, ask: RaftRequest::ReadIndex };
+            RaftEnvelope { cluster: [1; 16], from: 2, to: 3, request: RaftRequest::ReadIndex };
         let sealed = seal("request", &request).unwrap();
         assert_eq!(open::<RaftEnvelope>("request", &sealed), Ok(request));
         for bit in 0..8 * sealed.len() {

@@ -54,7 +54,7 @@ pub struct Configuration {
     /// The Raft ids of the voters. Two sets form a joint configuration.
     pub voters: Vec<BTreeSet<u64>>,
     /// The peer key of every member, by Raft id.
-    pub seats: BTreeMap<u64, [u8; 32]>,
+    pub members: BTreeMap<u64, [u8; 32]>,
 }
 
 /// A membership configuration and the log entry that set it.

@@ -30,7 +30,7 @@ fn configuration() -> Configuration {
     let key = |id: u64| [u8::try_from(id % 256).unwrap(); 32];
     Configuration {
         voters: vec![[1].into(), [1, 300].into()],
-        seats: BTreeMap::from([1, 2, 300].map(|id| (id, key(id)))),
+        members: BTreeMap::from([1, 2, 300].map(|id| (id, key(id)))),
     }
 }
 
@@ -63,7 +63,7 @@ fn stored_values_match_golden_vectors() {
 fn requests_match_golden_vectors() {
     let assert_encoding = |ask, expected: &str| {
         let envelope = format!("{} 02 ac02", "01".repeat(16));
-        let request = RaftEnvelope { cluster: [1; 16], from: 2, to: 300, ask };
+        let request = RaftEnvelope { cluster: [1; 16], from: 2, to: 300, request: ask };
         assert_encoding(&request, &format!("{envelope} {expected}"));
     };
     let ballot = BALLOT;
@@ -90,7 +90,7 @@ fn requests_match_golden_vectors() {
     assert_encoding(finish, &format!("05 ac02 01 03ac0201 01{AT_HEX} {configured}"));
     assert_encoding(RaftRequest::Propose(Bytes::from_static(b"put")), "06 03707574");
     assert_encoding(RaftRequest::ReadIndex, "07");
-    assert_encoding(RaftRequest::Seats, "08");
+    assert_encoding(RaftRequest::Members, "08");
     assert_encoding(RaftRequest::Version, "0a");
     assert_encoding(RaftRequest::ReadIndexAt(ballot), "0b 03ac0201");
     let marks = Marks { latest: Mark { number: 2, nonce: 300 }, earlier: vec![5, 300] };
@@ -120,7 +120,7 @@ fn responses_match_golden_vectors() {
     );
     assert_encoding(&RaftResponse::Misdelivered, "09");
     assert_encoding(
-        &RaftResponse::Seats(vec![(2, [3; 32])]),
+        &RaftResponse::Members(vec![(2, [3; 32])]),
         &format!("0a 01 02 {}", "03".repeat(32)),
     );
     assert_encoding(&RaftResponse::Noted, "0b");

@@ -89,12 +89,12 @@ fn serve(env: &SimEnv) {
     env.spawn("guests", async move {
         let mut ignored = Vec::new();
         while let Some(request) = requests.recv().await {
-            if request.question == "silence" {
-                ignored.push(request.answer);
-            } else if request.question == "too much" {
-                request.answer.send(Bytes::from(vec![0; JOIN_RESPONSE_BYTES_MAX + 1])).unwrap();
+            if request.payload == "silence" {
+                ignored.push(request.reply);
+            } else if request.payload == "too much" {
+                request.reply.send(Bytes::from(vec![0; JOIN_RESPONSE_BYTES_MAX + 1])).unwrap();
             } else {
-                request.answer.send(request.question).unwrap();
+                request.reply.send(request.payload).unwrap();
             }
         }
     });

@@ -97,7 +97,7 @@ impl SimNet {
             return std::future::pending().await;
         }
         let (sender, receiver) = oneshot::channel();
-        let incoming = GuestRequest { from: local, question: request.clone(), answer: sender };
+        let incoming = GuestRequest { from: local, payload: request.clone(), reply: sender };
         self.network().request_queue(local, to, protocol, address)?.try_send(incoming).ok()?;
         let mut response = receiver.await.ok().filter(|a| a.len() <= response_max)?;
         if let Some(tamperer) = self.network().tamperer() {
@@ -199,7 +199,7 @@ impl Net for SimNet {
                 }
                 let (verdict, validation) = oneshot::channel();
                 if queue.try_send(Gossip { from: local, bytes, verdict }).is_ok()
-                    && validation.await == Ok(GossipVerdict::REJECT)
+                    && validation.await == Ok(GossipVerdict::Reject)
                 {
                     net.process.world().fail(format!("{to} blames {local} for gossip"));
                 }

@@ -78,7 +78,7 @@ fn gateway_sends_a_replica_whose_relay_times_out() {
     let rule = ForwardPolicy {
         after_bytes: 0,
         block_bytes_min: 0,
-        bring_patience: Duration::ZERO,
+        forward_timeout: Duration::ZERO,
         ..ForwardPolicy::default()
     };
     let (relayed, _, left) = relay_counts(rule, OBJECT_BYTES, OBJECT_BLOCKS);

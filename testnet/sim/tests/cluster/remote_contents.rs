@@ -153,10 +153,10 @@ impl Overlay {
         let (seen, requests) = mpsc::channel(64);
         env.spawn("mock", async move {
             while let Some(guest) = guests.recv().await {
-                let carrier = OverlayRequest::decode(&guest.question).unwrap();
+                let carrier = OverlayRequest::decode(&guest.payload).unwrap();
                 assert!(!matches!(carrier, OverlayRequest::Search { .. }), "{carrier:?}");
                 if let Some((_, request)) = ContentRequest::from_overlay(&carrier).unwrap() {
-                    drop(guest.answer.send(respond(&request).encode().unwrap()));
+                    drop(guest.reply.send(respond(&request).encode().unwrap()));
                     seen.try_send(request).unwrap();
                 }
             }

@@ -20,7 +20,7 @@ const BYTES_MAX: usize = 4 << 20;
 pub(super) struct Head {
     pub(super) key: [u8; 32],
     pub(super) name: String,
-    pub(super) standing: CatalogVersion,
+    pub(super) version: CatalogVersion,
     pub(super) entries: u64,
     pub(super) peers: u32,
     pub(super) contacts: Vec<String>,
@@ -93,7 +93,7 @@ impl Signer {
         Head {
             key: self.key(),
             name: name.to_owned(),
-            standing: CatalogVersion { epoch: 1, sequence: entries },
+            version: CatalogVersion { epoch: 1, sequence: entries },
             entries,
             peers: 1,
             contacts: vec![contact.to_owned()],

@@ -55,7 +55,7 @@ fn lies(honest: &Bytes, contact: &str) -> anyhow::Result<Vec<(&'static str, Byte
         honest.get(4..36).and_then(|key| key.try_into().ok()).context("the head has no key")?;
     let mut foreign = signer.head("a", 0, contact);
     foreign.key = key;
-    foreign.standing.sequence = 1_000;
+    foreign.version.sequence = 1_000;
     Ok(vec![
         // Use the current version, because daemons do not penalise an unknown one.
         ("random bytes", versioned(&Content { seed: 31, size: 500 }.slice(0, 500))),

@@ -228,10 +228,10 @@ async fn replays(
     // A cluster announces a lower sequence number than it did before.
     let signer = Signer::new();
     let mut latest = signer.head("rolled forward", 0, &outsider.address);
-    latest.standing.sequence = 9;
+    latest.version.sequence = 9;
     gossip_and_wait(ctx, cluster, outsider, signer.sign_head(&latest)?).await?;
     let mut former = signer.head("rolled back", 77, &outsider.address);
-    former.standing.sequence = 8;
+    former.version.sequence = 8;
     gossip_and_wait(ctx, cluster, outsider, signer.sign_head(&former)?).await?;
     for url in cluster.urls() {
         let known = known(ctx, &url, signer.cluster()).await?;

@@ -66,7 +66,7 @@ pub(super) async fn run(ctx: &Ctx, cluster: &TestCluster, changes: u64) -> anyho
 
     pause(ANNOUNCEMENT).await;
     for head in stranger.heard() {
-        ensure!(Head::checked(&head)?.standing.sequence <= changes, "a new head was gossiped");
+        ensure!(Head::checked(&head)?.version.sequence <= changes, "a new head was gossiped");
     }
     let key = ProviderKey::of(&root).0;
     ensure!(stranger.providers(&key).await? == 0, "the content was announced");

@@ -32,7 +32,7 @@ pub(super) struct Observed {
 impl Observed {
     fn head(&mut self, bytes: &[u8]) -> anyhow::Result<PublicKey> {
         let head = Head::checked(bytes)?;
-        self.standings.insert((head.standing, head.entries));
+        self.standings.insert((head.version, head.entries));
         Ok(head.key)
     }
 

@@ -106,10 +106,10 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
 
 /// Checks that every counter the non-member saw depends only on public changes.
 fn counts(observed: &Observed, changes: u64, entries: u64) -> anyhow::Result<()> {
-    for (standing, announced) in &observed.standings {
-        ensure!(standing.epoch <= 1, "unexpected catalog epoch: {standing:?}");
-        ensure!(standing.sequence <= changes, "{standing:?} after {changes} changes");
-        ensure!(*announced <= standing.sequence, "{announced} entries after {standing:?}");
+    for (version, announced) in &observed.standings {
+        ensure!(version.epoch <= 1, "unexpected catalog epoch: {version:?}");
+        ensure!(version.sequence <= changes, "{version:?} after {changes} changes");
+        ensure!(*announced <= version.sequence, "{announced} entries after {version:?}");
     }
     ensure!(
         observed.sequences.iter().all(|sequence| *sequence <= changes),

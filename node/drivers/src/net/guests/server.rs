@@ -64,7 +64,7 @@ impl GuestServer {
     pub(in crate::net) fn take(
         &mut self,
         from: PeerId,
-        question: Request,
+        payload: Request,
         channel: ResponseChannel<Response>,
     ) -> bool {
         let Some(name) = peer_from_libp2p(&from) else { return false };
@@ -80,7 +80,7 @@ impl GuestServer {
         }
         let Some(wait) = self.rate_limiter.admits(from, Instant::now()) else { return false };
         // The request has been read, so release its read permit.
-        let Request { bytes: question, permit, .. } = question;
+        let Request { bytes: payload, permit, .. } = payload;
         drop(permit);
         let service = self.service.clone();
         let response_permits = self.response_permits.clone();
@@ -90,7 +90,7 @@ impl GuestServer {
             }
             let permit = timeout(THROTTLE_DELAY_MAX, response_permits.acquire()).await.ok()??;
             let (reply, responded) = oneshot::channel();
-            service.try_send(GuestRequest { from: name, question, answer: reply }).ok()?;
+            service.try_send(GuestRequest { from: name, payload, reply }).ok()?;
             let bytes = timeout(NON_MEMBER_REQUEST_TIMEOUT, responded).await.ok()?.ok()?;
             Some((channel, Response { bytes, permit: Some(permit), open }))
         };

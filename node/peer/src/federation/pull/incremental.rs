@@ -44,8 +44,8 @@ impl<E: Env> CatalogPull<E> {
             }
             // Contacts may be at different versions. The result is at least as recent as the
             // oldest.
-            let standing = first.map_or(received, |first| first.min(received));
-            first = Some(standing);
+            let version = first.map_or(received, |first| first.min(received));
+            first = Some(version);
             let entries = self.check(entries, after).await?;
             debug!(%cluster, new = entries.len(), "catalog changes received");
             let before = after;
@@ -61,7 +61,9 @@ impl<E: Env> CatalogPull<E> {
             match next {
                 Some(next) if next > before && next >= after => after = next,
                 Some(_) => {
-                    return Err(PullError::Lied("pagination cursor does not advance".to_owned()));
+                    return Err(PullError::Invalid(
+                        "pagination cursor does not advance".to_owned(),
+                    ));
                 }
                 None => break,
             }
@@ -105,7 +107,7 @@ impl<E: Env> CatalogPull<E> {
             for entry in received {
                 let (id, entry) = SignedEntry::checked(entry, &key)?;
                 if entry.sequence <= last {
-                    return Err(PullError::Lied("entries are out of order".to_owned()));
+                    return Err(PullError::Invalid("entries are out of order".to_owned()));
                 }
                 last = entry.sequence;
                 found.push((id, entry));

@@ -59,7 +59,7 @@ impl<E: Env> CatalogPull<E> {
         let cluster = self.pull.cluster;
         // After the loss of the index, the copy may be enough.
         let own = self.catalogs.copies.digests(cluster).complete;
-        if let Some(own) = own.filter(|digest| digest.version() >= self.pull.standing) {
+        if let Some(own) = own.filter(|digest| digest.version() >= self.pull.version) {
             self.adopt(own).await?;
         }
         if let Some(version) = self.copy_from(None).await? {
@@ -196,7 +196,11 @@ impl<E: Env> CatalogPull<E> {
     /// Reports invalid data. Only the origin is accountable for it.
     fn blame(&self, source: &Source, why: &str) -> Result<(), PullError> {
         debug!(cluster = %self.pull.cluster, ?source, why, "a source sent an invalid catalog");
-        if matches!(source, Source::Origin(_)) { Err(PullError::Lied(why.into())) } else { Ok(()) }
+        if matches!(source, Source::Origin(_)) {
+            Err(PullError::Invalid(why.into()))
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks a digest that `source` sent, and adopts it if it is newer. Returns the digest that the
@@ -218,7 +222,7 @@ impl<E: Env> CatalogPull<E> {
         let current = self.progress.digest.as_ref();
         // An older version could bring back withdrawn entries.
         let is_recent =
-            digest.version() >= self.pull.standing || self.context.bugs.has(Bug::BelieveLagging);
+            digest.version() >= self.pull.version || self.context.bugs.has(Bug::BelieveLagging);
         // An origin that was restored from an image can sign other entries for the same version.
         let is_known = current.is_some_and(|current| {
             current.version() == digest.version()
@@ -232,7 +236,7 @@ impl<E: Env> CatalogPull<E> {
 
     /// Makes `digest` the goal of this pull.
     async fn adopt(&mut self, digest: Arc<Digest>) -> Result<(), PullError> {
-        self.pull.standing = self.pull.standing.max(digest.version());
+        self.pull.version = self.pull.version.max(digest.version());
         self.last_head = Some(digest.signed_head.clone());
         if digest.head.entries > self.pull.entries_max {
             return Err(PullError::OverQuota);
@@ -300,7 +304,7 @@ impl<E: Env> CatalogPull<E> {
     }
 
     fn copy_request(&self, range: Option<WantedRange>) -> CopyRequest {
-        CopyRequest { cluster: self.pull.cluster, since: self.pull.standing, range, head: None }
+        CopyRequest { cluster: self.pull.cluster, since: self.pull.version, range, head: None }
     }
 
     /// Requests a range, or else the digest. Returns `None` if the source does not have it.

@@ -20,7 +20,7 @@ impl<E: Env> CatalogPull<E> {
     /// tell.
     pub(super) async fn reconcile(&mut self) -> Result<Option<CatalogVersion>, PullError> {
         let held = self.held().await?;
-        let (standing, differs) = self.compare(&held).await?;
+        let (version, differs) = self.compare(&held).await?;
         let stays = held.len().saturating_sub(differs.surplus.len()) as u64;
         if stays + differs.missing.len() as u64 > self.pull.entries_max {
             return Err(PullError::OverQuota);
@@ -46,7 +46,7 @@ impl<E: Env> CatalogPull<E> {
             rest = rest.get(done..).unwrap_or_default();
         }
         self.flush().await?;
-        Ok((delivered == missing.len()).then_some(standing))
+        Ok((delivered == missing.len()).then_some(version))
     }
 
     /// Returns the differences and the catalog version that they apply to.
@@ -66,8 +66,8 @@ impl<E: Env> CatalogPull<E> {
             };
             // Contacts may be at different versions. The result is at least as recent as the oldest
             // of them, which is never older than the announced head.
-            let standing = first.map_or(now, |first| first.min(now));
-            first = Some(standing);
+            let version = first.map_or(now, |first| first.min(now));
+            first = Some(version);
             // Allow for entries that have since been withdrawn.
             let missing_max = self.pull.entries_max.saturating_mul(2);
             let missing_max = usize::try_from(missing_max).unwrap_or(usize::MAX);
@@ -76,7 +76,7 @@ impl<E: Env> CatalogPull<E> {
             pulling = stepped;
             match next {
                 Some(next) => message = next,
-                None => return Ok((standing, pulling.differs())),
+                None => return Ok((version, pulling.differs())),
             }
         }
     }
@@ -97,7 +97,7 @@ impl<E: Env> CatalogPull<E> {
                 // Require requested entries in request order, so that a gap means a withdrawal.
                 let at = requested.get(&id).copied();
                 if at.is_none() || at <= last {
-                    return Err(PullError::Lied(
+                    return Err(PullError::Invalid(
                         "response contains entries that were not requested".to_owned(),
                     ));
                 }

@@ -156,7 +156,7 @@ async fn forward<E: Env>(
     bytes_len: u32,
 ) -> Result<(), Fault> {
     let context = &copy.context;
-    let timeout = context.spread.scaled(context.rpc.timeouts()).bring_patience;
+    let timeout = context.spread.scaled(context.rpc.timeouts()).forward_timeout;
     let started = context.env.now();
     let measured = MeasuredWrite::begin(context, target, Some(holder), bytes_len as usize);
     let job = ForwardJob { owner: copy.owner, target }.job(copy.cid, bytes_len, holder);

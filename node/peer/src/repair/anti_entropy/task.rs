@@ -283,10 +283,10 @@ impl<E: Env> AntiEntropyTask<E> {
         let handoffs = self.plan.update_with(now, was_checked, is_certain, hand_overs);
         let is_delegated = |partition| assignment.is_up_to_another(partition, own);
         let left =
-            PlanUpdate { bytes_brought: 0, ..self.plan.update(now, is_delegated, Vec::new()) };
-        for PlanUpdate { stopped, bytes_brought } in [lacking, handoffs, left] {
+            PlanUpdate { bytes_received: 0, ..self.plan.update(now, is_delegated, Vec::new()) };
+        for PlanUpdate { stopped, bytes_received } in [lacking, handoffs, left] {
             // After a truncated round, a repair missing from the findings may not have completed.
-            self.meter.copied(now, if is_cut { 0 } else { bytes_brought });
+            self.meter.copied(now, if is_cut { 0 } else { bytes_received });
             for abort in stopped.iter().filter_map(|id| self.aborts.remove(id)) {
                 abort.abort();
             }

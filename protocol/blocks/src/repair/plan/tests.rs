@@ -112,7 +112,7 @@ fn started_repairs_are_not_duplicated_and_obsolete_ones_stop() {
     let was_looked_at = |partition| partition != elsewhere.row.partition();
     let urgent = Repair { copies: 1, ..urgent };
     let updated = plan.update(secs(2), was_looked_at, vec![stays.clone(), urgent.clone()]);
-    let PlanUpdate { mut stopped, bytes_brought: 0 } = updated else { panic!("{updated:?}") };
+    let PlanUpdate { mut stopped, bytes_received: 0 } = updated else { panic!("{updated:?}") };
     let mut expected = [goes.id(), urgent.id()];
     stopped.sort_unstable();
     expected.sort_unstable();
@@ -152,7 +152,7 @@ fn obsolete_repairs_count_each_block_once_per_target() {
     let shared = Repair { row: Row { owner: owner(9), ..one.row }, ..one.clone() };
     let other = Repair { target: peer(3), ..one.clone() };
     plan.update(secs(1), |_| true, vec![one.clone(), shared.clone(), other, stays.clone()]);
-    let brought = |plan: &mut Plan, left| plan.update(secs(2), |_| true, left).bytes_brought;
+    let brought = |plan: &mut Plan, left| plan.update(secs(2), |_| true, left).bytes_received;
     let bytes = u64::from(one.row.bytes);
     // Peer 2 still lacks the block for one of two owners. Peer 3 no longer lacks it.
     assert_eq!(brought(&mut plan, vec![shared, stays.clone()]), bytes);

@@ -50,7 +50,7 @@ enum Stage {
     /// Reconciling the two sets of entries.
     Compare { pulling: Option<Reconciler>, message: Bytes, first: Option<CatalogVersion> },
     Fetch {
-        standing: CatalogVersion,
+        version: CatalogVersion,
         missing: Vec<EntryId>,
         /// Whether every requested entry arrived.
         is_given: bool,
@@ -165,16 +165,15 @@ impl Listener {
         match &mut active.stage {
             Stage::Compare { pulling, message, first } => {
                 let response = publisher.compare(member, message, context.now.1);
-                let is_behind = response.standing < active.pull.standing;
+                let is_behind = response.version < active.pull.version;
                 if is_behind && !context.bugs.trusts_lagging_contact {
                     return Ok(active.try_another());
                 }
                 // Later contacts must not be behind this one either.
-                active.pull.standing = active.pull.standing.max(response.standing);
+                active.pull.version = active.pull.version.max(response.version);
                 // Contacts may be at different versions, so only the earliest is guaranteed.
-                let standing =
-                    first.map_or(response.standing, |first| first.min(response.standing));
-                *first = Some(standing);
+                let version = first.map_or(response.version, |first| first.min(response.version));
+                *first = Some(version);
                 active.met = Some(response.head);
                 let mut comparison = pulling.take().unwrap();
                 if let Some(next) = comparison.step(&response.message, 1_000).unwrap() {
@@ -195,10 +194,10 @@ impl Listener {
                     }
                 }
                 let missing = differs.missing.into_iter().collect();
-                active.stage = Stage::Fetch { standing, missing, is_given: true };
+                active.stage = Stage::Fetch { version, missing, is_given: true };
                 Ok(None)
             }
-            Stage::Fetch { standing, missing, is_given } => {
+            Stage::Fetch { version, missing, is_given } => {
                 let page: Vec<EntryId> = missing.drain(..missing.len().min(PAGE)).collect();
                 let found = publisher.entries(member, &page);
                 let held = self.index.entry(cluster).or_default();
@@ -214,7 +213,7 @@ impl Listener {
                     return Ok(None);
                 }
                 self.check(cluster, context)?;
-                Ok(is_whole.then_some(PullOutcome::Whole { standing: *standing, entries }))
+                Ok(is_whole.then_some(PullOutcome::Complete { version: *version, entries }))
             }
         }
     }
@@ -237,14 +236,14 @@ impl Listener {
         if !context.bugs.forgets_contact_head {
             active.met.iter().for_each(|head| self.learn(context.now, head));
         }
-        if let PullOutcome::Whole { standing, .. } = ended {
-            let before = self.whole.insert(cluster, standing);
-            if before > Some(standing) {
-                return Err(format!("peer {}: from {before:?} back to {standing:?}", self.at));
+        if let PullOutcome::Complete { version, .. } = ended {
+            let before = self.whole.insert(cluster, version);
+            if before > Some(version) {
+                return Err(format!("peer {}: from {before:?} back to {version:?}", self.at));
             }
             let publisher = context.publishers.iter().find(|one| one.cluster() == cluster).unwrap();
-            let published = publisher.published_at(standing);
-            let withdrawn = (1..=standing.sequence).filter(|n| !published.contains(n));
+            let published = publisher.published_at(version);
+            let withdrawn = (1..=version.sequence).filter(|n| !published.contains(n));
             self.gone.entry(cluster).or_default().extend(withdrawn);
             self.check(cluster, context)?;
         }
@@ -270,9 +269,9 @@ impl Listener {
     fn settle(&mut self) -> Result<(), String> {
         for (cluster, kept) in self.registry.take_changed() {
             let Some(kept) = kept else { return Err(format!("{cluster} was forgotten")) };
-            let before = self.written.get(&cluster).and_then(|before| before.standing);
-            if before > kept.standing {
-                return Err(format!("{cluster}: {:?} after {before:?}", kept.standing));
+            let before = self.written.get(&cluster).and_then(|before| before.version);
+            if before > kept.version {
+                return Err(format!("{cluster}: {:?} after {before:?}", kept.version));
             }
             self.written.insert(cluster, kept);
         }
@@ -291,7 +290,7 @@ impl Listener {
             let is_there = self.index.get(cluster).is_some_and(|held| !held.is_empty());
             assert!(self.registry.restore(context.now.0, kept.clone(), is_there));
             // A catalog whose entries are missing is pulled again.
-            kept.standing = kept.standing.filter(|_| is_there || kept.held == 0);
+            kept.version = kept.version.filter(|_| is_there || kept.held == 0);
         }
     }
 

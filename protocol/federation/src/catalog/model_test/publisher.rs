@@ -49,7 +49,7 @@ struct Member {
 
 /// A member's response to a reconciliation message.
 pub(super) struct Compared {
-    pub(super) standing: CatalogVersion,
+    pub(super) version: CatalogVersion,
     pub(super) head: Bytes,
     pub(super) message: Bytes,
 }
@@ -101,8 +101,8 @@ impl Publisher {
     }
 
     /// Returns the entries published at a version.
-    pub(super) fn published_at(&self, standing: CatalogVersion) -> &BTreeSet<u64> {
-        &self.states[usize::try_from(standing.sequence).unwrap()]
+    pub(super) fn published_at(&self, version: CatalogVersion) -> &BTreeSet<u64> {
+        &self.states[usize::try_from(version.sequence).unwrap()]
     }
 
     fn change(&mut self, prng: &mut Prng) {
@@ -200,7 +200,7 @@ impl Publisher {
         heads
     }
 
-    fn standing(&self, member: usize) -> CatalogVersion {
+    fn version(&self, member: usize) -> CatalogVersion {
         CatalogVersion { epoch: 1, sequence: self.members[member].applied as u64 }
     }
 
@@ -212,8 +212,8 @@ impl Publisher {
         let others = (0..self.members.len()).filter(|at| *at != member);
         let entries = self.states[self.members[member].applied].len() as u64;
         let contacts = [member].into_iter().chain(others).map(contact).collect();
-        let standing = self.standing(member);
-        Head { standing, entries, contacts, issued: wall, ..head(self.seed, 0) }
+        let version = self.version(member);
+        Head { version, entries, contacts, issued: wall, ..head(self.seed, 0) }
             .sign(&self.key)
             .unwrap()
     }
@@ -228,7 +228,7 @@ impl Publisher {
     pub(super) fn compare(&self, member: usize, message: &[u8], wall: WallTime) -> Compared {
         let published = &self.states[self.members[member].applied];
         Compared {
-            standing: self.standing(member),
+            version: self.version(member),
             head: self.head(member, wall),
             message: items(published).answer(message).unwrap(),
         }

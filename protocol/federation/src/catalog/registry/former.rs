@@ -26,6 +26,6 @@ impl CatalogRegistry {
     pub(super) fn predates_former_head(&self, head: &Head) -> bool {
         let cluster = head.cluster();
         !self.states.contains_key(&cluster)
-            && self.former.get(&cluster).is_some_and(|(last, _)| head.standing < last.standing)
+            && self.former.get(&cluster).is_some_and(|(last, _)| head.version < last.version)
     }
 }

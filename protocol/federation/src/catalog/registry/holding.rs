@@ -46,7 +46,7 @@ impl CatalogRegistry {
     pub fn holding(&self, cluster: ClusterId) -> Option<Holding> {
         let state = self.states.get(&cluster)?;
         Some(Holding {
-            latest: state.head.standing,
+            latest: state.head.version,
             signed_head: state.signed.clone(),
             heard_at: state.head.issued,
             stored: state.stored_version,

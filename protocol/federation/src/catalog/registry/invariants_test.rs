@@ -73,7 +73,7 @@ impl ClusterState {
             "only a catalog that does not fit has a summary"
         );
         invariant!(
-            self.forwarded_version <= Some(self.head.standing),
+            self.forwarded_version <= Some(self.head.version),
             "a head is recorded before it is forwarded"
         );
         invariant!(self.violations < CATALOG_FAULTS_MAX, "repeated violations lead to a ban");

@@ -118,7 +118,7 @@ impl CatalogRegistry {
             return false;
         }
         let mut state = ClusterState::new(now, head, record.head);
-        (state.stored_version, state.stored_entries) = (record.standing, record.held);
+        (state.stored_version, state.stored_entries) = (record.version, record.held);
         state.current_at = record.current_at;
         (state.stored_since, state.used_at) = (record.since, record.used_at);
         state.is_partial = state.is_behind();
@@ -149,7 +149,7 @@ impl CatalogRegistry {
         let Some(state) = self.states.get_mut(&head.cluster()) else { return };
         // While gossip brings heads, a confirmation would make the next one look too early to forward.
         let is_overdue = now.since(state.last_seen) > CATALOG_REFRESH + CATALOG_HEAD_PAUSE;
-        if is_overdue && state.head.standing == head.standing {
+        if is_overdue && state.head.version == head.version {
             state.last_seen = now;
             if !state.is_behind() && !state.is_partial {
                 state.current_at = state.current_at.and(Some(wall));
@@ -190,12 +190,12 @@ impl CatalogRegistry {
             return if is_forwarded { HeadOutcome::New(cluster) } else { HeadOutcome::Old };
         }
         let clusters = self.clusters();
-        let standing = head.standing;
+        let version = head.version;
         let Some(state) = self.states.get_mut(&cluster) else {
             let mut state = ClusterState::new(now, head, bytes.clone());
             state.prefer(now, self.preferred.get(&cluster).cloned());
             if is_gossip {
-                (state.forwarded_at, state.forwarded_version) = (now, Some(standing));
+                (state.forwarded_at, state.forwarded_version) = (now, Some(version));
             }
             return self.admit(now, wall, cluster, state);
         };
@@ -212,7 +212,7 @@ impl CatalogRegistry {
             state.update_head(now, wall, head, bytes.clone());
             self.changed.insert(cluster);
         } else if !closes_for_others
-            && (standing < state.head.standing || state.forwarded_version >= Some(standing))
+            && (version < state.head.version || state.forwarded_version >= Some(version))
         {
             return HeadOutcome::Old;
         }
@@ -227,7 +227,7 @@ impl CatalogRegistry {
             return HeadOutcome::Soon;
         }
         (state.forwarded_at, state.forwarded_version) =
-            (now, state.forwarded_version.max(Some(standing)));
+            (now, state.forwarded_version.max(Some(version)));
         HeadOutcome::New(cluster)
     }
 

@@ -29,7 +29,7 @@ pub struct Pull {
     pub contacts: Vec<String>,
     /// The minimum acceptable version. A contact that lags behind it would bring back withdrawn
     /// entries.
-    pub standing: CatalogVersion,
+    pub version: CatalogVersion,
     /// The entry count that the head declares.
     pub entries: u64,
     /// The quota reserved for this pull: the declared count plus room to grow.
@@ -45,16 +45,16 @@ pub struct Pull {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PullOutcome {
     /// All entries of a version are now stored.
-    Whole { standing: CatalogVersion, entries: u64 },
+    Complete { version: CatalogVersion, entries: u64 },
     /// No contact responded, or the transfer was interrupted.
     Unreached,
     /// A contact sent invalid data.
-    Lied,
+    Invalid,
     /// There is no room even for the summary.
     Crowded,
     /// The summary of a version is now stored.
     Summed {
-        standing: CatalogVersion,
+        version: CatalogVersion,
         /// The size of the summary.
         bytes: u64,
     },
@@ -191,7 +191,7 @@ impl CatalogRegistry {
             cluster,
             key: state.head.key,
             contacts: state.contacts(),
-            standing: state.head.standing.max(state.stored_version.unwrap_or_default()),
+            version: state.head.version.max(state.stored_version.unwrap_or_default()),
             entries: state.head.entries,
             entries_max,
             is_too_large: state.is_too_large,
@@ -224,15 +224,16 @@ impl CatalogRegistry {
         // Charge for each entry received, whatever the result, to limit the load from a constantly
         // changing catalog. A first copy is not a change, and must not delay the next one.
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
-        let is_first = state.stored_version.is_none() && matches!(end, PullOutcome::Whole { .. });
+        let is_first =
+            state.stored_version.is_none() && matches!(end, PullOutcome::Complete { .. });
         let cost = if is_first { Duration::ZERO } else { CATALOG_CHANGE_PAUSE * taken };
         state.cost_repaid_at = state.cost_repaid_at.max(now).after(cost);
         let free = CATALOG_CHANGE_PAUSE * CATALOG_CHANGES_FREE;
         state.throttled_until = now.after(state.cost_repaid_at.since(now).saturating_sub(free));
         match end {
-            PullOutcome::Whole { standing, entries } => {
+            PullOutcome::Complete { version, entries } => {
                 (state.stored_version, state.stored_entries, state.current_at) =
-                    (Some(standing), entries, Some(wall));
+                    (Some(version), entries, Some(wall));
                 state.is_partial = false;
                 state.outdated_at = Some(state.pull_started_at).filter(|_| state.is_behind());
                 (state.failures, state.violations, state.banned_until) = (0, 0, None);
@@ -245,15 +246,15 @@ impl CatalogRegistry {
                 state.failures = state.failures.saturating_add(1);
             }
             PullOutcome::Crowded => state.next_pull_at = now.after(SUMMARY_CROWDED_PAUSE),
-            PullOutcome::Summed { standing, bytes } => {
-                state.summary_version = Some(standing);
+            PullOutcome::Summed { version, bytes } => {
+                state.summary_version = Some(version);
                 (state.failures, state.violations, state.banned_until) = (0, 0, None);
                 state.is_slow =
                     took > CATALOG_SLOW + Duration::from_secs(bytes / SUMMARY_PART_BYTES as u64);
                 let pause = Duration::from_secs(bytes / SUMMARY_RATE_BYTES);
                 state.next_pull_at = now.after(pause.max(SUMMARY_PAUSE));
             }
-            PullOutcome::Lied => {
+            PullOutcome::Invalid => {
                 state.violations += 1;
                 state.failures = state.failures.saturating_add(1);
                 state.back_off(now);

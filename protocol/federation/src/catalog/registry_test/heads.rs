@@ -26,7 +26,7 @@ fn accepts_newer_heads_and_ignores_older_ones() {
     assert_eq!(hear(&mut registry, 60, &earlier, 1), HeadOutcome::Old, "rolled back");
     assert!(matches!(hear(&mut registry, 60, &head(1, 9), 2), HeadOutcome::Refused(_)));
     assert_eq!(hear(&mut registry, 60, &head(1, 6), 1), HeadOutcome::New(id(1)));
-    let next_epoch = Head { standing: CatalogVersion { epoch: 2, sequence: 1 }, ..head(1, 1) };
+    let next_epoch = Head { version: CatalogVersion { epoch: 2, sequence: 1 }, ..head(1, 1) };
     assert_eq!(hear(&mut registry, 61, &next_epoch, 1), HeadOutcome::New(id(1)));
 }
 
@@ -74,7 +74,7 @@ fn rapid_changes_are_recorded_but_not_all_forwarded() {
     let mut registry = CheckedRegistry::new(limits());
     hear(&mut registry, 1, &head(1, 1), 1);
     assert_eq!(hear(&mut registry, 1, &head(1, 2), 1), HeadOutcome::Soon);
-    assert_eq!(registry.next_pull(at(1).0).unwrap().standing.sequence, 2);
+    assert_eq!(registry.next_pull(at(1).0).unwrap().version.sequence, 2);
     assert_eq!(hear(&mut registry, 2, &head(1, 3), 1), HeadOutcome::New(id(1)));
 }
 

@@ -58,9 +58,9 @@ fn pull_many(
     while !registry.evict_for_next_pull(now, wall).is_empty() {}
     let pull = registry.next_pull(now)?;
     let held = match end {
-        PullOutcome::Whole { entries, .. } => Some(entries),
+        PullOutcome::Complete { entries, .. } => Some(entries),
         PullOutcome::Unreached
-        | PullOutcome::Lied
+        | PullOutcome::Invalid
         | PullOutcome::Crowded
         | PullOutcome::Summed { .. } => None,
     };
@@ -69,7 +69,7 @@ fn pull_many(
 }
 
 fn whole(sequence: u64, entries: u64) -> PullOutcome {
-    PullOutcome::Whole { standing: CatalogVersion { epoch: 1, sequence }, entries }
+    PullOutcome::Complete { version: CatalogVersion { epoch: 1, sequence }, entries }
 }
 
 /// Returns a head issued at `seconds`.

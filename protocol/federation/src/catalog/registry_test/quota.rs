@@ -54,7 +54,7 @@ fn quotas_bound_what_is_pulled() {
     );
     assert!(registry.next_pull(at(1).0).unwrap().is_too_large);
     let summed =
-        PullOutcome::Summed { standing: CatalogVersion { epoch: 1, sequence: 2 }, bytes: 9 };
+        PullOutcome::Summed { version: CatalogVersion { epoch: 1, sequence: 2 }, bytes: 9 };
     registry.pulled(at(1), id(1), summed, (None, 0));
     // Its head declares a smaller catalog.
     hear(&mut registry, 600, &head(1, 3), 1);
@@ -94,7 +94,7 @@ fn oversized_catalog_is_summarised_at_a_limited_rate() {
     let mut registry = CheckedRegistry::new(limits());
     let large = |sequence| Head { entries: 101, ..head(1, sequence) };
     let summed = |sequence, bytes| PullOutcome::Summed {
-        standing: CatalogVersion { epoch: 1, sequence },
+        version: CatalogVersion { epoch: 1, sequence },
         bytes,
     };
     hear(&mut registry, 0, &large(1), 1);

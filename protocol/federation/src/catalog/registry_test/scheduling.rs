@@ -63,7 +63,7 @@ fn never_pulls_a_version_older_than_the_stored_one() {
     assert_eq!(registry.next_pull(at(30).0), None, "a newer version is stored");
     hear(&mut registry, 40, &head(1, 10), 1);
     assert_eq!(
-        registry.next_pull(at(40).0).unwrap().standing,
+        registry.next_pull(at(40).0).unwrap().version,
         CatalogVersion { epoch: 1, sequence: 10 }
     );
     let mut registry = CheckedRegistry::new(limits());
@@ -73,7 +73,7 @@ fn never_pulls_a_version_older_than_the_stored_one() {
     registry.pulled(at(1), first.cluster, whole(5, 3), (None, 0));
     assert_eq!(registry.next_pull(at(1).0), None, "a lagging contact is not retried at once");
     assert_eq!(
-        registry.next_pull(at(3).0).unwrap().standing,
+        registry.next_pull(at(3).0).unwrap().version,
         CatalogVersion { epoch: 1, sequence: 6 }
     );
 }
@@ -84,11 +84,11 @@ fn repeated_invalid_data_causes_a_temporary_ban() {
     hear(&mut registry, 0, &head(1, 5), 1);
     let mut second = 0;
     for _ in 0..CATALOG_FAULTS_MAX {
-        while pull(&mut registry, second, PullOutcome::Lied).is_none() {
+        while pull(&mut registry, second, PullOutcome::Invalid).is_none() {
             second += 1;
         }
     }
-    assert_eq!(known(&registry, second, 1).reach, Reachability::CutOff);
+    assert_eq!(known(&registry, second, 1).reach, Reachability::Banned);
     hear(&mut registry, second + 600, &head(1, 6), 1);
     assert_eq!(pull(&mut registry, second + 600, whole(6, 1)), None);
     let after = second + CATALOG_BAN.as_secs();

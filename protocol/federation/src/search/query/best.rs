@@ -6,7 +6,7 @@
 use protocol_base::limits::{SEARCH_CLAUSES_MAX, SEARCH_QUERY_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{Clause, Condition, FILTER_NAMES, Query, QueryError, QueryParser, TAKEN_TAG, has_word};
+use super::{Clause, Condition, FILTER_NAMES, Query, QueryError, QueryParser, has_word};
 
 /// Longest query that a user can enter. It fits a long paragraph.
 pub const BEST_QUERY_BYTES_MAX: usize = 4_096;
@@ -152,8 +152,7 @@ fn shared_terms(text: &str) -> Option<Vec<Term<'_>>> {
     let mut shared = Vec::new();
     for term in terms(text) {
         let Clause { excludes, wanted } = &term.clause;
-        let is_private = matches!(filter_name(term.source), Some("owner" | "taken" | "cluster"))
-            || matches!(wanted, Condition::Tag { name, .. } if name == TAKEN_TAG);
+        let is_private = matches!(filter_name(term.source), Some("owner" | "taken" | "cluster"));
         if !is_private {
             shared.push(term);
         } else if !excludes && !matches!(wanted, Condition::Cluster(_)) {

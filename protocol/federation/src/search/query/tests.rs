@@ -143,7 +143,6 @@ fn a_date_filter_is_validated_and_never_leaves_the_cluster() {
     assert_eq!(parse("tag:taken=2024-07").clauses[0].wanted.taken_range(), None);
     assert_eq!(Query::parse("taken:2024-13").unwrap_err().at, 6);
     assert_eq!(parse("oslo taken:2024").for_others(), None);
-    assert_eq!(parse("oslo tag:\0taken=2024").for_others(), None);
     assert_eq!(parse("oslo -taken:2024").for_others().as_deref(), Some("oslo"));
 }
 

@@ -201,7 +201,7 @@ impl Step<'_> {
             Op::BeginUpload { upload, ttl_ms } => self.begin_upload(*upload, *ttl_ms),
             Op::RenewUpload { upload } => self.renew_upload(*upload),
             Op::EndUpload { upload } => self.apply_end_upload(*upload),
-            Op::Expire { lease, renewals } => self.expire(lease, *renewals),
+            Op::Expire { lease, renewed_index } => self.expire(lease, *renewed_index),
             Op::LockAcquire { name, owner, ttl_ms } => self.acquire(name, owner, *ttl_ms),
             Op::LockRenew { name, owner, fence, ttl_ms } => {
                 self.renew_lock(name, owner, *fence, *ttl_ms)

@@ -79,7 +79,7 @@ pub(in crate::metadata) fn is_orphaned(
         return Ok(true);
     }
     let created: Option<u64> = table::get(source, &keys::user_created(user))?;
-    Ok(created.is_some_and(|created| created > lease.renewals))
+    Ok(created.is_some_and(|created| created > lease.renewed_index))
 }
 
 pub(in crate::metadata) fn liveness(

@@ -158,7 +158,7 @@ impl Generator {
         match self.prng.index(leases.len()) {
             Some(index) if !self.one_in(8) => {
                 let stale = u64::from(self.one_in(3));
-                (leases[index].id.clone(), leases[index].renewals - stale)
+                (leases[index].id.clone(), leases[index].renewed_index - stale)
             }
             _ => (LeaseId::Upload(self.upload()), 0),
         }
@@ -232,14 +232,14 @@ impl Generator {
 
     pub(super) fn upload_op(&mut self, world: &World) -> Op {
         let session = self.pick(&self.sessions.clone());
-        let (lease, renewals) = self.lease(world);
+        let (lease, renewed_index) = self.lease(world);
         match self.below(8) {
             0 => Op::OpenSession { raft_id: self.below(3), ttl_ms: 1000 },
             1 => Op::RenewSession { session },
             2 | 3 => Op::BeginUpload { upload: self.upload(), ttl_ms: 1000 },
             4 => Op::RenewUpload { upload: self.upload() },
             5 => Op::EndUpload { upload: self.upload() },
-            _ => Op::Expire { lease, renewals },
+            _ => Op::Expire { lease, renewed_index },
         }
     }
 }

@@ -87,7 +87,7 @@ fn head(cluster: u32) -> anyhow::Result<Bytes> {
     let head = Head {
         key: key.public(),
         name: DisplayName::new("somewhere").context("invalid name")?,
-        standing: CatalogVersion { epoch: 1, sequence: 10_000 },
+        version: CatalogVersion { epoch: 1, sequence: 10_000 },
         entries: 10_000,
         peers: MEMBERS,
         contacts: (1..=MEMBERS).map(contact).collect(),

@@ -180,7 +180,7 @@ impl Run {
                     self.violate(Property::Genuine, format!("the reader has entries {held:?}"));
                 }
                 let known = reader.node().map(|node| node.catalogs().known()).unwrap_or_default();
-                if known.iter().any(|known| known.reach == Reachability::CutOff) {
+                if known.iter().any(|known| known.reach == Reachability::Banned) {
                     self.violate(Property::Heals, "a holder's lie got a cluster banned".to_owned());
                 }
             }

@@ -47,8 +47,7 @@ impl Overlay {
         env.spawn("mock", async move {
             while let Some(guest) = guests.recv().await {
                 let mut response = OverlayResponse::NotFound;
-                if let Ok(OverlayRequest::Parts(request)) = OverlayRequest::decode(&guest.question)
-                {
+                if let Ok(OverlayRequest::Parts(request)) = OverlayRequest::decode(&guest.payload) {
                     let mut parts = Vec::new();
                     for wanted in &request.blocks {
                         let block = blocks.iter().find(|it| wanted.cid().matches(it));
@@ -58,7 +57,7 @@ impl Overlay {
                     }
                     response = OverlayResponse::Parts(parts);
                 }
-                drop(guest.answer.send(response.encode().unwrap()));
+                drop(guest.reply.send(response.encode().unwrap()));
             }
         });
     }

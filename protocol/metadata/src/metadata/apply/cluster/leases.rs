@@ -30,9 +30,9 @@ impl Step<'_> {
         check_limit(Bounded::Leases, totals.leases, LEASES_MAX)?;
         totals.leases += 1;
         self.set_totals(&totals)?;
-        let renewals = self.index;
-        self.set(keys::lease(&id), &Lease { id: id.clone(), ttl_ms, renewals, user })?;
-        self.effect(Effect::LeaseChanged { id, ttl_ms, renewals });
+        let renewed_index = self.index;
+        self.set(keys::lease(&id), &Lease { id: id.clone(), ttl_ms, renewed_index, user })?;
+        self.effect(Effect::LeaseChanged { id, ttl_ms, renewed_index });
         Ok(())
     }
 
@@ -48,11 +48,11 @@ impl Step<'_> {
             check_ttl(ttl_ms)?;
             lease.ttl_ms = ttl_ms;
         }
-        lease.renewals = self.index;
+        lease.renewed_index = self.index;
         self.set(keys::lease(id), &lease)?;
-        let Lease { ttl_ms, renewals, .. } = lease;
-        self.effect(Effect::LeaseChanged { id: id.clone(), ttl_ms, renewals });
-        Ok(Outcome::Leased { renewals })
+        let Lease { ttl_ms, renewed_index, .. } = lease;
+        self.effect(Effect::LeaseChanged { id: id.clone(), ttl_ms, renewed_index });
+        Ok(Outcome::Leased { renewed_index })
     }
 
     /// Ends a lease and returns whether it existed.
@@ -69,10 +69,10 @@ impl Step<'_> {
     }
 
     /// Ends a lease and releases its resource, unless it was renewed after the leader read it.
-    pub(crate) fn expire(&mut self, id: &LeaseId, renewals: u64) -> Result<Outcome, Stop> {
+    pub(crate) fn expire(&mut self, id: &LeaseId, renewed_index: u64) -> Result<Outcome, Stop> {
         self.require_admin()?;
         let lease: Option<Lease> = self.get(&keys::lease(id))?;
-        if lease.is_none_or(|lease| lease.renewals != renewals) {
+        if lease.is_none_or(|lease| lease.renewed_index != renewed_index) {
             return Ok(Outcome::Expired { ended: false });
         }
         match id {

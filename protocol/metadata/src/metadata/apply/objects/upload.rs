@@ -160,7 +160,7 @@ impl Step<'_> {
             return Err(Refusal::UploadExpired { upload }.into());
         }
         self.create_lease(id, ttl_ms)?;
-        Ok(Outcome::Leased { renewals: self.index })
+        Ok(Outcome::Leased { renewed_index: self.index })
     }
 
     pub(crate) fn renew_upload(&mut self, upload: OwnerId) -> Result<Outcome, Stop> {
