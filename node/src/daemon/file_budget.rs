@@ -60,13 +60,17 @@ impl FileBudget {
         let share = |full: usize| (full * available / wanted).max(1);
         http.connections_max = share(http.connections_max);
         http.rejections_max = share(http.rejections_max);
-        let mut s3 = ServerOptions::default();
-        s3.connections_max = share(S3_CONNECTIONS_MAX);
-        s3.rejections_max = share(S3_REJECTIONS_MAX);
-        s3.error_format = ErrorFormat::S3;
-        let mut website = ServerOptions::default();
-        website.connections_max = share(WEBSITE_CONNECTIONS_MAX);
-        website.rejections_max = share(WEBSITE_REJECTIONS_MAX);
+        let s3 = ServerOptions {
+            connections_max: share(S3_CONNECTIONS_MAX),
+            rejections_max: share(S3_REJECTIONS_MAX),
+            error_format: ErrorFormat::S3,
+            ..ServerOptions::default()
+        };
+        let website = ServerOptions {
+            connections_max: share(WEBSITE_CONNECTIONS_MAX),
+            rejections_max: share(WEBSITE_REJECTIONS_MAX),
+            ..ServerOptions::default()
+        };
         let peer_connections = share(PEER_CONNECTIONS_MAX);
         if available < wanted {
             warn!(

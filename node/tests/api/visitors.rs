@@ -52,8 +52,7 @@ async fn stalled_uploads_leave_slots_for_other_links_and_addresses() {
 async fn one_address_cannot_take_every_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let mut options = ServerOptions::default();
-    options.connections_max = 8;
+    let options = ServerOptions { connections_max: 8, ..ServerOptions::default() };
     let router = axum::Router::new().fallback(async || "served");
     tokio::spawn(serve(listener, router, options, CancellationToken::new()));
     let mut idle = Vec::new();

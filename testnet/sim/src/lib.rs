@@ -3,6 +3,7 @@
 //! The seed determines every delay, lost message and crash, and the data that survives a power cut.
 //! Two runs of a seed print the same digest. A simulated daemon never uses the host's clock,
 //! entropy, files or sockets.
+#![expect(clippy::missing_panics_doc, reason = "a panic fails the simulated run")]
 
 mod clock;
 mod command;

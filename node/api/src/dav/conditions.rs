@@ -70,8 +70,10 @@ impl DavView<'_> {
     }
 
     fn state_of(&self, path: &DavPath, entry: Option<&DavEntry>) -> Result<ResourceState> {
-        let mut state = ResourceState::default();
-        state.etag = entry.and_then(|entry| entry.validators().etag());
+        let mut state = ResourceState {
+            etag: entry.and_then(|entry| entry.validators().etag()),
+            ..ResourceState::default()
+        };
         state.tokens.extend(self.lock(path)?.map(|lock| lock.holder.token()));
         Ok(state)
     }

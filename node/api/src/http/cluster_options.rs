@@ -65,13 +65,13 @@ pub(super) async fn set(
 
 async fn describe(api: &Api, freshness: Freshness) -> Options {
     let read = |state: &dyn Source| {
-        let mut options = api::ClusterOptions::default();
-        options.url = query::cluster_url(state)?;
-        options.degraded_writes = query::allows_degraded_writes(state)?;
-        options.wait_for_zones = Some(query::waits_for_zones(state)?);
-        options.audience = Some(audience_document(friends::query::audience(state)?));
-        options.list_people = Some(query::lists_people(state)?);
-        Ok(options)
+        Ok(api::ClusterOptions {
+            url: query::cluster_url(state)?,
+            degraded_writes: query::allows_degraded_writes(state)?,
+            wait_for_zones: Some(query::waits_for_zones(state)?),
+            audience: Some(audience_document(friends::query::audience(state)?)),
+            list_people: Some(query::lists_people(state)?),
+        })
     };
     Ok(Json(api.node.meta().read(freshness, read).await?))
 }

@@ -22,11 +22,13 @@ pub(super) async fn show(
     let read = |state: &dyn Source| Ok((query::cluster_url(state)?, https::authority(state)?));
     let (url, authority) = api.node.meta().read(Freshness::Local, read).await?;
     let snapshot = services.monitor.status().await?;
-    let mut endpoints = api::Endpoints::default();
-    endpoints.cluster_id = api.node.cluster().to_string();
-    endpoints.url = url;
-    endpoints.local_name = api.node.peers().stats().details().local_name;
-    endpoints.ca_fingerprint = authority.map(|it| api::certificate_fingerprint(&it.certificate));
+    let mut endpoints = api::Endpoints {
+        cluster_id: api.node.cluster().to_string(),
+        url,
+        local_name: api.node.peers().stats().details().local_name,
+        ca_fingerprint: authority.map(|it| api::certificate_fingerprint(&it.certificate)),
+        ..api::Endpoints::default()
+    };
     for api::PeerStatus { peer, .. } in &snapshot.peers {
         let mut endpoint = api::PeerEndpoint::default();
         endpoint.peer_id.clone_from(&peer.peer_id);

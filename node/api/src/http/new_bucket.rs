@@ -130,9 +130,11 @@ pub(super) async fn announce(
 ) -> Response {
     let user = caller.user().name.clone();
     let describe = move |state: &dyn Source| {
-        let mut created = CreatedBucket::default();
-        created.trash_period_ms = trash::period(state, &name)?;
-        created.private = home::is_private(state, &name)?;
+        let mut created = CreatedBucket {
+            trash_period_ms: trash::period(state, &name)?,
+            private: home::is_private(state, &name)?,
+            ..CreatedBucket::default()
+        };
         if let Some(Bucket { owner, .. }) = query::bucket(state, &name)?
             && home::of(state, &owner)?.as_ref() == Some(&name)
         {

@@ -32,8 +32,8 @@ pub(super) async fn reach(
             let refusal = Refusal::NoObject { bucket: bucket.clone(), key: key.clone() };
             return Err(Stop::Refused(Fault::from(refusal).into()));
         };
-        let mut reach = api::WriterReach::default();
-        reach.version = object.version.to_string();
+        let mut reach =
+            api::WriterReach { version: object.version.to_string(), ..api::WriterReach::default() };
         if let Some(writer) = Principal::named(state, &object.owner)?
             && let Some(theirs) = writer.rights(state, bucket)?
         {

@@ -115,9 +115,11 @@ pub(super) async fn replace(
     caller.meta(&api).submit(command, COMMIT_TIMEOUT).await?;
     // A replayed request did not store the root above.
     let root = stored(&api, Freshness::Latest).await?;
-    let mut response = api::RootCertificate::default();
-    response.pem = authority::pem(&root);
-    response.fingerprint = api::certificate_fingerprint(&root.certificate);
+    let mut response = api::RootCertificate {
+        pem: authority::pem(&root),
+        fingerprint: api::certificate_fingerprint(&root.certificate),
+        ..api::RootCertificate::default()
+    };
     let cross = api.node.meta().read(Freshness::Local, https::cross_certificates).await?;
     response.overlap_ends_ms = cross.first().and_then(|der| Some(Validity::of(der)?.end_ms));
     Ok(Json(response))

@@ -37,10 +37,11 @@ impl Validity {
     /// 180 days, because every device must install its successor.
     pub(crate) fn status(self, kind: &str) -> CertificateStatus {
         let notice_days = if kind == "root" { 180 } else { 30 };
-        let mut status = CertificateStatus::default();
-        status.kind = kind.to_owned();
-        status.expires_ms = self.end_ms;
-        status.overdue_ms = self.end_ms - (self.length_ms() / 6).min(notice_days * DAY_MS);
-        status
+        CertificateStatus {
+            kind: kind.to_owned(),
+            expires_ms: self.end_ms,
+            overdue_ms: self.end_ms - (self.length_ms() / 6).min(notice_days * DAY_MS),
+            ..CertificateStatus::default()
+        }
     }
 }

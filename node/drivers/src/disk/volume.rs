@@ -56,8 +56,10 @@ type FileStamp = (u64, u64, u64, i64, i64);
 impl VolumeDir {
     /// Returns a volume that shares the fate of the databases.
     pub(super) fn only(dir: PathBuf, health: Health) -> Self {
-        let mut volume = Volume::default();
-        volume.path = dir.parent().unwrap_or(&dir).display().to_string();
+        let volume = Volume {
+            path: dir.parent().unwrap_or(&dir).display().to_string(),
+            ..Volume::default()
+        };
         let (presence, verified) = Default::default();
         Self { volume, health, dir, marker: None, sharers: 1, presence, verified }
     }

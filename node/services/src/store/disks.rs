@@ -128,15 +128,17 @@ impl<E: Env> Store<E> {
             }
             separate => separate.flatten(),
         };
-        let mut data_dir = DiskStatus::default();
-        data_dir.state = match data_space.map(room_on) {
-            None => DiskState::Unknown,
-            Some(0) => DiskState::Full,
-            Some(_) => DiskState::Online,
+        let data_dir = DiskStatus {
+            state: match data_space.map(room_on) {
+                None => DiskState::Unknown,
+                Some(0) => DiskState::Full,
+                Some(_) => DiskState::Online,
+            },
+            free_bytes: data_space.map(|space| space.free_bytes),
+            total_bytes: data_space.map(|space| space.total_bytes),
+            errors: self.shared.data_dir_errors(),
+            ..DiskStatus::default()
         };
-        data_dir.free_bytes = data_space.map(|space| space.free_bytes);
-        data_dir.total_bytes = data_space.map(|space| space.total_bytes);
-        data_dir.errors = self.shared.data_dir_errors();
         let mut disks = Vec::new();
         let mut sum = None;
         let mut room = 0;

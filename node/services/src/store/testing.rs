@@ -225,9 +225,8 @@ impl MemoryDisk {
     /// Adds one of several volumes, for the next store that starts.
     pub(crate) fn add_volume(&self, size_bytes: u64) {
         let volumes = &mut self.lock().volumes;
-        let mut volume = Volume::default();
-        volume.path = format!("/{}", volumes.len());
-        volume.size_bytes = size_bytes;
+        let volume =
+            Volume { path: format!("/{}", volumes.len()), size_bytes, ..Volume::default() };
         volumes.push(MemoryVolume { volume, ..MemoryVolume::default() });
     }
 

@@ -68,12 +68,14 @@ impl State {
     }
 
     pub(super) fn describe(&self, index: usize) -> Volume {
-        let mut volume = Volume::default();
-        volume.path = format!("/disk{index}");
-        volume.size_bytes = VOLUME_BYTES;
-        volume.is_separate = self.are_volumes_separate();
-        volume.is_draining = self.volumes[index].is_draining;
-        volume.read_only = self.volumes[index].is_read_only.then(|| "read-only".to_owned());
+        let mut volume = Volume {
+            path: format!("/disk{index}"),
+            size_bytes: VOLUME_BYTES,
+            is_separate: self.are_volumes_separate(),
+            is_draining: self.volumes[index].is_draining,
+            read_only: self.volumes[index].is_read_only.then(|| "read-only".to_owned()),
+            ..Volume::default()
+        };
         // The other volumes look fine at startup, and fail during recovery.
         let is_noticed = index.is_multiple_of(2) && self.configured().len() > 1;
         volume.missing = (is_noticed && !self.is_working(index)).then(|| "not mounted".to_owned());

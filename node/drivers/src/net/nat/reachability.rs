@@ -121,14 +121,19 @@ impl Reachability {
     }
 
     pub(in crate::net) fn report(&self) -> Reach {
-        let mut reach = Reach::default();
-        reach.direct = match self.verdict {
-            Verdict::Unknown => None,
-            Verdict::Reachable(_) => Some(true),
-            Verdict::Unreachable => Some(false),
+        let mut reach = Reach {
+            direct: match self.verdict {
+                Verdict::Unknown => None,
+                Verdict::Reachable(_) => Some(true),
+                Verdict::Unreachable => Some(false),
+            },
+            has_public_interface: self
+                .listening
+                .iter()
+                .filter_map(ip_of)
+                .any(|ip| ip.is_ipv4() && is_public_ip(ip)),
+            ..Reach::default()
         };
-        reach.has_public_interface =
-            self.listening.iter().filter_map(ip_of).any(|ip| ip.is_ipv4() && is_public_ip(ip));
         let socket = |mapped: Vec<Multiaddr>| {
             let first =
                 mapped.iter().find_map(|at| Some(format!("{}:{}", ip_of(at)?, port_of(at))));

@@ -54,8 +54,7 @@ impl UploadCopies {
 ///
 /// It lists uploads instead of names, because a rename can move a name behind the cursor.
 pub(super) async fn count<E: Env>(context: &ObjectContext<E>) -> Result<CopyCount, Fault> {
-    let mut total = CopyCount::default();
-    total.margin = Margin::UNLIMITED;
+    let mut total = CopyCount { margin: Margin::UNLIMITED, ..CopyCount::default() };
     let mut unreadable = BTreeMap::new();
     let mut pacer = context.meta.walk_pacer().urgent();
     let mut cursor = None;

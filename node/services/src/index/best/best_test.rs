@@ -271,8 +271,7 @@ fn hidden_documents_segments_and_caches_change_no_result() {
         let prng = &mut Prng::new(seed);
         let mut files = random_files(prng, "photos", 4 << seed);
         let alone = Indexes::of(&files);
-        let mut memory = MemoryBudget::default();
-        memory.total_bytes = seed << 17;
+        let memory = MemoryBudget { total_bytes: seed << 17, ..MemoryBudget::default() };
         let names = Index::new(None, Fields::new(), IndexKind::Names, &memory).unwrap();
         let mixed = Indexes(names, ContentIndex::in_memory().unwrap());
         let mut replaced = files.clone();
