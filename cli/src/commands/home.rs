@@ -23,7 +23,7 @@ pub(super) async fn run(endpoints: &Endpoints, creates: bool, json: bool) -> Res
 
 /// Returns the name of the home, after creating it if the user has none.
 pub(super) async fn create(endpoints: &Endpoints) -> Result<String, Fault> {
-    let detail = "cannot create your home: the cluster needs an upgrade to feature level 4";
+    let detail = "cannot create your home: an administrator must first run `shoal cluster upgrade`";
     fetch(endpoints, true).await?.bucket.ok_or_else(|| Fault::new(Kind::NotFound, detail))
 }
 

@@ -19,7 +19,7 @@ fn with_home() -> Fixture {
 fn mkdir_creates_the_home_and_says_where_the_folder_is() {
     let f = Fixture::new();
     f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":null}"#)]);
-    assert_exit(&f.run("mkdir Family"), 3, "feature level 4");
+    assert_exit(&f.run("mkdir Family"), 3, "shoal cluster upgrade");
     f.peer.script("POST /api/v1/home", &[(200, r#"{"bucket":"b"}"#)]);
     f.peer.script("PUT /api/v1/objects/", &[(201, "{}")]);
     assert_eq!(text(&f.run("mkdir family")), "Folder b/family/ is ready in your home\n");

@@ -124,7 +124,12 @@ pub(super) fn versions(check: &mut Check, status: &Status, _: &Facts) {
         check.report(Warning, format!("an older version runs on {older}"), UPGRADE);
     } else if (1..FeatureLevel::LATEST.0).contains(&status.feature_level) {
         let message = format!("the cluster is still at feature level {}", status.feature_level);
-        check.report(Warning, message, "Run `shoal cluster upgrade` to enable the newer features.");
+        let remedy = if status.feature_level < FeatureLevel::FLOOR.0 {
+            "Start the machines that are off. Once most voters are online, the cluster raises its level, and writes resume."
+        } else {
+            "Run `shoal cluster upgrade` to enable the newer features."
+        };
+        check.report(Warning, message, remedy);
     }
     check.or_pass(groups);
 }
