@@ -28,6 +28,7 @@ mod notifications;
 mod objects;
 mod oidc;
 mod open_files;
+mod openapi;
 mod people;
 mod permission_table;
 mod permissions;
