@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol_base::limits::{THIN_ROWS_STEP, THINNED_VERSIONS_MAX};
 use protocol_metadata::metadata::path_grant::{PathGrantOp, Recipient};
-use protocol_metadata::metadata::s3::{BucketChange, S3Op, hex};
+use protocol_metadata::metadata::s3::{BucketChange, Origin, PutObject, S3Op, hex};
 use protocol_metadata::metadata::share::ShareRefusal;
 use protocol_metadata::metadata::trash::{TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
@@ -13,7 +13,7 @@ use protocol_metadata::metadata::{
 };
 use protocol_samples::ops;
 
-use super::{begin, charge, set_quota, usage_of};
+use super::{begin, charge, part, set_bucket, set_quota, usage_of};
 use crate::cluster::{Applied, Cluster, assert_golden, command_line, name, object, root};
 
 const MINUTE_MS: u64 = 60_000;
@@ -148,6 +148,21 @@ fn trash_and_versioned_history_are_bounded_by_refusing_writes() {
         }
         assert!(save(cluster, "bob", "home-bob/0", 100).is_err());
     }
+}
+
+#[test]
+fn an_upload_completes_although_a_lowered_quota_has_filled_the_history() {
+    let cluster = &mut super::cluster();
+    cluster.set_versioning(true);
+    cluster.admin(thin("box", true));
+    save(cluster, "bob", "box/a", 600).unwrap();
+    save(cluster, "bob", "box/a", 1).unwrap();
+    let id = cluster.start("a");
+    part(cluster, id, 1, 50).unwrap();
+    cluster.admin(set_bucket("box", None, Some(100)));
+    assert_eq!(save(cluster, "bob", "box/b", 1), Err(TrashRefusal::HistoryFull.into()));
+    let whole = PutObject { origin: Origin::Multipart(id), size: 50, ..cluster.new_put("a", 1) };
+    cluster.submit(whole).expect("its parts already counted");
 }
 
 #[test]

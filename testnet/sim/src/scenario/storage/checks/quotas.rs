@@ -51,7 +51,10 @@ fn accounting(change: &Change<'_>, name: &BucketName) -> Result<(), String> {
     let all: u64 = contents().map(|it| it.size).sum();
     let (most, is_bounded) = if new.is_thinned {
         let fits = new.record.quota_bytes.is_none_or(|it| distinct <= it * HISTORY_QUOTA_FACTOR);
-        (files().map(|it| it[0].object.size()).sum(), fits || all <= old.record.bytes)
+        // Completing an upload turns parts into a version, and stores nothing more.
+        let joined = part_bytes(change.before, name).saturating_sub(part_bytes(change.after, name));
+        let has_not_grown = all <= old.record.bytes + joined;
+        (files().map(|it| it[0].object.size()).sum(), fits || has_not_grown)
     } else {
         (all, all + old.counted_bytes <= old.record.bytes + new.counted_bytes)
     };
@@ -96,9 +99,12 @@ fn owned<'a>(view: &'a View, user: &UserName) -> Vec<&'a BucketName> {
 
 /// Adds up the versions that count, which [`accounting`] checks, and the parts of unfinished uploads.
 fn bytes(view: &View, bucket: &BucketName) -> u64 {
+    part_bytes(view, bucket) + view.buckets.get(bucket).map_or(0, |it| it.counted_bytes)
+}
+
+fn part_bytes(view: &View, bucket: &BucketName) -> u64 {
     let uploads = view.multiparts.values().filter(|upload| upload.name.bucket == *bucket);
-    let parts = uploads.flat_map(|upload| &upload.parts).map(|part| part.size);
-    parts.chain(view.buckets.get(bucket).map(|it| it.counted_bytes)).sum()
+    uploads.flat_map(|upload| &upload.parts).map(|part| part.size).sum()
 }
 
 fn objects(view: &View, bucket: &BucketName) -> u64 {
