@@ -24,7 +24,7 @@ install_tools() {
         programs+=(certutil:libnss3-tools pdftotext:poppler-utils /usr/sbin/miniupnpd:miniupnpd-nftables)
     fi
     if selected acme https findings friends upgrade home surfaces; then programs+=(ip:iproute2 curl:curl openssl:openssl); fi
-    if selected acme https; then programs+=(pebble:pebble); fi
+    if selected acme https; then programs+=(pebble:pebble zstd:zstd); fi
     if selected home && can_boot_containers; then
         programs+=(systemd-nspawn:systemd-container certutil:libnss3-tools dpkg-shlibdeps:dpkg-dev)
         need_machine_tree

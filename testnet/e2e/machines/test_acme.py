@@ -2,6 +2,7 @@
 
 import base64
 import re
+import subprocess
 import time
 
 from harness import certificates
@@ -19,6 +20,14 @@ PKCS8_KEY = re.compile(rb"\x30\x81\x87\x02\x01\x00.{132}", re.DOTALL)
 
 def orders(peer):
     return peer.daemon.log.read_text().count("ordering an ACME certificate")
+
+
+def keys_in_backup(cluster):
+    """Returns the P-256 keys in a backup. Each page is a Zstandard frame, and zstd stops at the bytes after one."""
+    backup = cluster.http("GET", "/api/v1/cluster/backup")
+    frames = [backup[found.start() :] for found in re.finditer(re.escape(b"\x28\xb5\x2f\xfd"), backup)]
+    pages = [subprocess.run(["zstd", "-dc"], input=frame, capture_output=True, check=False).stdout for frame in frames]
+    return {key for page in pages for key in PKCS8_KEY.findall(page)}
 
 
 def test_renewal(suite):
@@ -103,7 +112,7 @@ def test_lost_machine(suite):
     wait_until("the advice", lambda: "had the key" in str(cluster.certificate_findings()), 0.5)
 
     def keys():
-        return set(PKCS8_KEY.findall(cluster.http("GET", "/api/v1/cluster/backup")))
+        return keys_in_backup(cluster)
 
     exposed = keys()
     assert len(exposed) == 3, "expected the keys of the root, the account and the certificate"
@@ -147,9 +156,7 @@ def test_server_requests(suite):
 def test_name_constraints(suite):
     cluster = Machines(suite, "--tls=auto", size=1)
     assert cluster.shoal("cluster", "ca").strip() == CLUSTER_ROOT.read_text().strip()
-    # Unlike the CLI, a plain request gets an uncompressed backup.
-    backup = cluster.http("GET", "/api/v1/cluster/backup")
-    keys = set(PKCS8_KEY.findall(backup))
+    keys = keys_in_backup(cluster)
     assert len(keys) == 1, f"the backup has {len(keys)} P-256 keys"
     CLUSTER_ROOT.with_suffix(".key").write_bytes(keys.pop())
 
