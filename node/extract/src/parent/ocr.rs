@@ -108,7 +108,8 @@ pub(super) struct Reading {
     /// It has no page breaks, which would shift the page numbers of a PDF.
     pub(super) text: Text,
     recognised_characters: usize,
-    /// Whether most of some page was not recognised.
+    /// Whether a third of some page was not recognised. Half would be too lenient, because many
+    /// letters look like others upside down: tesseract is sure that `opens` is `suado`.
     is_doubtful: bool,
 }
 
@@ -130,9 +131,9 @@ impl Reading {
                 Err(_) => {}
             }
         }
-        let is_doubtful = pages
-            .values()
-            .any(|&(recognised, doubtful)| doubtful >= recognised.max(DOUBTFUL_CHARACTERS_MIN));
+        let is_doubtful = pages.values().any(|&(recognised, doubtful)| {
+            doubtful >= DOUBTFUL_CHARACTERS_MIN && 2 * doubtful >= recognised
+        });
         let recognised_characters = pages.values().map(|(recognised, _)| recognised).sum();
         Self { text, recognised_characters, is_doubtful }
     }
@@ -190,5 +191,26 @@ impl Grey {
     fn turn_upside_down(&mut self) {
         let header_bytes = self.file.len() - self.width * self.height;
         self.file[header_bytes..].reverse();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_doubtful(words: &[(u8, &str)]) -> bool {
+        let rows = words.iter().map(|(confidence, word)| {
+            format!("5\t1\t1\t1\t1\t1\t0\t0\t9\t9\t{confidence}\t{word}")
+        });
+        let body = rows.collect::<Vec<_>>().join("\n");
+        Reading::parse(&Text { body, is_truncated: false }).is_doubtful
+    }
+
+    #[test]
+    fn a_page_is_doubtful_although_half_of_it_looks_like_words_upside_down() {
+        let turned = [(88, "uanas"), (93, "ye"), (87, "suado"), (50, "snoquey"), (36, "ay.")];
+        assert!(is_doubtful(&turned));
+        let upright = [(96, "The"), (96, "harbour"), (96, "opens"), (96, "at"), (41, "seven")];
+        assert!(!is_doubtful(&upright));
     }
 }
