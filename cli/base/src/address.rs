@@ -13,7 +13,8 @@ pub fn parse_all(texts: &[String]) -> Result<Vec<Url>, Fault> {
     texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty()).map(parse).collect()
 }
 
-/// Returns the base URL of a peer, ending in a slash. The scheme defaults to `http`.
+/// Returns the base URL of a peer, ending in a slash. The scheme defaults to `https`, or to `http`
+/// for this machine.
 fn parse(text: &str) -> Result<Url, Fault> {
     let invalid = |reason: &str| {
         // Credentials and query strings may hold secrets.
@@ -26,7 +27,10 @@ fn parse(text: &str) -> Result<Url, Fault> {
     if text.contains(char::is_whitespace) || text.matches("://").count() > 1 {
         return Err(invalid("it is not a single address (separate endpoints with commas)"));
     }
-    let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
+    let (scheme, rest) = text.split_once("://").unwrap_or_else(|| {
+        let is_local = Url::parse(&format!("http://{text}")).is_ok_and(|url| is_loopback(&url));
+        (if is_local { "http" } else { "https" }, text)
+    });
     if rest.starts_with('/') || rest.trim_end_matches('/').bytes().all(|byte| byte.is_ascii_digit())
     {
         return Err(invalid("the host is missing"));
@@ -65,6 +69,20 @@ mod tests {
             ["HTTPS://Peer", "https://peer:443/", "https://peer/api/v1/", "https://peer/#/files"]
         {
             assert_eq!(parse(text).unwrap().as_str(), "https://peer/", "{text}");
+        }
+    }
+
+    #[test]
+    fn an_address_without_a_scheme_means_https_beyond_loopback() {
+        for (text, scheme) in [
+            ("peer:4780", "https"),
+            ("192.0.2.7:4780", "https"),
+            ("localhost.example:4780", "https"),
+            ("localhost:4780", "http"),
+            ("[::1]:4780", "http"),
+            ("http://peer:4780", "http"),
+        ] {
+            assert_eq!(parse(text).unwrap().scheme(), scheme, "{text}");
         }
     }
 
