@@ -12,7 +12,7 @@ use protocol_api::oidc::OidcGroupMapping;
 pub(crate) enum OidcCommand {
     /// Set up the provider, or change some of its settings
     #[command(
-        after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt --discover-scopes\n\n\
+        after_help = "Example: shoal oidc configure --issuer https://id.example.net --client-id shoal --client-secret-file secret.txt --required-group family --discover-scopes\n\n\
         First register the redirect URI that `shoal oidc show` prints at the provider. Changes apply at once to users with a refresh token, and to others at their next sign-in."
     )]
     Configure(Box<OidcChanges>),
@@ -93,7 +93,7 @@ pub(crate) struct OidcChanges {
     /// Admit only the members of this group at the provider
     #[arg(long, value_name = "GROUP", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) required_group: Option<String>,
-    /// Admit everyone whom the provider signs in
+    /// Admit everyone whom the provider signs in; a new provider needs this or --required-group
     #[arg(long, conflicts_with = "required_group")]
     pub(crate) no_required_group: bool,
     /// How long a user's tokens work after the provider last confirmed the account, up to 365d [default for a new provider: 30d]

@@ -150,7 +150,7 @@ def configure(cluster: Cluster, provider: Glewlwyd) -> None:
     shown = cluster.shoal(
         *["oidc", "configure", "--issuer", provider.issuer, "--provider-ca", str(CERTIFICATE)],
         *["--client-id", "shoal", "--client-secret-file", secret.name, "--scopes", "openid"],
-        *["--map-group", "Staff=team", "--default-quota", "1GB"],
+        *["--map-group", "Staff=team", "--default-quota", "1GB", "--no-required-group"],
     )
     assert provider.issuer in shown and CLIENT_SECRET not in shown, shown
 
@@ -223,7 +223,8 @@ def main(suite: Suite) -> None:
     earlier = provider.issuer
     provider.issuer += "/"
     provider.rotate_key()
-    cluster.shoal("oidc", "configure", "--issuer", provider.issuer, "--client-secret-file", "client-secret")
+    options = ["--issuer", provider.issuer, "--client-secret-file", "client-secret", "--no-required-group"]
+    cluster.shoal("oidc", "configure", *options)
     cluster.shoal("oidc", "relink", "--issuer", earlier)
     sign_in(cluster, provider, ["team"])
     print("ok: the account moves to a new issuer")

@@ -92,7 +92,7 @@ def main(suite: Suite) -> None:
     Path("secret").write_text(CLIENT_SECRET)
     cluster.shoal(
         *["oidc", "configure", "--issuer", issuer, "--client-id", "shoal", "--client-secret-file", "secret"],
-        *["--scopes", "openid profile email offline_access"],
+        *["--scopes", "openid profile email offline_access", "--no-required-group"],
     )
     browser = sign_in(cluster)
 

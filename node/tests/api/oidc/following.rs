@@ -101,7 +101,8 @@ async fn accounts_carry_over_to_a_new_client_or_issuer() {
     relink(json!({ "from": "ann-2" })).expect(204).await;
     let earlier = office.issuer();
     office.provider = MockProvider::start().await;
-    let moved = json!({ "issuer": office.issuer(), "client_secret": CLIENT_SECRET });
+    let moved =
+        json!({ "issuer": office.issuer(), "client_secret": CLIENT_SECRET, "required_group": "" });
     let changed = office.configure(&moved).expect(200).await.json();
     assert_eq!(changed["earlier_issuers"], json!({ earlier: ["ann"] }));
     relink(json!({})).expect(204).await;

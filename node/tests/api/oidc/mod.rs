@@ -56,6 +56,7 @@ impl Office {
             "client_id": "shoal",
             "client_secret": CLIENT_SECRET,
             "mappings": [{ "provider_group": "Staff", "group": "team" }],
+            "required_group": "",
         });
         assert!(office.configure(&settings).expect(409).await.body.contains("cluster's URL"));
         let url = json!({ "url": daemon.url });
@@ -273,7 +274,7 @@ async fn groups_come_from_the_user_info_if_the_token_has_none() {
 async fn an_administrator_works_while_the_provider_is_down_and_never_sees_the_secret() {
     let office = Office::start().await;
     let daemon = &office.daemon;
-    let mut moved = json!({ "issuer": office.issuer() + "/" });
+    let mut moved = json!({ "issuer": office.issuer() + "/", "required_group": "" });
     assert!(office.configure(&moved).expect(400).await.body.contains("client secret"));
     moved["client_secret"] = CLIENT_SECRET.into();
     assert!(office.configure(&moved).expect(400).await.body.contains("names the issuer"));

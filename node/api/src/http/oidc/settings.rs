@@ -198,6 +198,15 @@ fn changed(mut provider: OidcProvider, set: SetOidcProvider) -> Result<OidcProvi
     if provider.revision == 0 && (set.issuer.is_none() || set.client_id.is_none()) {
         return Err(Failure::invalid("a new provider needs an issuer and a client ID"));
     }
+    if set.issuer.as_ref().is_some_and(|new| *new != provider.issuer)
+        && provider.required_group.is_none()
+        && set.required_group.is_none()
+    {
+        return Err(Failure::invalid(
+            "choose who may sign in: add --required-group GROUP, or --no-required-group to admit \
+             everyone who has an account at the provider (`required_group` in the API, empty for none)",
+        ));
+    }
     // Keeping the stored secret would disclose it to the new issuer.
     if set.issuer.as_ref().is_some_and(|new| *new != provider.issuer) && set.client_secret.is_none()
     {
