@@ -10,12 +10,12 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_api::{self as api, NewWebhook, SecretText, SetWebhook};
 use protocol_base::{Fault, WallTime};
-use protocol_metadata::metadata::Op;
 use protocol_metadata::metadata::notification::query::{self, Status};
 use protocol_metadata::metadata::notification::{
     Authorization, BACKLOG_DEFAULT, NotificationOp, Webhook, WebhookChange, WebhookName,
     WebhookSecret,
 };
+use protocol_metadata::metadata::{Op, Source};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::{named, proposed};
@@ -105,6 +105,9 @@ async fn set_webhook(
     let name = named(name.parse::<WebhookName>())?;
     let ca_cert = set.ca_cert.map(|pem| Some(pem).filter(|pem| !pem.is_empty()));
     named(check_webhook(set.url.as_deref(), ca_cert.as_ref().and_then(Option::as_deref)))?;
+    if let (Some(url), None) = (&set.url, &set.authorization) {
+        keep_authorization_at_home(&api, name.clone(), url).await?;
+    }
     let secret = set.rotate_secret.then(|| new_secret(&api));
     let change = Box::new(WebhookChange {
         url: set.url,
@@ -124,6 +127,25 @@ async fn set_webhook(
     };
     proposed(&api, &caller, &headers, Op::Notification(op)).await?;
     Ok(saved(&name, secret))
+}
+
+/// Refuses a new URL that would send a stored `Authorization` header to another server.
+async fn keep_authorization_at_home(
+    api: &Api,
+    name: WebhookName,
+    url: &str,
+) -> Result<(), Failure> {
+    let read = move |state: &dyn Source| {
+        Ok(query::authorization(state, &name)?.and(query::webhook(state, &name)?))
+    };
+    let Some(old) = api.node.meta().read(Freshness::Latest, read).await? else { return Ok(()) };
+    let origin = |url: &str| reqwest::Url::parse(url).ok().map(|url| url.origin());
+    if origin(&old.url) == origin(url) {
+        return Ok(());
+    }
+    Err(Failure::invalid(
+        "the stored Authorization header is for another server; give it again with the new URL, or remove it",
+    ))
 }
 
 /// Removes a webhook.
