@@ -220,7 +220,7 @@ pub(crate) struct Search {
     /// Rank names and text together, with word forms, typos and partial matches; with --best=false, every term must match [default: true on a terminal]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) best: Option<bool>,
-    /// As an administrator, include other people's homes, which --best leaves out
+    /// As an administrator, include other people's homes and private buckets
     #[arg(long)]
     pub(crate) all_homes: bool,
     /// Show only the results in this bucket or folder of the local cluster
@@ -232,6 +232,9 @@ pub(crate) struct Search {
     /// Search only the local cluster, so that no other cluster sees the query
     #[arg(long)]
     pub(crate) local: bool,
+    /// Also send the query to strangers whose catalogs are too large to search here
+    #[arg(long, conflicts_with = "local")]
+    pub(crate) ask_strangers: bool,
     /// Also search inside the published documents of other clusters, which then see the query
     #[arg(long, conflicts_with = "names_only")]
     pub(crate) contents: bool,

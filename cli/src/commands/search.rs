@@ -38,8 +38,9 @@ pub(crate) async fn run(endpoints: &Endpoints, args: &Search, json: bool) -> Res
             .parameter("q", &query)
             .parameter("limit", left)
             .parameter_if("mode", is_best.then_some("best"))
-            .parameter_if("homes", (is_best && args.all_homes).then_some("all"))
+            .parameter_if("homes", args.all_homes.then_some("all"))
             .parameter_if("contents", contents)
+            .parameter_if("ask_strangers", args.ask_strangers.then_some(true))
             .parameter_if("fold", folds.then_some(true))
             .parameter_if("cluster", args.cluster.as_ref())
             .parameter_if("after", after.as_ref());
@@ -246,7 +247,9 @@ fn cluster_warning(part: &Searched, shown: usize, stale_ms: u64) -> Option<Strin
             format!("{name} is unreachable and its catalog is not cached in full")
         }
         (SearchState::TooLarge, _) => {
-            format!("the catalog of {name} is too large to cache and was not searched")
+            format!(
+                "the catalog of {name} is too large to cache and was not searched; --ask-strangers sends it the query"
+            )
         }
         (SearchState::Unanswered, _) => {
             format!("{name} timed out; its results are missing")
@@ -289,6 +292,7 @@ mod tests {
             query: words.iter().map(|word| (*word).to_owned()).collect(),
             best: None,
             all_homes: false,
+            ask_strangers: false,
             cluster: None,
             local: false,
             contents: false,

@@ -103,7 +103,7 @@ async fn words_are_approximate_and_operators_are_strict() {
     assert_eq!(column(&plain, "key"), ["exact.txt"]);
     assert!(plain["hits"][0].get("match").is_none());
     let too_long = format!("mode=best&q={}", "a".repeat(4097));
-    for options in ["q=size:big", "mode=good", "homes=all", "mode=best&homes=ann", &too_long] {
+    for options in ["q=size:big", "mode=good", "homes=ann", &too_long] {
         admin.request(&format!("GET search?{options}")).expect(400).await;
     }
     admin.request("GET search?mode=best&q=cluster:nowhere").expect(404).await;
@@ -186,7 +186,7 @@ async fn the_unshared_part_of_a_home_leaves_no_trace_unless_an_administrator_ask
     let own = best(&admin, "dentist").await;
     assert_eq!([&own["total"], &own["other_homes"]], [2, 1]);
     assert_eq!(best(&admin, &format!("dentist bucket:{home}")).await["total"], 3);
-    for options in ["mode=best&homes=all", ""] {
+    for options in ["mode=best&homes=all", "homes=all"] {
         assert_eq!(search(&admin, options, "dentist").await["total"], 4);
     }
 }

@@ -18,7 +18,7 @@ pub(super) async fn set_indexed(daemon: &Daemon, bucket: &str, is_on: bool) {
 /// Waits until nothing is pending and an administrator finds exactly the sorted keys `expected`.
 pub(super) async fn wait_for_hits(daemon: &Daemon, query: &str, expected: &[&str]) -> Value {
     eventually(&format!("{query} in {expected:?}"), async || {
-        let found = get(&admin(daemon), &format!("search?q={query}")).await;
+        let found = get(&admin(daemon), &format!("search?homes=all&q={query}")).await;
         let is_settled =
             found["contents"]["pending"] == 0 && found["contents"]["building"] == false;
         let is_expected = keys(&found) == expected && found["total"] == expected.len();

@@ -81,7 +81,7 @@ async fn search_totals_and_scores_ignore_hidden_buckets() {
         daemon.put(&format!("vault/merger {number}"), "x").await;
     }
     eventually("the index", async || {
-        let found = daemon.admin("GET /api/v1/search").expect(200).await.json();
+        let found = daemon.admin("GET /api/v1/search?homes=all").expect(200).await.json();
         (found["total"] == 22).then_some(())
     })
     .await;

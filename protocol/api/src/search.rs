@@ -29,7 +29,7 @@ pub struct SearchPage {
     /// With `mode=best`, why a term that looks like a filter was searched as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<String>,
-    /// With `mode=best`, the number of other users' homes that `homes=all` would add. Omitted if 0.
+    /// The number of other users' homes and private buckets that `homes=all` would add. Omitted if 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub other_homes: u64,
 }
@@ -181,7 +181,8 @@ pub enum SearchState {
     Building,
     /// None of its peers responds. The last known catalog was searched.
     Unreachable,
-    /// Not searched: its catalog exceeds the local quota and no summary is available yet.
+    /// Not searched: its catalog exceeds the local quota, and it may not receive the query or has no
+    /// summary yet.
     TooLarge,
     /// Temporarily blocked for sending invalid data. The last valid catalog was searched.
     CutOff,

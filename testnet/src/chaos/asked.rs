@@ -1,7 +1,7 @@
 //! Searches a remote cluster whose catalog exceeds the local quota.
 //!
-//! Queries are forwarded to that cluster and its hits can be downloaded. If it stops responding,
-//! the search result says so.
+//! That cluster is a stranger, so it receives a query only on request. Its hits can be downloaded. If
+//! it stops responding, the search result says so.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use protocol_api::{SearchPage, SearchState};
 use reqwest::Method;
 
-use super::catalogs::{counts, known_cluster, put, search};
+use super::catalogs::{self, known_cluster, put};
 use super::contents::api;
 use super::context::Ctx;
 use super::outcome::call;
@@ -26,6 +26,8 @@ const OBJECTS: u32 = 40;
 
 /// Hits per page.
 const PAGE: usize = 9;
+
+const ASK: (&str, &str) = ("ask_strangers", "true");
 
 pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     let flags = vec!["--catalog-quota".to_owned(), QUOTA.to_string()];
@@ -51,6 +53,12 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     })
     .await
     .context("searching the remote cluster")?;
+    for mode in ["plain", "best"] {
+        let found = search_with(ctx, &b0, &[("q", "Kullen"), ("mode", mode)]).await?;
+        let is_skipped = found.total == 0 && state(&found, "a")? == SearchState::TooLarge;
+        ensure!(is_skipped, "a stranger received the query: {found:?}");
+    }
+    catalogs::counts(ctx, &b0, "Kullen cluster:a", 1).await?;
     // The catalog head may arrive after the summary.
     eventually(async || {
         let known = known_cluster(ctx, &b0, "a").await?;
@@ -73,7 +81,7 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     ensure!(secret.total == 0 && state(&secret, "a")? == SearchState::PassedOver, "{secret:?}");
     eventually(async || {
         let found =
-            api::search(&ctx.http, &b0, "Kullen & lighthouses", &[("mode", "best")]).await?;
+            api::search(&ctx.http, &b0, "Kullen & lighthouses", &[("mode", "best"), ASK]).await?;
         ensure!(found.total == 1 && found.hits[0].cid == root.to_string(), "{found:?}");
         Ok(())
     })
@@ -112,15 +120,29 @@ pub(super) async fn run(ctx: &Ctx) -> anyhow::Result<()> {
     for name in ["a0", "a1"] {
         cluster.net().resume(name)?;
     }
-    counts(ctx, &b0, "buoy", u64::from(OBJECTS) + 1).await
+    eventually(async || {
+        let found = search(ctx, &b0, "buoy").await?;
+        ensure!(found.total == u64::from(OBJECTS) + 1, "{} buoys", found.total);
+        Ok(())
+    })
+    .await
+}
+
+/// Searches strangers too.
+async fn search(ctx: &Ctx, url: &str, query: &str) -> anyhow::Result<SearchPage> {
+    search_with(ctx, url, &[("q", query), ASK]).await
+}
+
+async fn search_with(ctx: &Ctx, url: &str, query: &[(&str, &str)]) -> anyhow::Result<SearchPage> {
+    let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
+    call(request.query(query)).await.done()?.document()
 }
 
 /// Returns the keys on one page of results.
 async fn page(ctx: &Ctx, url: &str, after: usize) -> anyhow::Result<Vec<String>> {
-    let request = ctx.http.request(Method::GET, &format!("{url}/api/v1/search"));
     let (after, limit) = (after.to_string(), PAGE.to_string());
-    let request = request.query(&[("q", "buoy"), ("after", &after), ("limit", &limit)]);
-    let found: SearchPage = call(request).await.done()?.document()?;
+    let query = [("q", "buoy"), ("after", &after), ("limit", &limit), ASK];
+    let found = search_with(ctx, url, &query).await?;
     Ok(found.hits.into_iter().map(|hit| hit.key).collect())
 }
 

@@ -40,21 +40,24 @@ const PAGE_HITS_DEFAULT: usize = 20;
 /// or `local` to search only this one.
 ///
 /// A cluster whose catalog exceeds the local quota is queried remotely if it is likely to have good
-/// hits. That takes at most one second and adds at most 100 hits to `total`.
+/// hits. That takes at most one second and adds at most 100 hits to `total`. Unless it is a friend
+/// or is followed, it receives the query only if the request names it or sets `ask_strangers=true`.
 ///
 /// Words and phrases also match the text of documents in local buckets that have `index_contents`.
 /// Name matches rank first. `contents=true` also sends the query to other clusters, which search
 /// their published documents. `contents=false` searches only names and tags.
 ///
 /// By default, or with `mode=plain`, every word must match. `mode=best` ranks names, folders and text
-/// in one list, and adds word forms, typos and partial matches. It leaves out other users' homes,
-/// except for what they shared, unless an administrator sets `homes=all` or names one with `bucket:`.
+/// in one list, and adds word forms, typos and partial matches.
+///
+/// A search leaves out other users' homes and private buckets, except for what they shared, unless an
+/// administrator sets `homes=all` or names one with `bucket:`.
 ///
 /// With `fold=true`, hits with equal content become one, whose `holders` name the places that have it.
 #[utoipa::path(get, path = "/api/v1/search",
     params(("q" = Option<String>, Query), ("cluster" = Option<String>, Query), ("local" = Option<bool>, Query),
-        ("contents" = Option<bool>, Query), ("fold" = Option<bool>, Query),
-        ("homes" = Option<String>, Query, description = "`own` or `all`; needs `mode=best`"),
+        ("contents" = Option<bool>, Query), ("fold" = Option<bool>, Query), ("ask_strangers" = Option<bool>, Query),
+        ("homes" = Option<String>, Query, description = "`own` or `all`"),
         ("mode" = Option<String>, Query, description = "`plain` or `best`"),
         ("limit" = Option<usize>, Query), ("after" = Option<String>, Query)),
     responses((status = 200, body = api::SearchPage)))]
@@ -72,6 +75,8 @@ pub(super) async fn find(
         Some(true) => ContentScope::Everywhere,
         Some(false) => ContentScope::Off,
     };
+    let asks_strangers =
+        params.flag("ask_strangers")?.unwrap_or(false) || contents == ContentScope::Everywhere;
     let fold = params.flag("fold")?.unwrap_or(false);
     let limit = params.parse::<usize>("limit", "a number of hits")?.unwrap_or(PAGE_HITS_DEFAULT);
     let after =
@@ -79,12 +84,22 @@ pub(super) async fn find(
     if limit == 0 {
         return Err(Failure::invalid("limit must be at least 1"));
     }
-    let mode = Mode::parse(&mut params)?;
+    let is_best = match params.take("mode")?.as_deref() {
+        None | Some("plain") => false,
+        Some("best") => true,
+        Some(_) => return Err(Failure::invalid("mode must be plain or best")),
+    };
+    let has_all_homes = match params.take("homes")?.as_deref() {
+        None | Some("own") => false,
+        Some("all") => true,
+        Some(_) => return Err(Failure::invalid("homes must be own or all")),
+    };
     let invalid = |error: QueryError| Failure::invalid(error.to_string());
     let query = BestQuery::parse(&text).map_err(invalid)?;
     let operators = query.strict().clauses;
     let scope = match (local, cluster) {
-        (false, None) => Scope::All,
+        (false, None) if asks_strangers => Scope::All,
+        (false, None) => Scope::AllDiscreetly,
         (true, None) => Scope::Local,
         (false, Some(cluster)) => Scope::Cluster(cluster),
         (true, Some(_)) => {
@@ -95,14 +110,15 @@ pub(super) async fn find(
     let begun = api.node.env().now();
     let read = move |state: &dyn Source| {
         let friends = if fold { friends::query::friends(state)? } else { Vec::new() };
-        if mode == Mode::Best {
-            return Ok((own_shared_and_named(state, &caller.principal, &operators)?, friends));
-        }
-        Ok(((Visible::to(state, &caller.principal)?, 0), friends))
+        let visible = match has_all_homes {
+            true => (Visible::to(state, &caller.principal)?, 0),
+            false => own_shared_and_named(state, &caller.principal, &operators)?,
+        };
+        Ok((visible, friends))
     };
     let ((visible, other_homes), friends) = api.node.meta().read(GUARDED, read).await?;
     let notice = query.notice.clone();
-    let results = if mode == Mode::Plain {
+    let results = if !is_best {
         let query = BestQuery::parse_plain(&text).map_err(invalid)?;
         let search = ContentSearch { query, scope, contents, page, fold };
         Box::pin(api.node.search_contents(visible, search)).await?
@@ -113,27 +129,6 @@ pub(super) async fn find(
     let took_ms = millis(api.node.env().now().since(begun));
     let found = document(results, &friends, api.node.catalogs(), page);
     Ok(Json(api::SearchPage { took_ms, notice, other_homes, ..found }))
-}
-
-/// The valid combinations of the parameters `mode` and `homes`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    Plain,
-    Best,
-    BestInAllHomes,
-}
-
-impl Mode {
-    fn parse(params: &mut Params) -> Result<Self, Failure> {
-        match (params.take("mode")?.as_deref(), params.take("homes")?.as_deref()) {
-            (None | Some("plain"), None) => Ok(Self::Plain),
-            (Some("best"), None | Some("own")) => Ok(Self::Best),
-            (Some("best"), Some("all")) => Ok(Self::BestInAllHomes),
-            (Some("best"), Some(_)) => Err(Failure::invalid("homes must be own or all")),
-            (None | Some("plain"), Some(_)) => Err(Failure::invalid("homes needs mode=best")),
-            (Some(_), _) => Err(Failure::invalid("mode must be plain or best")),
-        }
-    }
 }
 
 /// Like [`Visible::to`], but an administrator finds in other users' homes only what was shared with

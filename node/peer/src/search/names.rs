@@ -55,7 +55,7 @@ impl<E: Env> SearchRun<'_, E> {
     async fn search_oversized(&self) -> Result<RemoteResults, Fault> {
         let Self { search, context, catalogs, .. } = *self;
         let query = &self.request.query;
-        let clusters = remote::oversized(&self.wanted.others);
+        let clusters = self.wanted.oversized.clone();
         let Some(index) = catalogs.index().filter(|_| !clusters.is_empty()) else {
             return Ok(RemoteResults::default());
         };

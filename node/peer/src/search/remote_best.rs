@@ -88,12 +88,12 @@ impl<E: Env> SearchRun<'_, E> {
         let unasked = RemoteBest { unasked_clusters, ..RemoteBest::default() };
         let contents = self.request.contents;
         let clusters =
-            if contents == ContentScope::Everywhere { others.clone() } else { oversized(others) };
+            if contents == ContentScope::Everywhere { others } else { &self.wanted.oversized };
         if clusters.is_empty() {
             return unasked;
         }
-        let key = RemoteQueryKey::new(&format!("{contents:?} {}", shared.text), others);
-        let ask = Box::pin(self.ask_clusters(shared, clusters, unasked.clone()));
+        let key = RemoteQueryKey::new(&format!("{contents:?} {}", shared.text), clusters);
+        let ask = Box::pin(self.ask_clusters(shared, clusters.clone(), unasked.clone()));
         let found =
             self.search.remote_best.get_or(key, self.context.env.now(), self.is_continued, ask);
         found.await.inspect_err(|err| warn!(%err, "remote search failed")).unwrap_or(unasked)

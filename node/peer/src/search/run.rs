@@ -104,8 +104,9 @@ impl Search {
         });
         let (name, buckets, friends) = read.await?;
         let here = self.own_part(context, name);
+        let (known, is_linked) = (catalogs.known(), |cluster| catalogs.links.is_linked(cluster));
         let wanted =
-            select_clusters(&request.query, &request.scope, &here, &catalogs.known(), &friends)?;
+            select_clusters(&request.query, &request.scope, &here, &known, &friends, is_linked)?;
         let buckets = buckets.map(|all| if wanted.own { all } else { CoveredBuckets::default() });
         let is_continued = page.after > 0;
         Ok(SearchRun {

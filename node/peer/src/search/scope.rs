@@ -16,6 +16,8 @@ pub enum Scope {
     /// All known clusters.
     #[default]
     All,
+    /// The same, but only friends, followed clusters and those that the query names receive it.
+    AllDiscreetly,
     /// This cluster.
     Local,
     /// Clusters with this name or ID.
@@ -37,6 +39,8 @@ pub enum ContentScope {
 pub(super) struct SelectedClusters {
     pub(super) own: bool,
     pub(super) others: Vec<ClusterStatus>,
+    /// Those of `others` that must receive the query, because their catalogs are too large, and may.
+    pub(super) oversized: Vec<ClusterStatus>,
     /// Whether `others` has every known cluster.
     pub(super) has_all_others: bool,
 }
@@ -55,6 +59,7 @@ pub(super) fn select_clusters(
     here: &Part,
     known: &[ClusterStatus],
     friends: &[Friend],
+    is_linked: impl Fn(ClusterId) -> bool,
 ) -> Result<SelectedClusters, Fault> {
     let named = |text: &str| -> Result<BTreeSet<ClusterId>, Fault> {
         // Any cluster can give itself a friend's name.
@@ -80,7 +85,7 @@ pub(super) fn select_clusters(
     let mut all: BTreeSet<ClusterId> = known.iter().map(|known| known.cluster).collect();
     all.insert(here.cluster);
     match scope {
-        Scope::All => {}
+        Scope::All | Scope::AllDiscreetly => {}
         Scope::Local => all.retain(|cluster| *cluster == here.cluster),
         Scope::Cluster(text) => all = named(text)?,
     }
@@ -95,9 +100,10 @@ pub(super) fn select_clusters(
     }
     let others = known.iter().filter(|known| all.contains(&known.cluster));
     let has_all_others = others.clone().count() == known.len();
-    Ok(SelectedClusters {
-        own: all.contains(&here.cluster),
-        others: others.cloned().collect(),
-        has_all_others,
-    })
+    let others: Vec<_> = others.cloned().collect();
+    let selects = |it: &Clause| !it.excludes && matches!(it.wanted, Condition::Cluster(_));
+    let is_discreet = *scope == Scope::AllDiscreetly && !query.clauses.iter().any(selects);
+    let mut oversized = super::remote::oversized(&others);
+    oversized.retain(|known| !is_discreet || is_linked(known.cluster));
+    Ok(SelectedClusters { own: all.contains(&here.cluster), others, oversized, has_all_others })
 }

@@ -179,7 +179,8 @@ async fn scan(user: &User<'_>, admin: &User<'_>, [real, absent]: [&Names; 2], se
 
 async fn wait_for_index(admin: &User<'_>, objects: u64) {
     eventually("the index", async || {
-        (admin.request("GET search").expect(200).await.json()["total"] == objects).then_some(())
+        (admin.request("GET search?homes=all").expect(200).await.json()["total"] == objects)
+            .then_some(())
     })
     .await;
 }

@@ -50,7 +50,9 @@ fn values(route: &str, name: &str) -> Vec<&'static str> {
         "at" => vec!["2025-01-01T00:00:00Z"],
         "month" => vec!["2024-07"],
         "cluster" if route.contains("/remote") => vec!["$user"],
-        "large" | "contents" | "fold" | "give_up_newer_names" => vec!["true"],
+        "large" | "contents" | "fold" | "give_up_newer_names" | "whole_home" | "ask_strangers" => {
+            vec!["true"]
+        }
         "mode" => vec!["best"],
         "homes" => vec!["all"],
         "peer" => vec!["$peer"],

@@ -33,7 +33,8 @@ pub(super) async fn find(
     limit: usize,
 ) -> anyhow::Result<SearchPage> {
     let request = http.request(Method::GET, &format!("{url}/api/v1/search"));
-    let request = request.query(&[("q", query), ("limit", &limit.to_string())]);
+    let request =
+        request.query(&[("q", query), ("ask_strangers", "true")]).query(&[("limit", limit)]);
     let response = request.send().await?;
     let (status, text) = (response.status(), response.text().await?);
     ensure!(status.is_success(), "{query:?} at {url}: {status} {text}");

@@ -29,7 +29,7 @@ use crate::search::remote_contents::{RemoteContents, search_remote_contents};
 use crate::search::remote_hits::needs_text;
 use crate::search::run::SearchRun;
 use crate::search::updater::name_of;
-use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit, remote};
+use crate::search::{ContentResults, ContentScope, Coverage, QueryOutcome, admit};
 
 /// The reported score of every hit inside a document. Scores from different indexes are not
 /// comparable, and no name hit on any page scores less.
@@ -64,8 +64,8 @@ impl<E: Env> SearchRun<'_, E> {
         let others: &[ClusterStatus] = if can_match_remotely { &self.wanted.others } else { &[] };
         let asked = match self.request.contents {
             ContentScope::Everywhere => others.to_vec(),
-            ContentScope::Local => remote::oversized(others),
-            ContentScope::Off => Vec::new(),
+            ContentScope::Local if can_match_remotely => self.wanted.oversized.clone(),
+            ContentScope::Local | ContentScope::Off => Vec::new(),
         };
         let has_contents = index.is_some() || !asked.is_empty();
         let _open = has_contents.then(|| admit(&self.search.content_state.open)).transpose()?;
