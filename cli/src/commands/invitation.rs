@@ -49,7 +49,11 @@ async fn print_message(endpoints: &Endpoints, link: &InvitationLink) -> Result<(
         None => link_base(endpoints).await,
     };
     let name = &link.invitation.user;
-    let mut message = format!("You are invited to Shoal. Your user name is {name}.\n\n");
+    let (opening, reset) = match link.is_reset {
+        true => ("You can reset your Shoal password", "&reset=true"),
+        false => ("You are invited to Shoal", ""),
+    };
+    let mut message = format!("{opening}. Your user name is {name}.\n\n");
     if let Some(page) = ca::trust_page(endpoints, &base).await {
         let fingerprint = endpoints.root().await?.fingerprint();
         message += &format!(
@@ -60,7 +64,7 @@ async fn print_message(endpoints: &Endpoints, link: &InvitationLink) -> Result<(
         message += "Open";
     }
     message += &format!(
-        " this link and choose your password:\n{}{}\nThe link works once, until {}. Keep it private.",
+        " this link and choose your password:\n{}{}{reset}\nThe link works once, until {}. Keep it private.",
         base_text(&base),
         link.path.0,
         human::date_and_time(&link.invitation.expires)

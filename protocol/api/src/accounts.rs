@@ -108,6 +108,9 @@ pub struct InvitationLink {
     pub secret: SecretText,
     /// The link, without the address of a peer. The secret is in its fragment.
     pub path: SecretText,
+    /// True if the user has a password, which the link replaces; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_reset: bool,
 }
 
 /// Body of `POST invitation/check`.

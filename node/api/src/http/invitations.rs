@@ -53,12 +53,14 @@ async fn create(
     let secret = session::new_secret(&api);
     let secret_hash = token::hash_of(&secret);
     let ttl_ms = create.expires_in_ms.unwrap_or(INVITATION_TTL_MS);
-    let op = LoginOp::Invite { user, secret_hash, ttl_ms };
+    let op = LoginOp::Invite { user: user.clone(), secret_hash, ttl_ms };
     // A client's idempotency key is not used: a replay would return a secret that was not stored.
     proposed(&api, &caller, &HeaderMap::new(), Op::Login(op)).await?;
     let invitation = document(&stored(&api, secret_hash).await?);
     let path = SecretText(format!("/#/invitation?secret={secret}"));
-    let link = api::InvitationLink { invitation, secret: SecretText(secret), path };
+    let read = move |state: &dyn Source| accounts::query::password(state, &user);
+    let is_reset = api.node.meta().read(Freshness::Local, read).await?.is_some();
+    let link = api::InvitationLink { invitation, secret: SecretText(secret), path, is_reset };
     Ok((StatusCode::CREATED, Json(link)))
 }
 
