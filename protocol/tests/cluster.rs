@@ -10,9 +10,9 @@ use protocol_base::{Cid, ClusterId, Codec, OwnerId, PeerId, WallTime};
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::s3::hex;
 use protocol_metadata::metadata::{
-    Access, AccessOp, Actor, ClockReading, Command, Content, ContentType, ControlOp, Draft,
-    FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Principal, Refusal,
-    RequestId, Role, StampedCommand, apply_stamped, upload_in,
+    Access, AccessOp, Actor, BucketSetting, ClockReading, Command, Content, ContentType, ControlOp,
+    Draft, FeatureLevel, Grant, Label, Member, MemberState, ObjectName, Op, Outcome, Principal,
+    Refusal, RequestId, Role, SettingOp, StampedCommand, apply_stamped, upload_in,
 };
 use protocol_samples::ops;
 
@@ -81,9 +81,17 @@ pub(crate) struct Cluster {
     pub(crate) client: Option<RequestContext>,
 }
 
+const AUDIENCE_PENDING: &[u8] = b"+\x14";
+
+/// Lets unrestricted users read a bucket.
+pub(crate) fn open(bucket: &str) -> Op {
+    Op::Setting(SettingOp::Bucket { name: name(bucket), setting: BucketSetting::Open })
+}
+
 impl Cluster {
     /// Returns a cluster at the latest level, with cluster time running. It has the users `admin`
-    /// (token 1), `bob`, who owns `docs`, and `ann`, who is restricted.
+    /// (token 1), `bob`, who owns `docs`, and `ann`, who is restricted. `docs` is not private, and the
+    /// audience is everyone.
     pub(crate) fn new() -> Self {
         Self::at_level(LATEST)
     }
@@ -126,6 +134,8 @@ impl Cluster {
         if level >= 4 {
             cluster.raise_level(level);
         }
+        // Choosing the audience with a command would shift the indexes in the golden vectors.
+        cluster.state.remove(AUDIENCE_PENDING);
         cluster
     }
 

@@ -92,6 +92,9 @@ struct Up {
     /// Start the clusters without each other's addresses, so that an invitation can link them.
     #[arg(long)]
     unlinked: bool,
+    /// Leave the audience to each cluster's first publication, instead of choosing everyone.
+    #[arg(long)]
+    no_audience: bool,
     /// Serve HTTPS with a throwaway CA, whose path is `ca_cert` in testnet.json.
     #[arg(long)]
     tls: bool,
@@ -132,6 +135,7 @@ impl Args {
                     lined: None,
                     uses_tls: up.tls,
                     is_unlinked: up.unlinked,
+                    has_no_audience: up.no_audience,
                 };
                 let mut net = runtime.block_on(Testnet::up(&up.network.dir, &options))?;
                 let prepared = runtime.block_on(async {

@@ -50,12 +50,12 @@ pub(crate) enum AccountCommand {
         #[arg(value_name = "NAME", value_parser = identifier)]
         name: Option<String>,
     },
-    /// Set or remove a user's password, which ends their browser sessions
+    /// Set or remove a user's password, which ends their other logins and browser sessions
     #[command(
         after_help = "Examples:\n  shoal user passwd\n  shoal user passwd ann < password.txt\n\n\
                       The password is read from a hidden prompt, or from standard input: one line with the new \
                       password, or two with the current and the new one. Only administrators can omit the current \
-                      password. The user's tokens stay valid without --revoke-keys."
+                      password. Such a reset also ends the device passwords, keys and tickets that were made with the old one."
     )]
     Passwd {
         /// User name [default: the authenticated user]

@@ -183,9 +183,9 @@ pub(crate) struct BucketSettings {
     /// Let search find words inside the bucket's documents, including the existing ones
     #[arg(long, value_name = "BOOL")]
     pub(crate) index_contents: Option<bool>,
-    /// Hide the bucket from unrestricted users, like a home; grants, shares and links keep working. This cannot be undone
-    #[arg(long)]
-    pub(crate) private: bool,
+    /// With --private=false, let unrestricted users read the bucket without a grant [default for a new bucket: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) private: Option<bool>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -204,7 +204,7 @@ pub(crate) enum UserCommand {
     },
     /// Create a user; let them sign in with `shoal user invite` or `shoal key create --user NAME`
     #[command(
-        after_help = "Example: shoal user create ann --restricted\n\nWithout --restricted, the user can read every bucket except the homes of others, and any file whose CID they know."
+        after_help = "Example: shoal user create scanner\n\nThe user sees only what they own or what is shared with them."
     )]
     Create {
         /// User name: 1 to 64 letters, digits, `.`, `_` or `-`
@@ -213,9 +213,9 @@ pub(crate) enum UserCommand {
         /// Make the user an administrator
         #[arg(long)]
         admin: bool,
-        /// Show the user only what they own or what is shared with them
-        #[arg(long, conflicts_with = "admin")]
-        restricted: bool,
+        /// With --restricted=false, also let the user read every bucket that is not private [default: true]
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", conflicts_with = "admin")]
+        restricted: Option<bool>,
     },
     /// Restrict a user, lift the restriction, or set their display name
     #[command(after_help = "Example: shoal user set ann --restricted")]
@@ -227,7 +227,7 @@ pub(crate) enum UserCommand {
         /// Show the user only what they own or what is shared with them
         #[arg(long, group = "change")]
         restricted: bool,
-        /// Let the user read every bucket
+        /// Also let the user read every bucket that is not private
         #[arg(long, group = "change")]
         unrestricted: bool,
         /// The name that people see, such as "Ann Lee"; an empty one removes it
@@ -275,7 +275,7 @@ pub(crate) enum UserCommand {
 pub(crate) enum KeyCommand {
     /// Create a token or an S3 key and print it; it cannot be shown again
     #[command(
-        after_help = "Examples:\n  shoal key create --user ann --label laptop --expires 30d\n  export $(shoal key create --s3 --user ann)\n  shoal key create --user laptop --keep-history docs"
+        after_help = "Examples:\n  shoal key create --user ann --label laptop --expires 30d\n  export $(shoal key create --s3 --bucket backups)\n  shoal key create --user laptop --keep-history docs"
     )]
     Create {
         /// User that the token authenticates [default: the current user]
@@ -290,6 +290,15 @@ pub(crate) enum KeyCommand {
         /// Create an S3 access key, printed as the variables that S3 clients read
         #[arg(long)]
         s3: bool,
+        /// Limit the S3 key to the objects of this bucket
+        #[arg(long, value_name = "BUCKET", value_parser = identifier, requires = "s3")]
+        bucket: Option<String>,
+        /// Give an administrator's S3 key their powers; otherwise it reaches only their own files
+        #[arg(long, requires = "s3", conflicts_with = "bucket")]
+        admin: bool,
+        /// Create a token that can only read /metrics; requires an administrator
+        #[arg(long, conflicts_with_all = ["s3", "keep_history"])]
+        metrics: bool,
         /// Let the user write to this bucket, but never remove its versions or change its settings
         ///
         /// Creates the user if needed. Enables the bucket's versioning, which cannot be undone, and
@@ -301,11 +310,16 @@ pub(crate) enum KeyCommand {
     #[command(after_help = "Example: shoal key ls")]
     Ls,
     /// Revoke a token or an S3 key
-    #[command(after_help = "Example: shoal key revoke 9f86d081")]
+    #[command(after_help = "Example: shoal key revoke 4711\n\n\
+                      Revoking a password login or a device password also ends the keys, tickets and \
+                      invitations that were made with it. The command lists them first.")]
     Revoke {
         /// Token ID from `shoal key ls`
         #[arg(value_name = "ID", value_parser = identifier)]
         id: String,
+        /// Only list what would end
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -451,12 +465,18 @@ pub(crate) enum ClusterCommand {
         /// Make uploads wait for a slow zone; with false they are faster, but can be at one site only for a while
         #[arg(long, value_name = "BOOL")]
         wait_for_zones: Option<bool>,
-        /// Who can search and fetch what you publish: everyone, or friends, which also lists what remains open
+        /// Who can search and fetch what you publish: friends, which lists what remains open, or everyone, which first lists what is published
         #[arg(long, value_name = "WHO", value_parser = super::friend::audience)]
         audience: Option<protocol_api::Audience>,
+        /// Widen the audience without asking
+        #[arg(long, requires = "audience")]
+        yes: bool,
         /// Let the users whom an administrator added see each other's names when they share
         #[arg(long, value_name = "BOOL")]
         list_people: Option<bool>,
+        /// Send no alerts or webhooks; a recovery turns this on, in case it is a drill
+        #[arg(long, value_name = "BOOL")]
+        hold_deliveries: Option<bool>,
     },
     /// Enable new features once every peer runs the current version
     #[command(after_help = "Example: shoal cluster upgrade\n\n\

@@ -91,6 +91,9 @@ pub(crate) enum FollowCommand {
         /// Publish the copy, so that the files stay available without their origin
         #[arg(long)]
         publish: bool,
+        /// Who may find and read what this cluster publishes: friends or everyone. Its first publication needs this
+        #[arg(long, value_name = "WHO", value_parser = audience, requires = "publish")]
+        audience: Option<Audience>,
         /// Start from the files in the folder, and fetch only those that are missing; none is
         /// overwritten, or published before `shoal follow approve`
         #[arg(long)]

@@ -41,8 +41,8 @@ pub(crate) use admin::{
 };
 pub(crate) use car::CarCommand;
 pub(crate) use object::{
-    Append, Cat, Copy, Download, List, Move, Publish, Remove, Restore, Search, Stat, Tags, Update,
-    Upload, Versions, Write,
+    Append, Cat, Copy, Download, List, Move, Publish, PublishTargets, Remove, Restore, Search,
+    Stat, Tags, Update, Upload, Versions, Write,
 };
 
 /// Store, retrieve and search files in a Shoal cluster
@@ -358,23 +358,23 @@ pub(crate) enum Command {
     Share(share::ShareCommand),
     /// Make objects searchable and readable by other clusters, and print their public links
     #[command(
-        after_help = "Examples:\n  shoal publish home-admin/Photos/oslo.jpg\n  shoal publish --recursive home-admin/Photos/2024/\n  shoal publish --folder home-admin/Photos/2024\n  shoal publish --bucket photos\n\n\
+        after_help = "Examples:\n  shoal publish home-admin/Photos/oslo.jpg --audience friends\n  shoal publish --recursive home-admin/Photos/2024/\n  shoal publish --folder home-admin/Photos/2024\n  shoal publish --bucket photos\n\n\
                       An object stays public after `update`, `write`, `append`, `tag` and `mv`. Uploading over it \
                       makes it private unless --public is given. Copies, restored versions and objects added \
                       later under the same prefix are private, unless you use --folder or --bucket.\n\n\
-                      Anyone who can reach a peer can read them, unless `shoal cluster config --audience friends` is set."
+                      The whole cluster has one audience, which an administrator chooses with its first publication."
     )]
     Publish(Publish),
     /// Make public objects private again
     #[command(
         after_help = "Examples:\n  shoal unpublish home-admin/Photos/oslo.jpg\n  shoal unpublish --recursive home-admin\n  shoal unpublish --bucket photos\n\n\
-                      This also removes the S3 public-read ACL from every version of an object, or with --bucket from the \
-                      bucket. With --bucket, objects that are public individually stay public. \
+                      This also removes the S3 public-read ACL from every version of an object, and from a whole \
+                      bucket. --recursive, --folder and --bucket all withdraw everything below their path. \
                       The bucket's policy is not changed; a warning says if it leaves anything public. \
                       Other clusters drop the objects from their search results at the next catalog update. \
                       Copies that were already downloaded are unaffected."
     )]
-    Unpublish(Publish),
+    Unpublish(PublishTargets),
     /// Link this cluster with the clusters of friends
     #[command(subcommand, after_help = "Example: shoal friend invite --as ben")]
     Friend(friend::FriendCommand),

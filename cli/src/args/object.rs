@@ -52,6 +52,9 @@ pub(crate) struct LabelArgs {
     /// Publish the object, so that other clusters can find and read it
     #[arg(long, requires = "to")]
     pub(crate) public: bool,
+    /// Who may find and read what this cluster publishes: friends or everyone. Its first publication needs this
+    #[arg(long, value_name = "WHO", value_parser = super::friend::audience, requires = "public")]
+    pub(crate) audience: Option<protocol_api::Audience>,
     /// Media type [default: guessed from the file's name]
     #[arg(long, value_name = "TYPE", requires = "to")]
     pub(crate) content_type: Option<String>,
@@ -62,7 +65,7 @@ pub(crate) struct LabelArgs {
 
 impl From<&LabelArgs> for Labels {
     fn from(args: &LabelArgs) -> Self {
-        let LabelArgs { tags, public, content_type, preserve } = args.clone();
+        let LabelArgs { tags, public, content_type, preserve, audience: _ } = args.clone();
         Self { tags, public, content_type, preserve }
     }
 }
@@ -260,6 +263,18 @@ pub(crate) struct Search {
 
 #[derive(Debug, Args)]
 pub(crate) struct Publish {
+    #[command(flatten)]
+    pub(crate) targets: PublishTargets,
+    /// Who may find and read what this cluster publishes: friends or everyone. Its first publication needs this
+    #[arg(long, value_name = "WHO", value_parser = super::friend::audience)]
+    pub(crate) audience: Option<protocol_api::Audience>,
+    /// Allow the target to be a whole home
+    #[arg(long)]
+    pub(crate) whole_home: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PublishTargets {
     /// BUCKET/KEY, or the CID of a file or directory that you uploaded without a name; with --recursive also BUCKET or BUCKET/PREFIX/; with --folder, BUCKET/PREFIX; with --bucket, BUCKET
     #[arg(required = true, value_name = "TARGET")]
     pub(crate) names: Vec<String>,

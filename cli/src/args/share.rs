@@ -6,8 +6,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use cli_base::target::BucketPrefix;
 use cli_base::value::{bytes, identifier};
 
-const LINK_OPTIONS: [&str; 7] =
-    ["fixed", "expires", "password", "upload", "max_size", "max_files", "label"];
+const LINK_OPTIONS: [&str; 8] =
+    ["fixed", "expires", "password", "upload", "max_size", "max_files", "label", "whole_home"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ShareCommand {
@@ -92,6 +92,9 @@ pub(crate) struct NewShare {
     /// Number of files that the drop box accepts [default: 1000]
     #[arg(long, value_name = "N", requires = "upload")]
     pub(crate) max_files: Option<u64>,
+    /// Allow the link to cover a whole home
+    #[arg(long)]
+    pub(crate) whole_home: bool,
     /// The link's purpose, which visitors do not see
     #[arg(long, value_name = "TEXT")]
     pub(crate) label: Option<String>,

@@ -1,20 +1,16 @@
-//! `shoal user` and `shoal key`: manage users and tokens. A new token is printed once and not
-//! stored.
+//! `shoal user`: manages users.
 
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::Pages;
-use cli_client::request::{ApiRequest, millis};
-use protocol_api::{
-    NewToken, NewUser, Secret, SetDisplayName, SetQuota, SetUser, Token, Tokens, User, Users,
-};
+use cli_client::request::ApiRequest;
+use protocol_api::{NewUser, SetDisplayName, SetQuota, SetUser, User, Users};
 use reqwest::Method;
-use serde_json::json;
 
 use super::{handover, invitation, suggest};
-use crate::args::{KeyCommand, UserCommand};
+use crate::args::UserCommand;
 
 /// Runs a `shoal user` subcommand.
 pub(crate) async fn users(
@@ -24,7 +20,8 @@ pub(crate) async fn users(
 ) -> Result<(), Failure> {
     match subcommand {
         UserCommand::Create { name, admin, restricted } => {
-            let body = NewUser { name: name.clone(), admin: *admin, restricted: *restricted };
+            let restricted = Some(restricted.unwrap_or(!admin));
+            let body = NewUser { name: name.clone(), admin: *admin, restricted };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
             show_changed(&request.json(&body).send(endpoints).await?, json)?;
             if json || !output::is_terminal() {
@@ -34,7 +31,7 @@ pub(crate) async fn users(
             output::suggestion(&format!("To get the invitation to send to {name}:"), &invite)
         }
         UserCommand::Add { name, admin } => {
-            let body = NewUser { name: name.clone(), admin: *admin, restricted: !admin };
+            let body = NewUser { name: name.clone(), admin: *admin, restricted: Some(!admin) };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {name}"));
             request.json(&body).execute(endpoints).await?;
             output::warning(&format!("created user {name}"));
@@ -119,9 +116,8 @@ fn show_changed(user: &User, json: bool) -> Result<(), Failure> {
             "{name} can read and delete every file, and manage users and peers"
         )),
         "user" => output::warning(&format!(
-            "{name} can read every bucket, including those of other users but not their homes, and \
-             any file whose CID they know, even after its share has ended; to limit them to their \
-             own files and those shared with them, run `shoal user set {name} --restricted`"
+            "{name} can read every bucket that is not private; to end that, run \
+             `shoal user set {name} --restricted`"
         )),
         _ => {}
     }
@@ -133,78 +129,4 @@ fn show(user: &User, json: bool) -> Result<(), Failure> {
         return output::json(user);
     }
     output::line(&output::plain(&format!("user {}  role {}", user.name, role(user))))
-}
-
-/// Runs a `shoal key` subcommand.
-pub(crate) async fn keys(
-    endpoints: &Endpoints,
-    subcommand: &KeyCommand,
-    json: bool,
-) -> Result<(), Failure> {
-    match subcommand {
-        KeyCommand::Create { user, label, expires, s3, keep_history } => {
-            if let (Some(bucket), Some(user)) = (keep_history, user) {
-                Box::pin(super::bucket_settings::keep_history(endpoints, bucket, user)).await?;
-            }
-            let expires_in_ms = expires.map(millis);
-            let body = NewToken { user: user.clone(), label: label.clone(), expires_in_ms };
-            if *s3 {
-                return super::s3_key::create(endpoints, &body, json).await;
-            }
-            let request = ApiRequest::write(Method::POST, "tokens", "create a token");
-            let secret: Secret = request.json(&body).send(endpoints).await?;
-            if json {
-                return output::json(&secret);
-            }
-            // Print only the token, so that a script can capture it.
-            output::whole_line(&output::plain(&secret.token))
-        }
-        KeyCommand::Ls => {
-            let request = ApiRequest::get("tokens", "list tokens");
-            let mut pages = Pages::new(endpoints, request, None, None);
-            let mut tokens = Tokens { tokens: Vec::new(), next: None };
-            while let Some(page) = pages.next::<Tokens>().await? {
-                tokens.tokens.extend(page.tokens);
-            }
-            if json {
-                return output::json(&tokens);
-            }
-            token_table(tokens.tokens)
-        }
-        KeyCommand::Revoke { id } => {
-            let (path, operation) =
-                (format!("tokens/{}", segment(id)), format!("revoke token {id}"));
-            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
-            if json {
-                return output::json(&json!({ "id": id }));
-            }
-            output::line(&output::plain(&format!("revoked token {id}")))
-        }
-    }
-}
-
-/// The expiry and access key columns appear only if they are needed, so that existing scripts keep
-/// their columns.
-pub(super) fn token_table(tokens: Vec<Token>) -> Result<(), Failure> {
-    let has_expiry = tokens.iter().any(|token| token.expires.is_some());
-    let has_s3_key = tokens.iter().any(|token| token.access_key.is_some());
-    let rows = tokens.into_iter().map(|token| {
-        let Token { id, user, created, label, expires, expired, access_key, .. } = token;
-        let (created, expires) =
-            (output::time_text(&created), expires.as_deref().map(output::time_text));
-        let expires = if expired { Some("expired".to_owned()) } else { expires };
-        let access_key = access_key.unwrap_or_else(|| "-".to_owned());
-        [id, user, created, expires.unwrap_or_else(|| "never".to_owned()), access_key, label]
-    });
-    if has_s3_key {
-        let header = ["ID", "USER", "CREATED", "EXPIRES", "ACCESS-KEY", "LABEL"];
-        output::narrowing_table(&header, &rows.collect::<Vec<_>>(), &["CREATED"])
-    } else if has_expiry {
-        let rows =
-            rows.map(|[id, user, created, expires, _, label]| [id, user, created, expires, label]);
-        output::table(["ID", "USER", "CREATED", "EXPIRES", "LABEL"], &rows.collect::<Vec<_>>())
-    } else {
-        let rows = rows.map(|[id, user, created, _, _, label]| [id, user, created, label]);
-        output::table(["ID", "USER", "CREATED", "LABEL"], &rows.collect::<Vec<_>>())
-    }
 }

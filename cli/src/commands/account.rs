@@ -31,9 +31,9 @@ pub(super) async fn run(
         AccountCommand::Passwd { name: Some(name), remove: true, revoke_keys } => {
             let path = format!("users/{}/password", segment(name));
             let operation = format!("remove the password of {name}");
-            ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
-            done(name, &format!("removed the password of {name}"), json)?;
-            Ok(account_state::after_password_change(endpoints, name, *revoke_keys).await?)
+            let request = ApiRequest::write(Method::DELETE, path, operation);
+            account_state::change_password(endpoints, name, request, *revoke_keys).await?;
+            done(name, &format!("removed the password of {name}"), json)
         }
         AccountCommand::Passwd { name, revoke_keys, .. } => {
             set_password(endpoints, name.as_deref(), *revoke_keys, json).await
@@ -113,9 +113,9 @@ async fn set_password(
     let body = SetPassword { password: SecretText(new), current_password: current.map(SecretText) };
     let path = format!("users/{}/password", segment(name));
     let request = ApiRequest::write(Method::PUT, path, format!("set the password of {name}"));
-    request.with_password().json(&body).execute(endpoints).await?;
-    done(name, &format!("set the password of {name} and ended their browser sessions"), json)?;
-    Ok(account_state::after_password_change(endpoints, name, revoke_keys).await?)
+    let request = request.with_password().json(&body);
+    account_state::change_password(endpoints, name, request, revoke_keys).await?;
+    done(name, &format!("set the password of {name} and ended their browser sessions"), json)
 }
 
 /// Runs a `shoal session` subcommand.

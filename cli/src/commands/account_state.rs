@@ -5,11 +5,11 @@ use cli_base::output;
 use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::request::ApiRequest;
-use protocol_api::{Tokens, User, UserState};
+use protocol_api::{User, UserState};
 use protocol_base::Fault;
 use reqwest::Method;
 
-use super::access::token_table;
+use super::key::{self, token_table};
 
 /// `action` is `disable` or `enable`.
 pub(super) async fn change(
@@ -43,24 +43,30 @@ pub(super) fn describe(user: &User) -> &'static str {
     }
 }
 
-/// Revokes a user's other keys, or says how to.
-pub(super) async fn after_password_change(
+/// Sends a request that changes a user's password, and reports which of their keys have ended.
+pub(super) async fn change_password(
     endpoints: &Endpoints,
     name: &str,
+    request: ApiRequest,
     revoke_keys: bool,
 ) -> Result<(), Fault> {
-    if !revoke_keys {
-        output::warning(&format!(
-            "the logins, device passwords and keys of {name} still work; to end them, repeat this \
-             with --revoke-keys, or choose from `shoal key ls`"
-        ));
-        return Ok(());
+    let before = key::list(endpoints).await?;
+    request.execute(endpoints).await?;
+    if revoke_keys {
+        let path = format!("users/{}/tokens", segment(name));
+        let operation = format!("revoke the keys of {name} after changing their password");
+        ApiRequest::write(Method::DELETE, path, operation).execute(endpoints).await?;
     }
-    let path = format!("users/{}/tokens", segment(name));
-    let request = ApiRequest::write(Method::DELETE, path, format!("revoke the keys of {name}"));
-    let revoked: Tokens = request.send(endpoints).await?;
-    for token in revoked.tokens {
-        output::warning(&format!("revoked token {} {:?}", token.id, token.label));
+    // Removing one's own password can end the login in use.
+    let Ok(after) = key::list(endpoints).await else { return Ok(()) };
+    for token in before.iter().filter(|token| after.iter().all(|it| it.id != token.id)) {
+        output::warning(&format!("ended {}", key::describe(token)));
+    }
+    if !revoke_keys && after.iter().any(|it| it.user == name && !it.login && !it.expired) {
+        output::warning(&format!(
+            "other keys of {name} still work; to end them, repeat this with --revoke-keys, or choose \
+             from `shoal key ls`"
+        ));
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ pub(crate) async fn run(
                 None => Vec::new(),
             };
             apply(endpoints, request(Method::PATCH, name, "change"), settings, json).await?;
-            if settings.private {
+            if settings.private == Some(true) {
                 let command = suggest::command(&["ls", name, "--public"]);
                 output::warning(&format!(
                     "its grants, shares, links and published files stay; to see what is public, run `{command}`"
@@ -103,7 +103,7 @@ fn body_of(settings: &BucketSettings) -> BucketUpdate {
         quota_objects: settings.quota_objects,
         index_contents: settings.index_contents,
         thin_history: settings.thin_history,
-        private: settings.private.then_some(true),
+        private: settings.private,
     }
 }
 
@@ -125,7 +125,7 @@ fn show(bucket: &Bucket, changed: &BucketSettings, json: bool) -> Result<(), Fai
     if changed.index_contents.is_some() {
         fields.push(("index-contents", bucket.index_contents.to_string()));
     }
-    if changed.private {
+    if changed.private.is_some() {
         fields.push(("private", bucket.private.to_string()));
     }
     if output::is_terminal() {
@@ -206,9 +206,11 @@ fn describe(
         let source = if bucket.keep_deleted_ms.is_some() { "" } else { " (the grace period)" };
         ("deleted kept", format!("{}{source}", period(millis)))
     }));
-    if bucket.private {
-        fields.push(("private", "yes: unrestricted users need a grant or a share".to_owned()));
-    }
+    let privacy = match bucket.private {
+        true => "yes: other users need a grant or a share",
+        false => "no: every unrestricted user can read it",
+    };
+    fields.push(("private", privacy.to_owned()));
     if bucket.thin_history {
         fields.push(("thin history", "yes: only current files count against quotas".to_owned()));
     }

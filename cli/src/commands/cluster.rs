@@ -130,7 +130,9 @@ pub(crate) async fn run(
             degraded_writes,
             wait_for_zones,
             audience,
+            yes,
             list_people,
+            hold_deliveries,
         } => {
             let change = SetClusterSettings {
                 replicas: *replicas,
@@ -143,7 +145,11 @@ pub(crate) async fn run(
                 wait_for_zones: *wait_for_zones,
                 audience: *audience,
                 list_people: *list_people,
+                hold_deliveries: *hold_deliveries,
             };
+            if *audience == Some(protocol_api::Audience::Everyone) {
+                super::audience::confirm_widening(endpoints, *yes).await?;
+            }
             settings::config(endpoints, &change, &options, *require_encryption, json).await
         }
         ClusterCommand::Upgrade => settings::upgrade(endpoints, json).await,

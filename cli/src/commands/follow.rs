@@ -20,7 +20,7 @@ pub(super) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let request = match command {
-        FollowCommand::Add { from, to, max_size, publish, adopt } => {
+        FollowCommand::Add { from, to, max_size, publish, audience, adopt } => {
             let origin = split_cluster(&from.bucket).filter(|(_, bucket)| !bucket.is_empty());
             let Some((cluster, bucket)) = origin else {
                 let detail = format!(
@@ -29,6 +29,9 @@ pub(super) async fn run(
                 return Err(Fault::new(Kind::Invalid, detail).into());
             };
             check_spelling(endpoints, &to.bucket).await?;
+            if *publish {
+                super::audience::settle(endpoints, *audience, async { Ok(()) }).await?;
+            }
             ApiRequest::write(Method::POST, "follows", format!("follow {from}")).json(&AddFollow {
                 cluster: cluster.to_owned(),
                 from: format!("{bucket}/{}", from.prefix),

@@ -65,7 +65,10 @@ pub(super) async fn run(
         }
         FriendCommand::Rm { name } => {
             change(Method::DELETE, "remove", name).execute(endpoints).await?;
-            if fetch(endpoints).await.is_ok_and(|list| list.audience == Audience::Everyone) {
+            let options = cli_client::discovery::options(endpoints).await;
+            if options
+                .is_ok_and(|it| it.audience == Some(Audience::Everyone) && !it.audience_pending)
+            {
                 output::warning(&format!(
                     "like everyone else, {name} can still read what you publish; to change that, run `shoal cluster config --audience friends`"
                 ));

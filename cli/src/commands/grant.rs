@@ -37,7 +37,7 @@ pub(crate) async fn run(
     if grant.unrestricted.take() == Some(true) {
         let adds = if args.write { "write access" } else { "the right to copy from it" };
         output::warning(&format!(
-            "{user} is unrestricted and can already read every bucket; the grant on {bucket} only adds {adds}"
+            "{user} is unrestricted and can already read {bucket}; the grant only adds {adds}"
         ));
     }
     if json {

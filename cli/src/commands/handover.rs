@@ -6,7 +6,6 @@ use cli_base::target::segment;
 use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
-use protocol_api::doctor::text::shell_word;
 use protocol_api::{GivenShare, GivenShares, Handover, HandoverRequest};
 use protocol_base::{Fault, Kind};
 use reqwest::Method;
@@ -43,13 +42,8 @@ pub(super) async fn hand_over(
         request.json(&HandoverRequest { to: to.to_owned() }).send(endpoints).await?;
     if done.was_disabled {
         output::warning(&format!(
-            "{name} was disabled, but the links and follows that passed on now work again"
+            "{name} was disabled, so their links have ended; their follows now work again"
         ));
-        for GivenShare { id, bucket, key, .. } in done.passed.iter().filter(|it| it.kind == "link")
-        {
-            let id = shell_word(id);
-            output::warning(&format!("`shoal share rm {id}` revokes the link to {bucket}/{key}"));
-        }
     }
     if json {
         return output::json(&json!({ "name": name, "handover": done }));

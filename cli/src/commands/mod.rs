@@ -4,6 +4,7 @@ mod access;
 mod account;
 mod account_state;
 mod alert;
+mod audience;
 mod audit;
 mod bucket;
 mod bucket_settings;
@@ -30,6 +31,7 @@ mod home;
 pub(crate) mod home_advice;
 mod import;
 mod invitation;
+mod key;
 mod list;
 mod lock;
 mod login;
@@ -49,7 +51,6 @@ mod remove;
 mod repair;
 mod replace;
 mod restore;
-mod s3_key;
 mod search;
 mod secret;
 mod settings;
@@ -176,8 +177,8 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Restore(args) => object::restore(endpoints, args, json).await,
         Command::Tag(args) => object::tag(endpoints, args, json).await,
         Command::Share(subcommand) => share::run(endpoints, subcommand, json).await,
-        Command::Publish(args) => publish::run(endpoints, args, true, json).await,
-        Command::Unpublish(args) => publish::run(endpoints, args, false, json).await,
+        Command::Publish(args) => publish::run(endpoints, &args.targets, Some(args), json).await,
+        Command::Unpublish(args) => publish::run(endpoints, args, None, json).await,
         Command::Friend(subcommand) => Box::pin(friend::run(endpoints, subcommand, json)).await,
         Command::Follow(subcommand) => Box::pin(follow::run(endpoints, subcommand, json)).await,
         Command::Car(subcommand) => car::run(endpoints, subcommand, json).await,
@@ -194,7 +195,7 @@ async fn remote(endpoints: &Endpoints, command: &Command, json: bool) -> Result<
         Command::Webhook(subcommand) => webhook::run(endpoints, subcommand, json).await,
         Command::Session(subcommand) => account::sessions(endpoints, subcommand, json).await,
         Command::Oidc(subcommand) => oidc::run(endpoints, subcommand, json).await,
-        Command::Key(subcommand) => access::keys(endpoints, subcommand, json).await,
+        Command::Key(subcommand) => key::run(endpoints, subcommand, json).await,
         Command::Grant(args) => grant::run(endpoints, args, json).await,
         Command::Audit(args) => audit::run(endpoints, args, json).await,
         Command::Cluster(subcommand) => Box::pin(cluster::run(endpoints, subcommand, json)).await,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli_base::failure::Failure;
 use cli_base::output;
 use cli_base::target::{BucketPrefix, Name, Target, segment};
-use cli_client::discovery::{link_base, options};
+use cli_client::discovery::link_base;
 use cli_client::endpoint::Endpoints;
 use cli_client::listing::{Pages, list_request, public_versions};
 use cli_client::metadata::read_bucket;
@@ -16,41 +16,61 @@ use cli_client::request::ApiRequest;
 use cli_transfer::remote::Folder;
 use cli_transfer::report::Report;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{Audience, Bucket, Listing, Object, ObjectOp, SetContent, Versions};
+use protocol_api::{
+    Audience, Bucket, Listing, Object, ObjectOp, SetContent, Versions, whole_home_refusal,
+};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::{BucketName, DIRECTORY_TYPE};
 use reqwest::{Method, Url};
 use serde::Serialize;
 
 use super::path_advice::{self, Argument, IfFolder};
-use super::{friend, suggest};
-use crate::args::Publish;
+use super::{audience, friend, suggest};
 use crate::args::parse::usage_fault;
+use crate::args::{Publish, PublishTargets};
 use crate::render::totals::Totals;
 
 /// Concurrent requests. Each waits for a metadata commit.
 const REQUESTS_IN_FLIGHT: usize = 16;
 
+const NO_OBJECTS: &str = "no objects match this prefix";
+
 /// Changes every target, and stops at the first failure. Prints everything that was changed.
+/// Without `publishing`, it withdraws the targets.
 pub(crate) async fn run(
     endpoints: &Endpoints,
-    args: &Publish,
-    is_public: bool,
+    args: &PublishTargets,
+    publishing: Option<&Publish>,
     json: bool,
 ) -> Result<(), Failure> {
     let report = &Report::new(false);
     let (rows, public_by_policy) = (json.then(Vec::new), BTreeMap::new());
-    let audience = match is_public {
-        true => options(endpoints).await.ok().and_then(|options| options.audience),
-        false => None,
+    let (is_public, whole_home) =
+        (publishing.is_some(), publishing.is_some_and(|it| it.whole_home));
+    let audience = match publishing {
+        Some(publish) => {
+            audience::settle(endpoints, publish.audience, check_targets(endpoints, args)).await?
+        }
+        None => None,
     };
     let is_for_friends = audience == Some(Audience::Friends);
     let base = if is_public && !is_for_friends { Some(link_base(endpoints).await) } else { None };
     let totals = (args.recursive && !json && !output::shows_ids())
         .then(|| Totals::of(if is_public { "Published" } else { "Unpublished" }));
-    let mut command =
-        PublishCommand { endpoints, base, is_public, report, rows, totals, public_by_policy };
+    let mut command = PublishCommand {
+        endpoints,
+        base,
+        is_public,
+        whole_home,
+        report,
+        rows,
+        totals,
+        public_by_policy,
+    };
     let result = match (args.bucket, args.recursive) {
+        _ if !is_public && (args.bucket || args.recursive || args.folder) => {
+            Box::pin(command.withdraw_all(args)).await
+        }
         _ if args.folder => Box::pin(command.whole_folders(&args.names)).await,
         (true, _) => command.buckets(&args.names).await,
         (false, true) => command.folders(&args.names).await,
@@ -76,6 +96,22 @@ pub(crate) async fn run(
     report.status().and(command.rows.map_or(Ok(()), |rows| output::json(&rows)))
 }
 
+/// Fails if a bucket is missing, or if a path that needs files has none.
+async fn check_targets(endpoints: &Endpoints, args: &PublishTargets) -> Result<(), Fault> {
+    let paths = args.names.iter().filter(|it| !matches!(it.parse(), Ok(Target::Content(_))));
+    for place in paths.filter_map(|it| it.parse::<BucketPrefix>().ok()) {
+        let first: Listing =
+            list_request(&place, false).parameter("limit", 1).send(endpoints).await?;
+        if first.objects.is_empty() && !args.bucket && !args.folder {
+            return Err(Fault::new(
+                Kind::NotFound,
+                format!("cannot publish {place}: {NO_OBJECTS}"),
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Says who can read what was just published.
 async fn readers(endpoints: &Endpoints) -> String {
     match friend::fetch(endpoints).await {
@@ -96,6 +132,7 @@ struct PublishCommand<'a> {
     /// The base of public links. There are none after unpublishing, or if the audience is friends.
     base: Option<Url>,
     is_public: bool,
+    whole_home: bool,
     report: &'a Report,
     /// The results, with `--json`.
     rows: Option<Vec<Row>>,
@@ -123,86 +160,134 @@ enum Subject {
 
 impl PublishCommand<'_> {
     async fn buckets(&mut self, names: &[String]) -> Result<(), Fault> {
-        let verb = verb(self.is_public);
-        for name in names {
-            BucketName::new(name).map_err(|error| {
-                Fault::new(Kind::Invalid, format!("cannot {verb} bucket {name:?}: {error}"))
-            })?;
-        }
-        for name in names {
-            let method = if self.is_public { Method::PUT } else { Method::DELETE };
-            let path = format!("buckets/{}/public", segment(name));
-            let request = ApiRequest::write(method, path, format!("{verb} bucket {name}"));
+        for BucketPrefix { bucket, .. } in self.whole_buckets(names)? {
+            let request =
+                publication_request(Method::PUT, &bucket, format!("publish bucket {bucket}"));
+            let request = request.parameter_if("whole_home", self.whole_home.then_some(true));
             let info: Bucket = request.send(self.endpoints).await?;
-            let (is_scanning, versions) = (info.scanning, info.versions);
-            if info.public_access && !self.is_public {
-                self.report.warn(&format!(
-                    "the policy of bucket {name} still gives anonymous clients access; see `shoal bucket policy show {name}`"
-                ));
-            }
-            let url = self.link(&format!("public/{}/", segment(name)));
-            let line = self.line(&format!("bucket {name}"), url.as_deref());
+            let is_scanning = info.scanning;
+            let url = self.link(&format!("public/{}/", segment(&bucket)));
+            let line = self.line(&format!("bucket {bucket}"), url.as_deref());
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
-            if self.is_public && is_scanning {
+            if is_scanning {
                 self.note(
                     "the objects are joining the catalog in the background; see `shoal bucket ls`",
                 );
-            } else if !self.is_public && versions > 0 {
-                self.note(&format!(
-                    "objects that are public individually stay public; list them with `shoal ls --recursive --public {name}`"
-                ));
             }
         }
         Ok(())
     }
 
-    /// Changes folders as a whole, including the files that are added later.
-    async fn whole_folders(&mut self, names: &[String]) -> Result<(), Fault> {
-        let folders = names.iter().map(|text| match text.parse().map(Folder::new) {
+    fn whole_buckets(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
+        let parse = |name: &String| match BucketName::new(name) {
+            Ok(_) => Ok(BucketPrefix { bucket: name.clone(), prefix: String::new() }),
+            Err(error) => {
+                let detail = format!("cannot {} bucket {name:?}: {error}", verb(self.is_public));
+                Err(Fault::new(Kind::Invalid, detail))
+            }
+        };
+        names.iter().map(parse).collect()
+    }
+
+    fn proper_folders(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
+        let parse = |text: &String| match text.parse().map(Folder::new) {
             Ok(folder) if folder.is_bucket() => {
                 Err(self.invalid(text, "expected BUCKET/PREFIX; use --bucket for a whole bucket"))
             }
-            parsed => parsed.map_err(|reason| self.invalid(text, &reason)),
-        });
-        for folder in folders.collect::<Result<Vec<_>, _>>()? {
-            let BucketPrefix { bucket, prefix } = folder.location();
-            if !self.is_public {
-                let before = read_bucket(self.endpoints, bucket).await?;
-                let overlaps = |it: &String| it.starts_with(prefix) || prefix.starts_with(it);
-                if !before.public && !before.public_folders.iter().any(overlaps) {
-                    let detail = format!(
-                        "{folder} is not a published folder; for files that were published individually, use --recursive"
-                    );
-                    return Err(Fault::new(Kind::NotFound, detail));
-                }
-            }
-            let method = if self.is_public { Method::PUT } else { Method::DELETE };
-            let path = format!("buckets/{}/public", segment(bucket));
-            let request =
-                ApiRequest::write(method, path, format!("{} {folder}", verb(self.is_public)));
+            Ok(folder) => Ok(folder.location().clone()),
+            Err(reason) => Err(self.invalid(text, &reason)),
+        };
+        names.iter().map(parse).collect()
+    }
+
+    fn places(&self, names: &[String]) -> Result<Vec<BucketPrefix>, Fault> {
+        names
+            .iter()
+            .map(|text| text.parse().map_err(|it: String| self.invalid(text, &it)))
+            .collect()
+    }
+
+    /// Publishes folders as a whole, including the files that are added later.
+    async fn whole_folders(&mut self, names: &[String]) -> Result<(), Fault> {
+        for folder in self.proper_folders(names)? {
+            let BucketPrefix { bucket, prefix } = &folder;
+            let request = publication_request(Method::PUT, bucket, format!("publish {folder}"));
             let info: Bucket = request.parameter("prefix", prefix).send(self.endpoints).await?;
-            let is_website = info.website;
-            let line = self.line(&format!("folder {folder} and its later files"), None);
-            self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
-            if !self.is_public {
-                self.note(&format!(
-                    "friends keep the copies that they have, which stop updating; objects that are public individually stay public; list them with `{}`",
-                    suggest::command(&["ls", "--public", &folder.to_string()])
-                ));
-                continue;
-            }
-            if is_website {
+            if info.website {
                 self.report.warn(&format!(
                     "bucket {bucket} is a website, whose visitors can read these files"
                 ));
             }
-            let first = list_request(folder.location(), false).parameter("limit", 1);
+            let line = self.line(&format!("folder {folder} and its later files"), None);
+            self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
+            let first = list_request(&folder, false).parameter("limit", 1);
             if first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
             {
                 self.report.warn(&format!("{folder} has no files; check its spelling"));
             }
         }
         Ok(())
+    }
+
+    /// Withdraws all that is public below each path, however it was published.
+    async fn withdraw_all(&mut self, args: &PublishTargets) -> Result<(), Fault> {
+        let places = match (args.bucket, args.folder) {
+            (true, _) => self.whole_buckets(&args.names)?,
+            (false, true) => self.proper_folders(&args.names)?,
+            (false, false) => self.places(&args.names)?,
+        };
+        for place in places {
+            let had_record = self.withdraw_records(&place, args.bucket).await?;
+            // Changing an object renumbers it, so only --recursive touches the private ones.
+            if self.objects(&place, args.recursive).await? == 0 && !had_record {
+                let reason = if args.folder { "nothing there is published" } else { NO_OBJECTS };
+                return Err(Fault::new(
+                    Kind::NotFound,
+                    format!("cannot unpublish {place}: {reason}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the publication of the whole folders, or the bucket, at `place`. Returns whether it
+    /// sent a request, which only the bucket's owner may.
+    async fn withdraw_records(
+        &mut self,
+        place: &BucketPrefix,
+        always: bool,
+    ) -> Result<bool, Fault> {
+        let folder = Folder::new(place.clone());
+        let BucketPrefix { bucket, prefix } = folder.location();
+        let before = read_bucket(self.endpoints, bucket).await?;
+        let overlaps = |it: &String| it.starts_with(prefix) || prefix.starts_with(it);
+        let has_acl = folder.is_bucket() && before.public_read;
+        if before.public_read && !has_acl {
+            self.report.warn(&format!(
+                "anyone can still list bucket {bucket} over S3; stop that with `shoal unpublish --bucket {bucket}`"
+            ));
+        }
+        if !(always || before.public || has_acl || before.public_folders.iter().any(overlaps)) {
+            return Ok(false);
+        }
+        let subject = match folder.is_bucket() {
+            true => format!("bucket {bucket}"),
+            false => format!("folder {folder} and its later files"),
+        };
+        let request = publication_request(Method::DELETE, bucket, format!("unpublish {subject}"));
+        let request = request.parameter_if("prefix", (!folder.is_bucket()).then_some(prefix));
+        let info: Bucket = request.send(self.endpoints).await?;
+        if info.public_access && folder.is_bucket() {
+            self.report.warn(&format!(
+                "the policy of bucket {bucket} still gives anonymous clients access; see `shoal bucket policy show {bucket}`"
+            ));
+        }
+        let line = self.line(&subject, None);
+        self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
+        if !folder.is_bucket() {
+            self.note("friends keep the copies that they have, which stop updating");
+        }
+        Ok(true)
     }
 
     async fn targets(&mut self, names: &[String]) -> Result<(), Fault> {
@@ -249,33 +334,27 @@ impl PublishCommand<'_> {
         argument.explain(self.endpoints, fault).await
     }
 
+    /// Publishes the existing objects below each path.
     async fn folders(&mut self, names: &[String]) -> Result<(), Fault> {
-        let places = names
-            .iter()
-            .map(|text| text.parse::<BucketPrefix>().map_err(|reason| self.invalid(text, &reason)));
-        for location in places.collect::<Result<Vec<_>, _>>()? {
-            self.folder(&location).await?;
-            let name = &location.bucket;
-            if self.is_public {
-                continue;
+        let places = self.places(names)?;
+        for BucketPrefix { bucket, .. } in places.iter().filter(|it| it.prefix.is_empty()) {
+            if !self.whole_home && read_bucket(self.endpoints, bucket).await?.home {
+                return Err(Fault::new(Kind::Invalid, whole_home_refusal("publish", bucket)));
             }
-            let Ok(info) = read_bucket(self.endpoints, name).await else { continue };
-            for folder in info.public_folders.iter().filter(|it| it.starts_with(&location.prefix)) {
-                self.report.warn(&format!(
-                    "later files in {name}/{folder} will be public; stop that with `{}`",
-                    suggest::command(&["unpublish", "--folder", &format!("{name}/{folder}")])
-                ));
-            }
-            if info.public_read {
-                self.report.warn(&format!(
-                    "anyone can still list bucket {name} over S3; stop that with `shoal unpublish --bucket {name}`"
+        }
+        for place in places {
+            if self.objects(&place, true).await? == 0 {
+                return Err(Fault::new(
+                    Kind::NotFound,
+                    format!("cannot publish {place}: {NO_OBJECTS}"),
                 ));
             }
         }
         Ok(())
     }
 
-    async fn folder(&mut self, location: &BucketPrefix) -> Result<(), Fault> {
+    /// Changes the objects at `location`, or only the public ones, and returns their number.
+    async fn objects(&mut self, location: &BucketPrefix, takes_all: bool) -> Result<u64, Fault> {
         let Self { endpoints, is_public, .. } = *self;
         let mut found = 0_u64;
         let (exact, below) = location
@@ -293,23 +372,20 @@ impl PublishCommand<'_> {
         }
         let mut pages = Pages::new(endpoints, list_request(&below, false), None, None);
         while let Some(page) = pages.next::<Listing>().await? {
-            found += self
-                .keys(location, page.objects.into_iter().filter_map(|object| object.key))
-                .await?;
+            let objects = page
+                .objects
+                .into_iter()
+                .filter(|it| takes_all || it.public || it.status.public_read);
+            found += self.keys(location, objects.filter_map(|object| object.key)).await?;
         }
-        // The versions that are still public now belong to deleted objects.
+        // What is still public now has an S3 ACL.
         if !is_public && let Some(mut pages) = public_versions(endpoints, &below).await? {
             while let Some(page) = pages.next::<Versions>().await? {
                 let keys = page.versions.into_iter().filter_map(|info| info.key);
                 found += self.keys(location, keys.collect::<BTreeSet<_>>()).await?;
             }
         }
-        if found == 0 {
-            let detail =
-                format!("cannot {} {location}: no objects match this prefix", verb(is_public));
-            return Err(Fault::new(Kind::NotFound, detail));
-        }
-        Ok(())
+        Ok(found)
     }
 
     /// Changes these objects in the bucket of `location`, and returns their number.
@@ -400,6 +476,10 @@ impl PublishCommand<'_> {
     fn invalid(&self, text: &str, reason: &str) -> Fault {
         usage_fault(&format!("cannot {} {text:?}: {reason}", verb(self.is_public)))
     }
+}
+
+fn publication_request(method: Method, bucket: &str, operation: String) -> ApiRequest {
+    ApiRequest::write(method, format!("buckets/{}/public", segment(bucket)), operation)
 }
 
 async fn set_object(endpoints: &Endpoints, name: &Name, public: bool) -> Result<Object, Fault> {

@@ -66,8 +66,7 @@ pub(crate) async fn config(
     }
     print(&settings, &encryption, &options, json)?;
     if options_change.audience == Some(Audience::Friends) {
-        let request = ApiRequest::get("cluster/exposure", "list what remains open");
-        let Exposure { open } = request.send(endpoints).await?;
+        let Exposure { open, .. } = super::audience::exposure(endpoints).await?;
         output::warning("only friends can search and fetch what you publish; these remain open:");
         open.iter().for_each(|sentence| output::warning(&format!("- {sentence}")));
     }
@@ -185,9 +184,11 @@ fn print(
     ];
     fields.extend(options.wait_for_zones.map(|waits| ("Wait for zones", waits.to_string())));
     fields.extend(options.audience.map(|audience| match audience {
+        _ if options.audience_pending => ("Audience", "not chosen yet".to_owned()),
         Audience::Everyone => ("Audience", "everyone".to_owned()),
         Audience::Friends => ("Audience", "friends".to_owned()),
     }));
     fields.extend(options.list_people.map(|is_on| ("List people", is_on.to_string())));
+    fields.extend(options.hold_deliveries.then(|| ("Hold deliveries", "true".to_owned())));
     output::fields(&fields)
 }

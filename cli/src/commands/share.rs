@@ -85,6 +85,7 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
         password: if args.password { Some(new_password("Link password").await?) } else { None },
         upload: args.upload.then_some(limits),
         fixed: args.fixed,
+        whole_home: args.whole_home,
     };
     let request = ApiRequest::write(Method::POST, "shares", format!("share {}", args.target));
     let info: ShareInfo = request.json(&body).send(endpoints).await?;

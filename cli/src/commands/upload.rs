@@ -34,6 +34,17 @@ use crate::render::{self, ObjectRow};
 
 /// Uploads every path. Prints everything that was stored, even if something else failed.
 pub(crate) async fn run(endpoints: &Endpoints, args: &Upload, json: bool) -> Result<(), Failure> {
+    if args.labels.public {
+        let check = async {
+            let mut files = args.paths.iter().filter(|path| path.as_os_str() != "-");
+            files.try_for_each(|path| {
+                path.symlink_metadata()
+                    .map(drop)
+                    .map_err(|error| io_fault("cannot read", path, &error))
+            })
+        };
+        super::audience::settle(endpoints, args.labels.audience, check).await?;
+    }
     let report = &Report::new(args.keep_going);
     let (labels, conditions) =
         (&Labels::from(&args.labels), &Preconditions::from(&args.conditions));

@@ -44,14 +44,16 @@ fn passwd_takes_one_or_two_lines_and_no_argument() {
     }
     assert_exit(&shoal(&[&peer.url], &["user", "passwd", "ann", "secret"], home.path()), 2, "");
     assert!(peer.recorded(put).is_empty());
+    let phone = r#"{"tokens":[{"id":"7","user":"ann","label":"phone","created":""}]}"#;
+    peer.script("GET /api/v1/tokens", &[(200, phone)]);
     assert_exit(&with_input(&peer, &passwd, "new one\n", home.path()), 0, "--revoke-keys");
     assert_eq!(peer.last_body(put), json!({ "password": "new one" }));
     assert_exit(&with_input(&peer, &passwd, "old\nnew", home.path()), 0, "");
     assert_eq!(peer.last_body(put), json!({ "password": "new", "current_password": "old" }));
-    let revoked = r#"{"tokens":[{"id":"7","user":"ann","label":"phone","created":""}]}"#;
-    peer.script("DELETE /api/v1/users/ann/tokens", &[(200, revoked)]);
+    peer.script("DELETE /api/v1/users/ann/tokens", &[(200, phone)]);
+    peer.script("GET /api/v1/tokens", &[(200, phone), (200, r#"{"tokens":[]}"#)]);
     let output = with_input(&peer, &["user", "passwd", "--revoke-keys"], "new\n", home.path());
-    assert_exit(&output, 0, "revoked token 7");
+    assert_exit(&output, 0, "ended token 7");
 }
 
 #[test]
@@ -116,7 +118,6 @@ fn creating_an_unrestricted_user_says_what_they_can_read() {
         peer.script("POST /api/v1/users", &[(201, &user.to_string())]);
         let output = with_input(&peer, &["user", "create", "ann"], "", home().path());
         assert_exit(&output, 0, if restricted { "" } else { "ann can read every bucket" });
-        assert_exit(&output, 0, if restricted { "" } else { "any file whose CID they know" });
         assert_eq!(output.stderr.is_empty(), restricted);
     }
 }

@@ -158,7 +158,7 @@ fn creates_and_removes_buckets_users_and_tokens() {
     }
     peer.script("POST /api/v1/users", &[(201, r#"{"name":"ann","role":"user","created":"2026"}"#)]);
     assert_exit(&run(&["user", "create", "ann"]), 0, "");
-    assert_eq!(body("POST /api/v1/users"), r#"{"name":"ann","admin":false}"#);
+    assert_eq!(body("POST /api/v1/users"), r#"{"name":"ann","admin":false,"restricted":true}"#);
     peer.script("POST /api/v1/tokens", &[(201, r#"{"id":"i","user":"ann","token":"secret"}"#)]);
     assert_eq!(text(&run(&["key", "create", "--user", "ann", "--label", "l"])), "secret\n");
     assert_eq!(body("POST /api/v1/tokens"), r#"{"user":"ann","label":"l"}"#);

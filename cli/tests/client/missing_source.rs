@@ -196,6 +196,7 @@ fn recursive_commands_finish_despite_a_closed_pipe() {
         f.remote(&names.iter().map(String::as_str).collect::<Vec<_>>());
         let deleted = r#"{"bucket":"b","key":"k","version":"8","existed":true}"#;
         f.peer.script("DELETE /api/v1/objects/", &[(200, deleted)]);
+        bucket(&f, "2026");
         let mut run = command(&[&f.peer.url], &[verb, "-r", "b/p/"], &f.path(""));
         run.stdout(std::io::pipe().unwrap().1);
         assert_exit(&run.output().unwrap(), 0, "");

@@ -117,6 +117,7 @@ fn unpublish_warns_about_remaining_public_access() {
 fn unpublish_warns_about_a_public_policy() {
     let f = Fixture::new();
     f.remote(&["k", "l"]);
+    respond(&f, "GET buckets/b", &bucket(&json!({})));
     respond(&f, "POST objects/b/", &version(&f, "p/k", &json!({ "public_policy": true })));
     assert_exit(
         &f.run("unpublish b/p/k --json"),
@@ -127,6 +128,7 @@ fn unpublish_warns_about_a_public_policy() {
     assert!(f.run("publish b/p/k --json").stderr.is_empty());
     assert_exit(&f.run("publish b/p/k"), 0, "works only on this machine");
     respond(&f, "DELETE buckets/box/public", &bucket(&json!({ "public_access": true })));
+    respond(&f, "GET objects/box?", &json!({ "objects": [], "prefixes": [] }));
     assert_exit(&f.run("unpublish --bucket box"), 0, "the policy of bucket box still");
 }
 

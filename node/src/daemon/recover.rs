@@ -35,6 +35,7 @@ Recovery makes this peer the only member and permanently locks out all others.
   - Locks may be lost. Unused join tickets are revoked.
   - Objects stay unreadable until a peer that has their blocks rejoins.
   - Garbage collection is paused until you run `shoal gc --resume`.
+  - Alerts and webhooks are held, in case this is a drill.
 Stop any old peer that still runs: it may keep serving, or accepting writes, on its own.";
 
 const LOST_SECRETS: &str = "\
@@ -53,7 +54,8 @@ Recovered. Next:
   3. Run `shoal fsck` to list the objects that lost blocks. Upload them again, and remove the
      rest for good with `shoal fsck --delete-lost`.
   4. Run `shoal gc --resume` once you no longer need blocks that the metadata does not refer to.
-     It refuses if a blocks disk has newer names, and `shoal doctor` then says how to get them back.";
+     It refuses if a blocks disk has newer names, and `shoal doctor` then says how to get them back.
+  5. Unless this is a drill, run `shoal cluster config --hold-deliveries false`.";
 
 /// The arguments of the command.
 #[derive(Debug)]

@@ -82,11 +82,12 @@ async fn changing_a_password_needs_the_old_one_and_ends_other_sessions() {
     let login = json!({ "user": "ann", "password": "battery staple", "label": "laptop" });
     daemon.guest("POST /api/v1/login").json(&login).expect(403).await;
     let created = post(&daemon, "login", &login).expect(201).await.text("token");
+    let tokens = daemon.guest("GET /api/v1/tokens").bearer_auth(&created).expect(200).await.json();
+    assert_eq!(tokens["tokens"].as_array().unwrap().len(), 2, "sessions are not tokens");
     daemon.admin("DELETE /api/v1/users/ann/password").expect(204).await;
     post(&daemon, "login", &login).expect(401).await;
     browser(&daemon, &renewed, "GET buckets").expect(401).await;
-    let tokens = daemon.guest("GET /api/v1/tokens").bearer_auth(created).expect(200).await.json();
-    assert_eq!(tokens["tokens"].as_array().unwrap().len(), 2, "sessions are not tokens");
+    daemon.guest("GET /api/v1/tokens").bearer_auth(created).expect(401).await;
 }
 
 #[tokio::test]

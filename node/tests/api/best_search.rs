@@ -159,6 +159,7 @@ async fn the_unshared_part_of_a_home_leaves_no_trace_unless_an_administrator_ask
     let bob = daemon.restricted("bob").await;
     let home = ann.request("POST home").expect(200).await.text("bucket");
     store(&ann, "home-office", &[("rota.txt", "dentist at noon")]).await;
+    daemon.open("home-office").await;
     store(&ann, &home, &[("health/bills/a.txt", "dentist"), ("health/bills/b.txt", "crown")]).await;
     for recipient in ["admin", "bob"] {
         share(&ann, &format!("{home}/health/bills/"), recipient, "read").await;
@@ -185,6 +186,7 @@ async fn the_unshared_part_of_a_home_leaves_no_trace_unless_an_administrator_ask
     assert!(best(&bob, "dentist").await["other_homes"].is_null());
     let own = best(&admin, "dentist").await;
     assert_eq!([&own["total"], &own["other_homes"]], [2, 1]);
+    assert_eq!(search(&admin, "", "dentist").await["total"], 2);
     assert_eq!(best(&admin, &format!("dentist bucket:{home}")).await["total"], 3);
     for options in ["mode=best&homes=all", "homes=all"] {
         assert_eq!(search(&admin, options, "dentist").await["total"], 4);

@@ -15,7 +15,7 @@ async fn set(daemon: &Daemon, body: Value, status: u16) -> Value {
 
 async fn wait_for_metrics(daemon: &Daemon, series: &[&str]) {
     eventually(&series.join(", "), async || {
-        let text = daemon.guest("GET /metrics").expect(200).await.body;
+        let text = daemon.admin("GET /metrics").expect(200).await.body;
         series.iter().all(|wanted| text.lines().any(|line| line == *wanted)).then_some(())
     })
     .await;
@@ -154,7 +154,7 @@ async fn a_part_is_coded_only_for_a_bucket_that_its_user_can_see() {
     };
     // On a busy machine, a holder can look slow or offline.
     let attempts = async || {
-        let text = a0.guest("GET /metrics").expect(200).await.body;
+        let text = a0.admin("GET /metrics").expect(200).await.body;
         let count = |kind| text.matches(&format!("shoal_coding_{kind}_blocks_total 1\n")).count();
         count("direct") + count("fallback")
     };

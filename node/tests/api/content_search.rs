@@ -109,7 +109,7 @@ async fn results_follow_copies_renames_overwrites_and_deletes() {
     }
     wait_for_hits(&daemon, "walrus", &["b.txt", "c.txt"]).await;
     admin.request("GET text/other/d.txt").expect(409).await;
-    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    let metrics = daemon.admin("GET /metrics").expect(200).await.body;
     assert!(metrics.contains("shoal_text_extractions_total 1\n"), "{metrics}");
 
     admin.request("PUT objects/box/b.txt").body("a narwhal").expect(200).await;

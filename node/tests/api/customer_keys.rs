@@ -401,6 +401,6 @@ async fn its_text_is_never_extracted() {
     assert_eq!(status.text("reason"), "customer_key");
     let refused = daemon.admin("GET /api/v1/text/box/sealed.txt").expect(409).await;
     assert!(refused.text("detail").contains("customer key"));
-    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    let metrics = daemon.admin("GET /metrics").expect(200).await.body;
     assert!(metrics.contains("shoal_text_extractions_total 1\n"), "{metrics}");
 }

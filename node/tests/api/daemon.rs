@@ -30,8 +30,16 @@ pub(crate) struct Daemon {
 }
 
 impl Daemon {
-    /// Founds a cluster.
+    /// Founds a cluster whose audience is everyone.
     pub(crate) async fn start(flags: &[&str]) -> Self {
+        let daemon = Self::start_plainly(flags).await;
+        let audience = json!({ "audience": "everyone" });
+        daemon.admin("PATCH /api/v1/cluster/options").json(&audience).expect(200).await;
+        daemon
+    }
+
+    /// Founds a cluster, and sets nothing.
+    pub(crate) async fn start_plainly(flags: &[&str]) -> Self {
         let mut daemon = Self::spawn(flags).await;
         daemon.token = daemon.process.token();
         daemon
@@ -139,6 +147,12 @@ impl Daemon {
     pub(crate) async fn address(&self, text: &str, field: &str) -> String {
         let line = self.log_line(text).await;
         line.split(' ').find_map(|it| it.strip_prefix(field)?.strip_prefix('=')).unwrap().to_owned()
+    }
+
+    /// Lets unrestricted users read a bucket.
+    pub(crate) async fn open(&self, bucket: &str) {
+        let request = self.admin(&format!("PATCH /api/v1/buckets/{bucket}"));
+        request.json(&json!({ "private": false })).expect(200).await;
     }
 
     /// Requires encryption, once every peer has reported that it encrypts.

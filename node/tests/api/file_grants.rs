@@ -348,24 +348,30 @@ async fn a_handover_resumes_and_keeps_a_share_that_has_no_trash() {
 }
 
 #[tokio::test]
-async fn an_upload_to_a_drop_box_outlasts_the_handover_of_a_disabled_user() {
-    let daemon = Daemon::start(&[]).await;
-    let ann = owner(&daemon).await;
-    let link = json!({ "bucket": "box", "key": "in/", "upload": {} });
-    let path = ann.request("POST shares").json(&link).expect(201).await.text("path");
-    let address = daemon.address("daemon started", "http").await;
-    let mut upload = TcpStream::connect(address).await.unwrap();
-    let headers = "host: h\r\ncontent-length: 1\r\nexpect: 100-continue\r\nconnection: close";
-    upload
-        .write_all(format!("PUT {path}/a HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())
-        .await
-        .unwrap();
-    upload.read_u8().await.unwrap();
+async fn an_upload_to_a_drop_box_outlasts_a_handover_unless_its_user_was_disabled() {
+    for (is_disabled, status) in [(false, 200), (true, 404)] {
+        let daemon = Daemon::start(&[]).await;
+        let ann = owner(&daemon).await;
+        let link = json!({ "bucket": "box", "key": "in/", "upload": {} });
+        let path = ann.request("POST shares").json(&link).expect(201).await.text("path");
+        let address = daemon.address("daemon started", "http").await;
+        let mut upload = TcpStream::connect(address).await.unwrap();
+        let headers = "host: h\r\ncontent-length: 1\r\nexpect: 100-continue\r\nconnection: close";
+        upload
+            .write_all(format!("PUT {path}/a HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())
+            .await
+            .unwrap();
+        upload.read_u8().await.unwrap();
 
-    daemon.admin("POST /api/v1/users/ann/disable").expect(200).await;
-    let request = daemon.admin("POST /api/v1/users/ann/handover").json(&json!({ "to": "admin" }));
-    assert_eq!(request.expect(200).await.json()["was_disabled"], true);
-    upload.write_all(b"x").await.unwrap();
-    upload.read_to_end(&mut Vec::new()).await.unwrap();
-    assert_eq!(daemon.admin("GET /api/v1/objects/box/in/a").expect(200).await.body, "x");
+        if is_disabled {
+            daemon.admin("POST /api/v1/users/ann/disable").expect(200).await;
+        }
+        let request =
+            daemon.admin("POST /api/v1/users/ann/handover").json(&json!({ "to": "admin" }));
+        assert_eq!(request.expect(200).await.json()["was_disabled"] == true, is_disabled);
+        upload.write_all(b"x").await.unwrap();
+        upload.read_to_end(&mut Vec::new()).await.unwrap();
+        let stored = daemon.admin("GET /api/v1/objects/box/in/a").expect(status).await;
+        assert_eq!(stored.body == "x", !is_disabled);
+    }
 }

@@ -15,15 +15,18 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
         std::fs::write(directory.path().join(name), name).unwrap();
     }
     let files = directory.path().display();
-    let plain = "which all unrestricted users can read, unlike a home. It keeps deleted files for";
+    let plain = "It keeps deleted files for";
     let home = "created your home home-admin, which only you and the administrators can read. \
                 It keeps deleted files for 30 days; to change that, run `shoal bucket set home-admin ";
     for (line, notice) in [
-        (format!("upload {files} --to notes/"), format!("created bucket notes, {plain} 1h, and")),
+        (
+            format!("upload {files} --to notes/"),
+            format!("created private bucket notes. {plain} 1h, and"),
+        ),
         (format!("upload {files} --to notes/again/"), String::new()),
-        ("bucket create box --keep-deleted 7d".to_owned(), format!("box, {plain} 7 days")),
-        ("mkdir made/Folder".to_owned(), format!("made, {plain} 1h")),
-        (format!("upload {files} --to home-bob/"), format!("home-bob, {plain} 1h")),
+        ("bucket create box --keep-deleted 7d".to_owned(), format!("box. {plain} 7 days")),
+        ("mkdir made/Folder".to_owned(), format!("made. {plain} 1h")),
+        (format!("upload {files} --to home-bob/"), format!("home-bob. {plain} 1h")),
         ("home --create".to_owned(), home.to_owned()),
         ("home --create".to_owned(), String::new()),
         ("bucket rm home-admin".to_owned(), String::new()),
@@ -43,7 +46,7 @@ async fn a_command_that_creates_a_bucket_says_so_once() {
 
     shoal(&daemon, "bucket create home-cy", 0).await;
     shoal(&daemon, "user create cy", 0).await;
-    shoal(&daemon, "bucket set home-cy --owner cy", 0).await;
+    shoal(&daemon, "bucket set home-cy --owner cy --private=false", 0).await;
     let token = shoal(&daemon, "key create --user cy", 0).await;
     let line = format!("upload {files} --to home-cy/private/");
     let (_, errors) = shoal_output(&daemon, token.trim(), &line, 0).await;
@@ -83,6 +86,7 @@ async fn each_remedy_for_a_bucket_that_only_looks_like_a_home_works() {
     for (user, command, status) in [("cy", 1, 200), ("ann", 3, 404)] {
         let read = format!("GET objects/home-{user}/a");
         daemon.put(&format!("home-{user}/a"), "a").await;
+        daemon.open(&format!("home-{user}")).await;
         let named = daemon.restricted(user).await;
         bob.request(&read).expect(200).await;
         let text = eventually("the finding", &remedy).await;
@@ -152,6 +156,7 @@ async fn an_unrestricted_user_finds_no_trace_of_a_home() {
     let acquire = json!({ "op": "acquire", "owner": "me", "ttl_ms": 3_600_000 });
     owner.request(&format!("POST locks/{home}/job")).json(&acquire).expect(200).await;
     daemon.put("open/a", "a").await;
+    daemon.open("open").await;
     other.request("GET objects/open/a").expect(200).await;
 
     for word in ["walrus", "diary"] {
@@ -175,6 +180,5 @@ async fn an_unrestricted_user_finds_no_trace_of_a_home() {
     for route in ["buckets", "objects", "trash", "changes", "zip"] {
         other.request(&format!("GET {route}/{home}")).expect(404).await;
     }
-    // A CID is a secret: an unrestricted user who is told one can read its content.
-    other.request(&format!("GET content/{cid}")).expect(200).await;
+    other.request(&format!("GET content/{cid}")).expect(404).await;
 }

@@ -40,7 +40,7 @@ async fn status_covers_every_peer_and_survives_the_loss_of_quorum() {
     a0.sign_in("wrong").expect(401).await;
     a0.guest("GET /api/v1/status").header("cookie", session.cookie()).expect(200).await;
     assert!(
-        a0.guest("GET /metrics").expect(200).await.body.contains("\nshoal_cluster_has_quorum 0\n")
+        a0.admin("GET /metrics").expect(200).await.body.contains("\nshoal_cluster_has_quorum 0\n")
     );
     let (read, write, unknown) = tokio::join!(
         a0.admin("GET /api/v1/buckets").expect(503),
@@ -85,7 +85,7 @@ async fn event_streams_are_bounded_and_end_on_shutdown() {
 
 #[tokio::test]
 async fn metric_labels_contain_no_client_text() {
-    let daemon = Daemon::start(&[]).await;
+    let daemon = Daemon::start_plainly(&[]).await;
     daemon.put("box/MARKER", "12345").await;
     daemon.guest("MARKER /MARKER").expect(404).await;
     for series in [
@@ -99,7 +99,7 @@ async fn metric_labels_contain_no_client_text() {
         "process_resident_memory_bytes ",
     ] {
         eventually(series, async || {
-            let text = daemon.guest("GET /metrics").expect(200).await.body;
+            let text = daemon.admin("GET /metrics").expect(200).await.body;
             assert!(!text.contains("MARKER") && text.matches("# EOF").count() == 1, "{text}");
             text.lines().any(|line| line.starts_with(series)).then_some(())
         })

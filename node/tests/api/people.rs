@@ -31,19 +31,17 @@ async fn share(giver: &User<'_>, kind: &str, typed: &str) -> String {
 async fn another_letter_case_matches_only_a_unique_name_that_the_caller_may_see() {
     let daemon = Daemon::start(&[]).await;
     let ann = owner(&daemon).await;
-    for user in ["ben", "Cora", "dan", "DAN"] {
+    for user in ["ben", "Cora"] {
         daemon.restricted(user).await;
     }
     daemon.admin("POST /api/v1/groups").json(&json!({ "name": "Band" })).expect(201).await;
-    let everyone = json!({ "users": ["Cora", "DAN", "admin", "ben", "dan"], "groups": [] });
+    let everyone = json!({ "users": ["Cora", "admin", "ben"], "groups": [] });
     assert_eq!(suggest(&ann, "").await, everyone);
     assert_eq!(suggest(&ann, "cO").await["users"], json!(["Cora"]));
     for (kind, typed, listed, unlisted) in [
         ("user", "Ben", Some("ben"), Some("ben")),
         ("user", "Cora", Some("Cora"), Some("Cora")),
         ("user", "cora", Some("Cora"), None),
-        ("user", "DAN", Some("DAN"), Some("DAN")),
-        ("user", "Dan", None, Some("dan")),
         ("group", "band", Some("Band"), None),
     ] {
         let missing = share(&ann, kind, "nobody").await;

@@ -72,7 +72,7 @@ async fn files_are_listed_and_found_by_date_and_are_read_once() {
     admin.request("DELETE objects/box/clip.mov").expect(200).await;
     assert!(!get(&admin, "photos").await.to_string().contains("clip.mov"));
     wait_for_photos(&admin, &["copy.jpg", "damaged.jpg"]).await;
-    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    let metrics = daemon.admin("GET /metrics").expect(200).await.body;
     assert!(metrics.contains("shoal_photo_date_reads_total 3\n"), "{metrics}");
 }
 

@@ -149,8 +149,9 @@ async fn a_deny_binds_the_native_api_search_links_and_cids() {
     assert_eq!(uma.request("GET objects/box/open/report").expect(200).await.body, "plain");
 
     s3.request("DELETE /box?policy=").expect(204).await;
+    uma.request("GET objects/box/secret/report").expect(200).await;
     for request in by_cid() {
-        assert_eq!(request.expect(200).await.body, "classified");
+        request.expect(404).await;
     }
     daemon.guest("GET /public/box/secret/link").expect(200).await;
     assert_eq!(search(&uma).await["total"], 2);

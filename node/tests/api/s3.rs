@@ -47,7 +47,7 @@ pub(super) fn complete(s3: &S3, name: &str, id: &str, parts: &str) -> RequestBui
 async fn wait_for_blocks(daemon: &Daemon, count: u32) {
     let line = format!("\nshoal_store_blocks {count}\n");
     let has_line =
-        async || daemon.guest("GET /metrics").expect(200).await.body.contains(&line).then_some(());
+        async || daemon.admin("GET /metrics").expect(200).await.body.contains(&line).then_some(());
     eventually(&line, has_line).await;
 }
 

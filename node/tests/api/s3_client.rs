@@ -24,10 +24,14 @@ pub(crate) struct S3 {
 }
 
 impl S3 {
-    /// Creates a key for `user`, and a client of `daemon` that uses it.
+    /// Creates a key with all the rights of `user`, and a client of `daemon` that uses it.
     pub(crate) async fn new(daemon: &Daemon, user: &str) -> Self {
-        let key =
-            daemon.admin("POST /api/v1/s3-keys").json(&json!({ "user": user })).expect(201).await;
+        Self::for_key(daemon, &json!({ "user": user, "admin": user == "admin" })).await
+    }
+
+    /// Like [`Self::new`], with the administrator's request for the key.
+    pub(crate) async fn for_key(daemon: &Daemon, request: &serde_json::Value) -> Self {
+        let key = daemon.admin("POST /api/v1/s3-keys").json(request).expect(201).await;
         Self {
             client: Client::builder().no_proxy().danger_accept_invalid_certs(true).build().unwrap(),
             scheme: daemon.scheme,

@@ -52,10 +52,12 @@ async fn selected_changes_arrive_until_the_peer_stops() {
 #[tokio::test]
 async fn a_stream_fails_when_its_user_loses_access() {
     let (daemon, _) = start(&[]).await;
+    daemon.open("box").await;
     let restrict = daemon.admin("PATCH /api/v1/users/ann").json(&json!({ "restricted": true }));
     for (user, revocation) in [("ann", restrict), ("bob", daemon.admin("DELETE /api/v1/users/bob"))]
     {
-        daemon.admin("POST /api/v1/users").json(&json!({ "name": user })).expect(201).await;
+        let body = json!({ "name": user, "restricted": false });
+        daemon.admin("POST /api/v1/users").json(&body).expect(201).await;
         let mut stream = listen(&S3::new(&daemon, user).await).await;
         revocation.send().await.unwrap().error_for_status().unwrap();
         daemon.put(&format!("box/in/{user}.jpg"), "photo").await;

@@ -61,6 +61,6 @@ async fn an_unsigned_request_is_denied_with_a_request_id_and_counted() {
     let reply = list_buckets(&daemon).await.header("x-request-id", "trace-1").expect(403).await;
     assert!(reply.body.contains("<Code>AccessDenied</Code>"), "{}", reply.body);
     assert_eq!(reply.header("x-amz-request-id"), "trace-1");
-    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    let metrics = daemon.admin("GET /metrics").expect(200).await.body;
     assert!(metrics.contains(r#"{method="GET",route="s3:ListBuckets",code="403"} 1"#), "{metrics}");
 }

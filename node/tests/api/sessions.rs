@@ -33,6 +33,8 @@ async fn a_session_has_the_permissions_and_lifetime_of_its_token() {
     let daemon = Daemon::start(&[]).await;
     daemon.put("box/f", "x").await;
     daemon.admin("POST /api/v1/users").json(&json!({ "name": "reader" })).expect(201).await;
+    let grant = daemon.admin("PUT /api/v1/grants/box/reader");
+    grant.json(&json!({ "access": "read" })).expect(200).await;
     let token = daemon
         .admin("POST /api/v1/tokens")
         .json(&json!({ "user": "reader" }))

@@ -21,7 +21,7 @@ fn noise(seed: u64, bytes: usize) -> Vec<u8> {
 async fn wait_until_freed(daemon: &Daemon, gateway: &Daemon) {
     eventually("the failed upload's blocks to be freed", async || {
         let written = gateway.admin("PUT /api/v1/objects/box/small").body("x").send().await;
-        let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+        let metrics = daemon.admin("GET /metrics").expect(200).await.body;
         let is_freed = metrics.lines().any(|line| line == "shoal_store_blocks 1");
         (written.unwrap().status().is_success() && is_freed).then_some(())
     })

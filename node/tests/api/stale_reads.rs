@@ -36,6 +36,8 @@ const S3_READS: [&str; 20] = [
 /// Returns a request for every GET route of the API description, so new routes are covered too.
 async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
     let description = daemon.admin("GET /openapi.json").expect(200).await.json();
+    let tokens = daemon.admin("GET /api/v1/tokens").expect(200).await.json();
+    let token = tokens["tokens"][0]["id"].as_str().unwrap();
     let paths = description["paths"].as_object().unwrap().iter();
     // Readiness keeps reporting the lost quorum.
     let paths = paths.filter(|(path, methods)| methods.get("get").is_some() && *path != "/readyz");
@@ -47,6 +49,7 @@ async fn native_reads(daemon: &Daemon, file: &str, time: &str) -> Vec<String> {
             ("{key}", "a"),
             ("{cid}", file),
             ("{path}", ""),
+            ("{id}", token),
         ];
         let path = values
             .iter()

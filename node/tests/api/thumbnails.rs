@@ -59,7 +59,7 @@ async fn assert_shows(daemon: &Daemon, target: &str, size: (u32, u32), colours: 
 }
 
 async fn downloads(daemon: &Daemon) -> u64 {
-    let metrics = daemon.guest("GET /metrics").expect(200).await.body;
+    let metrics = daemon.admin("GET /metrics").expect(200).await.body;
     let value = metrics.lines().find_map(|line| line.strip_prefix("shoal_download_objects_total "));
     value.unwrap().parse().unwrap()
 }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::daemon::{Daemon, Expect};
 use super::s3_client::S3;
+use super::trash::shoal;
 
 const PUBLIC_READ: &[(&str, &str)] = &[("x-amz-acl", "public-read")];
 
@@ -34,6 +35,16 @@ async fn public_versions(daemon: &Daemon, prefix: &str) -> Vec<String> {
 async fn unpublish(daemon: &Daemon, name: &str) -> Value {
     let request = daemon.admin(&format!("POST /api/v1/objects/{name}"));
     request.json(&json!({ "op": "set", "public": false })).expect(200).await.json()
+}
+
+#[tokio::test]
+async fn each_way_to_unpublish_a_folder_revokes_the_acls_below_it() {
+    let (daemon, s3) = start(&[]).await;
+    for target in ["-r box/d", "--folder box/d", "--bucket box"] {
+        s3.with("PUT /box/d/k", PUBLIC_READ).body("x").expect(200).await;
+        shoal(&daemon, &format!("unpublish {target}"), 0).await;
+        s3.anonymous("GET /box/d/k").expect(403).await;
+    }
 }
 
 #[tokio::test]

@@ -175,6 +175,7 @@ fn plain_http_serves_only_the_trust_page_and_its_files() {
     let (status, response) = daemon.request(daemon.connect(), "GET /", "");
     assert!(status == 307 && response.contains("location: /trust#\r\n"), "{response}");
 
+    peer.retry("PATCH /api/v1/cluster/options", r#"{"audience": "everyone"}"#);
     peer.retry("PUT /api/v1/objects/box/a?public=true", "content");
     for line in [
         "GET /api/v1/objects/box/a",
@@ -264,7 +265,8 @@ fn a_backup_restores_its_root_and_options() {
     let dir = tempfile::tempdir().unwrap();
     let mut peer = HttpsPeer::start(dir.path(), &[]);
     let change = r#"{"url": "https://reef.local", "degraded_writes": true}"#;
-    let options = json(&peer.retry("PATCH /api/v1/cluster/options", change));
+    let mut options = json(&peer.retry("PATCH /api/v1/cluster/options", change));
+    options["hold_deliveries"] = true.into();
     fs::write(dir.path().join("saved.backup"), peer.backup()).unwrap();
     let saved_root = peer.root.clone();
     peer.replace_root();

@@ -11,7 +11,7 @@ use super::process::Daemon;
 
 /// A cluster of one peer, and a client that is logged in to it.
 pub(super) struct Home {
-    daemon: Daemon,
+    pub(super) daemon: Daemon,
     pub(super) laptop: Laptop,
 }
 
@@ -84,6 +84,7 @@ fn a_refused_ticket_changes_nothing_and_a_removed_friend_is_told() {
     ann.wait_for("doctor --json", "ben is connected directly");
     ben.run("friend rename ann anna");
     ben.fails("ls ann:", 3, "ann");
+    ann.daemon.open_to_everyone();
     assert!(ann.run("friend rm ben").contains("can still read"));
     ben.wait_for("doctor --json", "anna is refusing");
     ben.fails(&format!("friend add {ticket} --as anna"), 5, "");
@@ -152,7 +153,7 @@ fn a_friends_folder_is_read_only_and_its_keys_stay_inside_the_download() {
     assert_eq!(fs::read(local("trip/10:30/plan.txt")).unwrap(), b"edited");
     assert!(!local("escaped").exists());
 
-    ann.fails("unpublish --folder docs/tri", 3, "not a published folder");
+    ann.fails("unpublish --folder docs/tri", 3, "nothing there is published");
     ann.run("unpublish --folder docs/trip");
     ben.daemon.wait_until("the withdrawal", || !ben.run("ls ann:").contains("docs/"));
 }
@@ -209,11 +210,11 @@ fn a_follow_adopts_files_keeps_dates_and_both_homes_learn_that_publishing_has_en
 fn a_file_that_stays_public_does_not_hide_the_end_of_a_publication() {
     let (ann, ben) = linked();
     ann.put("docs/trip/flyer.txt", "flyer");
-    ann.run("publish docs/trip/flyer.txt");
     let add = "follow add ann:docs/trip --to copies/ann --max-size 1MB";
     ben.run(add);
     ben.wait_for("follow ls", "Up to date: 2 files");
     assert!(ann.run("unpublish --folder docs/trip").contains("friends keep the copies"));
+    ann.run("publish docs/trip/flyer.txt");
     ben.wait_for("doctor --json", "The origin no longer publishes this folder");
     ann.wait_for("doctor --json", "ben's copy of docs/trip/ is not up to date");
 
@@ -255,6 +256,7 @@ fn a_follow_adopts_equal_bytes_in_other_chunks_without_fetching_them() {
 #[test]
 fn every_command_that_ends_a_publication_says_so() {
     let ann = Home::start();
+    ann.daemon.open_to_everyone();
     let ends = |line: &str, name: &str| {
         let said = ann.run(line);
         assert!(said.contains(&format!("{name} is no longer published")), "{line}: {said}");

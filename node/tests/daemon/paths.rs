@@ -6,6 +6,7 @@ use super::friends::Home;
 
 fn with_files(names: &[&str]) -> Home {
     let home = Home::start();
+    home.daemon.open_to_everyone();
     names.iter().for_each(|name| home.put(&format!("docs/{name}"), name));
     home
 }

@@ -71,6 +71,17 @@ impl Daemon {
         fs::read_to_string(self.dir.join("data/admin-token")).unwrap().trim().to_owned()
     }
 
+    /// Replaces the token in `admin-token` with one that does not end with this machine.
+    pub(crate) fn use_lasting_token(&self) {
+        let created = super::damage::json(&self.retry("POST /api/v1/tokens", "{}"));
+        fs::write(self.dir.join("data/admin-token"), created["token"].as_str().unwrap()).unwrap();
+    }
+
+    /// Chooses the audience, which the first publication needs.
+    pub(crate) fn open_to_everyone(&self) {
+        self.retry("PATCH /api/v1/cluster/options", r#"{"audience": "everyone"}"#);
+    }
+
     pub(crate) fn connect(&self) -> TcpStream {
         let output = self.output();
         let address = output.split_whitespace().rev().find_map(|word| word.strip_prefix("http="));

@@ -70,9 +70,10 @@ pub struct NewUser {
     /// Whether the user is an administrator.
     #[serde(default)]
     pub admin: bool,
-    /// Whether the user sees only the buckets that they own or were granted.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub restricted: bool,
+    /// Whether the user sees only the buckets that they own or were granted. True by default,
+    /// except for an administrator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restricted: Option<bool>,
 }
 
 /// Body of `PATCH users/{name}`.
@@ -83,8 +84,8 @@ pub struct SetUser {
     pub restricted: bool,
 }
 
-/// Body of `POST tokens`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+/// Body of `POST tokens` and `POST s3-keys`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
     /// User that the token authenticates; defaults to the caller.
@@ -96,6 +97,15 @@ pub struct NewToken {
     /// Lifetime in milliseconds, up to ten years. By default the token does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in_ms: Option<u64>,
+    /// Give an administrator's device password or S3 key all their powers.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub admin: bool,
+    /// Limit an S3 key to reading and writing the objects of this existing bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<String>,
+    /// Make a token that can only read `/metrics`. For an administrator.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub metrics: bool,
 }
 
 /// A new token. It is shown once; the cluster stores only its hash.
@@ -140,9 +150,27 @@ pub struct Token {
     /// True for a device password; otherwise omitted.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub device: bool,
-    /// Id of the device password whose revocation also ends this token, if there is one.
+    /// True for a password login; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub login: bool,
+    /// `own-files`, `bucket:NAME`, `metrics`, or `admin` if its maker asked for those powers.
+    /// Without a scope, a token has all the rights of its user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
+    /// Id of the first login or device password whose revocation also ends this token, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_with: Option<String>,
+}
+
+/// What was made with a token. Response to `GET tokens/{id}/dependents`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Dependents {
+    /// The tokens and S3 keys that end with it.
+    pub tokens: Vec<Token>,
+    /// A description of each ticket, invitation and webhook that ends with it.
+    pub others: Vec<String>,
+    /// The keys that it made for other users who are not administrators. They stay valid.
+    pub staying: Vec<Token>,
 }
 
 /// A page of tokens. Response to `GET tokens`.

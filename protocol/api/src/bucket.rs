@@ -149,6 +149,9 @@ pub struct Bucket {
     /// Whether it is hidden from unrestricted users, as every home is. Omitted if it is not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
+    /// True for a user's home; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub home: bool,
 }
 
 /// A page of buckets. Response to `GET buckets`.
@@ -182,4 +185,13 @@ pub struct LifecycleRuleInfo {
     pub scope: String,
     /// What it does to them.
     pub actions: Vec<String>,
+}
+
+/// Says why a request must name a folder, or state that it means a whole home.
+#[must_use]
+pub fn whole_home_refusal(verb: &str, bucket: &str) -> String {
+    format!(
+        "this would {verb} all of the home {bucket}; name a folder in it, or add --whole-home \
+         (`whole_home` in the API)"
+    )
 }

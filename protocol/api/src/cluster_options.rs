@@ -19,9 +19,15 @@ pub struct ClusterOptions {
     /// Who can search and fetch what is published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audience: Option<Audience>,
+    /// True until someone chooses the audience, which the first publication needs; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub audience_pending: bool,
     /// Whether the users whom an administrator added can list each other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub list_people: Option<bool>,
+    /// True while no alert or webhook is sent, as after a recovery; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub hold_deliveries: bool,
 }
 
 /// Body of `PATCH cluster/options`. Absent fields are unchanged.
@@ -43,4 +49,7 @@ pub struct SetClusterOptions {
     /// Whether the users whom an administrator added can list each other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub list_people: Option<bool>,
+    /// Whether to hold alerts and webhooks. Webhook events wait, up to their backlog's limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_deliveries: Option<bool>,
 }

@@ -156,4 +156,7 @@ pub struct RenameFriend {
 pub struct Exposure {
     /// One sentence for each kind of access.
     pub open: Vec<String>,
+    /// What is published, and so what a wider audience could read. A sentence for each kind.
+    #[serde(default)]
+    pub published: Vec<String>,
 }

@@ -48,6 +48,6 @@ pub struct Handover {
     pub passed: Vec<GivenShare>,
     /// Those whose giver had lost access, and the shares with their new giver.
     pub ended: Vec<GivenShare>,
-    /// Whether the user was disabled, so that the links and follows that passed on work again.
+    /// Whether the user was disabled, so that their links have ended, and their follows work again.
     pub was_disabled: bool,
 }

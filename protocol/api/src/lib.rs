@@ -66,8 +66,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 pub use access::{
-    NewToken, NewUser, Secret, Session, SetDisplayName, SetUser, Token, Tokens, User, UserKey,
-    UserState, Users,
+    Dependents, NewToken, NewUser, Secret, Session, SetDisplayName, SetUser, Token, Tokens, User,
+    UserKey, UserState, Users,
 };
 pub use accounts::{
     AcceptInvitation, Account, BrowserSession, BrowserSessions, CheckInvitation, GROUP_PREFIX,
@@ -78,7 +78,7 @@ pub use attendance::{Attendance, MemberAttendance};
 pub use block_lookup::{BlockLookup, HeldBlocks};
 pub use bucket::{
     Bucket, BucketUpdate, Buckets, CREATED_BUCKET_HEADER, CreatedBucket, DefaultRetentionInfo,
-    LifecycleRuleInfo, NOT_HOME_HEADER,
+    LifecycleRuleInfo, NOT_HOME_HEADER, whole_home_refusal,
 };
 pub use capacity::{Capacity, CapacityState, CodedCapacity};
 pub use catalog::{Clusters, Imported, KnownCluster, OwnCatalog, RemoteListing};

@@ -24,6 +24,9 @@ pub struct PeerDetails {
     pub copy_report: Option<CopyReport>,
     /// The base URL at which clients reach it.
     pub endpoint: Option<String>,
+    /// True if it serves plain HTTP on a network, although no setting chose that; otherwise omitted.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_plain_by_default: bool,
     /// The multicast DNS name that the cluster has on its network.
     pub local_name: Option<String>,
     /// Why the cluster's preferred local name does not work there, and what to do.

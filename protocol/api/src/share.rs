@@ -28,6 +28,9 @@ pub struct CreateShare {
     /// Makes a file's link serve only the content that the file has now.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub fixed: bool,
+    /// Allow an empty `key` in a home, which links all of it.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub whole_home: bool,
 }
 
 impl fmt::Debug for CreateShare {

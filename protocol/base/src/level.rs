@@ -18,7 +18,10 @@ impl FeatureLevel {
     /// only the state machine, which replays old logs, knows the lower levels.
     pub const FLOOR: Self = Self(7);
     /// The highest level that this build supports. Above the floor, only an operator raises it.
-    pub const LATEST: Self = Self(7);
+    pub const LATEST: Self = Self(8);
+    /// New buckets are private, credentials can have a scope and end with their source, and the
+    /// first publication needs an audience.
+    pub const PRIVATE_DEFAULTS: Self = Self(8);
 
     /// Checks that a cluster at this level can use a feature of level `required`.
     ///

@@ -5,7 +5,7 @@ use protocol_base::limits::GRANTS_MAX;
 use protocol_metadata::metadata::{Access, Op, Precondition, Refusal, query};
 use protocol_samples::ops;
 
-use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, revoke};
+use crate::cluster::{Applied, Cluster, create_restricted, grant, name, object, open, revoke};
 
 fn kind(result: Applied) -> Option<Kind> {
     result.err().map(|refusal| refusal.kind())
@@ -69,6 +69,7 @@ fn a_taken_name_does_not_reveal_its_owner() {
 fn an_unrestricted_user_writes_only_with_a_grant() {
     let mut cluster = Cluster::new();
     cluster.put("ann", "mine/a").unwrap();
+    cluster.run("ann", open("mine")).unwrap();
     assert!(cluster.principal("bob").may_read(&cluster.state, &name("mine")).unwrap());
     assert_eq!(kind(cluster.put("bob", "mine/b")), Some(Kind::Denied));
     cluster.run("ann", grant("mine", "bob", Access::Write)).unwrap();

@@ -4,6 +4,7 @@ mod golden;
 mod groups;
 mod logins;
 mod oidc;
+mod sources;
 mod states;
 mod token_file;
 

@@ -2,7 +2,7 @@
 
 use protocol_base::cluster_key::PublicKey;
 use protocol_base::{PeerId, WallTime};
-use protocol_metadata::metadata::accounts::maker::{self, DEPENDENT_TOKENS_MAX, Issued};
+use protocol_metadata::metadata::accounts::maker::{self, Issued};
 use protocol_metadata::metadata::accounts::{self, AccountOp, AccountRefusal, clean_display_name};
 use protocol_metadata::metadata::friends::{Audience, FriendOp, Roster};
 use protocol_metadata::metadata::s3::hex;
@@ -89,8 +89,8 @@ fn invitations_and_tickets_work_only_while_their_maker_could_act() {
 }
 
 #[test]
-fn only_what_a_device_password_made_ends_with_it() {
-    let mut cluster = cluster();
+fn at_level_7_only_what_a_device_password_made_ends_with_it() {
+    let mut cluster = cluster_at(7);
     let plain = cluster.admin(token("boss", 1, None));
     let lasting = make(&mut cluster, plain, token("ann", 2, None));
     let rows = row_count(&cluster);
@@ -117,10 +117,10 @@ fn only_what_a_device_password_made_ends_with_it() {
 }
 
 #[test]
-fn a_device_password_makes_only_as_many_keys_as_one_command_can_revoke() {
-    let mut cluster = cluster();
+fn at_level_7_a_device_password_makes_32_keys() {
+    let mut cluster = cluster_at(7);
     let phone = cluster.admin(device("boss", 1));
-    for secret in (100..200).take(DEPENDENT_TOKENS_MAX) {
+    for secret in 100..132 {
         make(&mut cluster, phone, token("ann", secret, None));
     }
     let newest = cluster.index;

@@ -75,7 +75,7 @@ fn a_file_is_public_only_while_it_is_in_the_folder() {
         let to = object(to);
         cluster.admin(ops::rename(object(from), to.clone()));
         let current = query::object(&cluster.state, &to.bucket, &to.key).unwrap().unwrap();
-        assert_eq!(query::is_object_public(&cluster.state, &to.bucket, &current), Ok(is_public));
+        assert_eq!(query::is_object_public(&cluster.state, &to, &current), Ok(is_public));
         let withdrawal = cluster.run("bob", ops::set_public(to.bucket, to.key, false));
         assert_eq!(withdrawal.is_err(), is_public);
     }

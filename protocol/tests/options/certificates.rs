@@ -103,7 +103,7 @@ fn a_replacement_retires_the_acme_keys_from_level_5_in_a_fixed_encoding() {
         assert!(refusal(&mut cluster, Actor::System, op.clone()).to_string().contains("level 5"));
         op
     });
-    cluster.raise_level(LATEST);
+    cluster.raise_level(7);
     cluster.admin(replace);
     let served = AcmeRecord { account: None, attempts: 0, ..acme("a", 2) };
     assert_eq!(https::acme_record(&cluster.state, "a"), Ok(served));

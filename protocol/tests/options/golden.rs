@@ -38,7 +38,7 @@ fn the_list_of_people_is_off_after_an_upgrade_and_keeps_its_encoding() {
     let mut cluster = Cluster::at_level(6);
     let set = |is_on| Op::Setting(SettingOp::ListPeople(is_on));
     assert!(refusal(&mut cluster, Actor::System, set(true)).to_string().contains("level 7"));
-    cluster.raise_level(LATEST);
+    cluster.raise_level(7);
     refusal(&mut cluster, Actor::User(name("ann")), set(true));
     assert_eq!(query::lists_people(&cluster.state), Ok(false));
     for is_on in [false, true] {

@@ -13,7 +13,7 @@ use protocol_metadata::metadata::https::{
 };
 use protocol_metadata::metadata::{Actor, ControlOp, FeatureLevel, Op, Refusal, SettingOp, query};
 
-use crate::cluster::{Cluster, LATEST, name};
+use crate::cluster::{Cluster, name};
 
 /// The bytes of every private key in these tests.
 const KEY: [u8; 4] = [0xde; 4];
@@ -166,5 +166,7 @@ fn a_recovery_keeps_every_option() {
     survivor.raft_id = 2;
     let recover = ControlOp::Recover { survivor, level: FeatureLevel::LATEST };
     cluster.apply(Actor::System, Op::Control(recover)).unwrap();
+    assert_eq!(query::holds_deliveries(&cluster.state), Ok(true));
+    cluster.admin(Op::Setting(SettingOp::HoldDeliveries(false)));
     assert_eq!(option_rows(&cluster), before);
 }

@@ -239,7 +239,7 @@ fn a_new_user_inherits_nothing_from_a_removed_one_of_the_same_name() {
 }
 
 #[test]
-fn a_deny_of_reads_ends_reading_by_cid_for_those_whom_it_binds() {
+fn a_deny_binds_the_cid_of_a_named_object_and_only_an_administrator_needs_no_name() {
     let mut cluster = cluster();
     cluster.write("a");
     cluster.admin(grant("box", "ann", Access::Read));
@@ -249,21 +249,18 @@ fn a_deny_of_reads_ends_reading_by_cid_for_those_whom_it_binds() {
         (principal.may_read_root(&cluster.state, &root("1")).unwrap(), named.unwrap())
     };
     for (statement, expected) in [
-        (deny("*", "PutObject", "box/*"), (true, true)),
-        (deny("eve", "GetObject", "box/*"), (true, true)),
-        (when(deny("*", "*", "box/*"), "Bool", "aws:SecureTransport", "false"), (true, true)),
-        (deny("*", "GetObject", "box/b"), (false, true)),
-        (
-            when(deny("*", "GetObject", "box/*"), "Null", "s3:ExistingObjectTag/k", "false"),
-            (false, true),
-        ),
-        (deny("*", "GetObject", "box/a"), (false, false)),
+        (deny("*", "PutObject", "box/*"), true),
+        (deny("eve", "GetObject", "box/*"), true),
+        (when(deny("*", "*", "box/*"), "Bool", "aws:SecureTransport", "false"), true),
+        (deny("*", "GetObject", "box/b"), true),
+        (when(deny("*", "GetObject", "box/*"), "Null", "s3:ExistingObjectTag/k", "false"), true),
+        (deny("*", "GetObject", "box/a"), false),
     ] {
         cluster.set_policy(std::slice::from_ref(&statement));
-        assert_eq!(by_cid(&cluster, "uma"), expected, "{statement}");
-        assert_eq!(by_cid(&cluster, "ann"), (false, expected.1), "{statement}");
+        assert_eq!(by_cid(&cluster, "uma"), (false, expected), "{statement}");
+        assert_eq!(by_cid(&cluster, "ann"), (false, expected), "{statement}");
         assert!(by_cid(&cluster, "admin").0);
     }
     cluster.admin(set(BucketSetting::Policy(None)));
-    assert_eq!(by_cid(&cluster, "uma"), (true, true));
+    assert_eq!(by_cid(&cluster, "uma"), (false, true));
 }

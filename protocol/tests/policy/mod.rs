@@ -121,6 +121,9 @@ fn cluster_with(level: u32, object_lock: bool) -> Cluster {
     let mut cluster = Cluster::at_level(level).with_bucket(object_lock);
     cluster.admin(create_restricted("eve"));
     cluster.admin(Op::CreateUser { name: name("uma"), role: Role::User });
+    if level >= 8 {
+        cluster.admin(set(BucketSetting::Open));
+    }
     cluster
 }
 

@@ -60,10 +60,20 @@ class Cluster:
 
     simultaneous_joins = 1
 
-    def __init__(self, scope: Scope, *flags: str, size: int = 1, program: str = "shoald", prefix: str = "peer") -> None:
+    def __init__(
+        self,
+        scope: Scope,
+        *flags: str,
+        size: int = 1,
+        program: str = "shoald",
+        prefix: str = "peer",
+        audience: str | None = "everyone",
+    ) -> None:
         self.peers = [self.new_peer(scope, f"{prefix}{number}", number) for number in range(size)]
         self.peers[0].start(f"--cluster={CLUSTER}", *flags, program=program)
         self.join_others("--join", *flags, program=program)
+        if audience:
+            self.api("PATCH", "cluster/options", {"audience": audience})
 
     def new_peer(self, scope: Scope, name: str, number: int) -> Peer:
         return Peer(scope, name)

@@ -69,6 +69,7 @@ class Home(Cluster):
         self.root = Path(f"{name}.crt").absolute()
         first.run("curl", "-fsS", "-o", self.root, f"http://{first.host.address}:{PORT}/ca.crt")
         self.id = self.api("GET", "cluster")["id"]
+        self.api("PATCH", "cluster/options", {"audience": "everyone"})
         for number in range(1, size):
             ticket = self.shoal("cluster", "invite").strip()
             self.peers.append(Machine(network, f"{name}{number}", program, f"--join={ticket}", *flags))

@@ -154,7 +154,8 @@ async fn directory(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
         "bad link"
     );
 
-    command(cluster, "b1", "user create ann").await?;
+    command(cluster, "b1", "user create ann --restricted=false").await?;
+    command(cluster, "b1", "bucket set kept --private=false").await?;
     let granted = command(cluster, "b1", "grant kept --user ann --read").await?;
     granted.expect_one_line(&["ann is unrestricted"]).map(drop)
 }

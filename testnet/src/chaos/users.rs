@@ -515,7 +515,7 @@ async fn pages(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
     send(asked).await?.expect_problem(400, "invalid")
 }
 
-/// Only the founder has the admin token file, with mode 0600. The log shows the token at most once.
+/// Only the founder has the admin token file, with mode 0600. The log never shows the token.
 fn admin_token_file(cluster: &TestCluster) -> anyhow::Result<()> {
     let mut found = 0;
     for name in cluster.names() {
@@ -527,27 +527,18 @@ fn admin_token_file(cluster: &TestCluster) -> anyhow::Result<()> {
         ensure!(mode == 0o600, "the file's mode is {mode:o}");
         let log = std::fs::read_to_string(&node.log)?;
         let printed = log.matches(token.trim()).count();
-        ensure!(printed <= 1, "the token is in the log {printed} times");
+        ensure!(printed == 0, "the token is in the log {printed} times");
     }
     ensure!(found == 1, "{found} peers have an administrator's token instead of the founder alone");
     Ok(())
 }
 
-/// With `--private-metrics`, the monitoring routes need a token too.
+/// Of the monitoring routes, only the metrics need a token.
 async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
     let folder = ctx.folder()?;
     let http = format!("127.0.0.1:{}", free_ports(1)?[0]);
     let listen = "/ip4/127.0.0.1/tcp/0";
-    let flags = [
-        "--data-dir",
-        "d",
-        "--http",
-        &http,
-        "--listen",
-        listen,
-        "--mdns=false",
-        "--private-metrics=true",
-    ];
+    let flags = ["--data-dir", "d", "--http", &http, "--listen", listen, "--mdns=false"];
     let mut daemon = start("shoald", folder.path(), &flags)?;
     let url = format!("http://{http}");
     let file = folder.path().join("d/admin-token");
@@ -557,7 +548,10 @@ async fn private_metrics(ctx: &Ctx) -> anyhow::Result<()> {
         let call = |caller: &Caller<'_>| send(caller.request(Method::GET, &format!("{url}{path}")));
         eventually(async || call(&admin).await?.expect(200).map(|_| ())).await?;
         let response = call(&anonymous).await?;
-        response.expect_problem(401, "denied").with_context(|| path.to_owned())?;
+        match path {
+            "/metrics" => response.expect_problem(401, "denied")?,
+            _ => _ = response.expect(200)?,
+        }
     }
     daemon.kill().await.context("the daemon did not exit")
 }

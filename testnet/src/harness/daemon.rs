@@ -73,7 +73,7 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
         // A separate process group keeps Ctrl-C in the test from reaching the daemon.
         .process_group(0);
     clear_settings(&mut command);
-    // Standard output goes to the log, and failing tests print the log.
+    // Version 0.5 would print the token to the log, and failing tests print the log.
     command.env("SHOAL_PRINT_ADMIN_TOKEN", "false");
     let s3 = node.s3.as_deref().and_then(|url| url.split_once("://"));
     command.env("SHOAL_S3", s3.map_or("off", |(_, address)| address));

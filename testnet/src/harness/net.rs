@@ -49,6 +49,8 @@ pub struct UpOptions {
     pub uses_tls: bool,
     /// Starts the clusters without each other's addresses.
     pub is_unlinked: bool,
+    /// Leaves the audience to each cluster's first publication, instead of choosing everyone.
+    pub has_no_audience: bool,
 }
 
 #[cfg(feature = "fault-tests")]
@@ -81,6 +83,7 @@ impl Default for UpOptions {
             lined: None,
             uses_tls: false,
             is_unlinked: false,
+            has_no_audience: false,
         }
     }
 }

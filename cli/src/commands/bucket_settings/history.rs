@@ -88,7 +88,7 @@ async fn prepare_user(endpoints: &Endpoints, user: &str) -> Result<(), Fault> {
             ),
         )),
         Err(fault) if fault.kind == Kind::NotFound => {
-            let body = NewUser { name: user.to_owned(), admin: false, restricted: true };
+            let body = NewUser { name: user.to_owned(), admin: false, restricted: Some(true) };
             let request = ApiRequest::write(Method::POST, "users", format!("create user {user}"));
             request.json(&body).execute(endpoints).await?;
             output::warning(&format!("created the restricted user {user}"));

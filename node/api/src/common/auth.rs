@@ -199,7 +199,8 @@ impl CredentialLookup {
             }
         };
         let Some(user) = user else { return Ok(None) };
-        Ok(Principal::active(state, user)?.map(|principal| (Caller::new(principal, id), expires)))
+        let principal = Principal::of_credential(state, user, id)?;
+        Ok(principal.map(|principal| (Caller::new(principal, id), expires)))
     }
 }
 
@@ -228,8 +229,7 @@ impl Credential {
 
     /// Extracts a bearer token, and ignores cookies.
     pub(crate) fn bearer(headers: &HeaderMap) -> Option<Self> {
-        let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(token::hash_of(token.trim())))
+        bearer_token(headers).map(|token| Self::Token(token::hash_of(token)))
     }
 
     /// Looks the user up after catching up with every acknowledged write.
@@ -279,6 +279,12 @@ impl Credential {
     ) -> Result<Option<Caller>, Fault> {
         self.caller(api, services, &[Freshness::Local]).await
     }
+}
+
+/// Returns the secret of a request's `Authorization: Bearer` header.
+pub(crate) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
 /// Tries the local metadata first, which needs no quorum. Falls back to a linearizable read in case
@@ -350,7 +356,7 @@ async fn authenticate(
     Ok(response)
 }
 
-pub(crate) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked or belongs to another cluster, or its account is disabled; with single sign-on, sign in again in the console";
+pub(crate) const INVALID_TOKEN: &str = "a valid token is required: this one is mistyped, expired, revoked, only for metrics or belongs to another cluster, or its account is disabled; with single sign-on, sign in again in the console";
 
 pub(crate) fn unauthorized(detail: &str) -> Response {
     let mut response =

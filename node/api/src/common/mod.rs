@@ -18,6 +18,7 @@ pub(crate) mod headers;
 pub(crate) mod meetings;
 pub(crate) mod params;
 pub(crate) mod passwords;
+pub(crate) mod privacy;
 pub(crate) mod problem;
 pub(crate) mod route;
 pub(crate) mod session_store;

@@ -13,6 +13,7 @@ use super::error::{DavError, Result};
 use super::put;
 use super::tree::Tree;
 use crate::common::auth::GUARDED;
+use crate::common::privacy::hide_new_bucket;
 
 /// The trash period of a new bucket, as in the console.
 const KEEP_DELETED_MS: u64 = 30 * 86_400_000;
@@ -38,6 +39,8 @@ async fn create_bucket(call: &Call, name: BucketName) -> Result<()> {
         call.read(Freshness::Latest, check_free).await?;
         return Err(error);
     }
+    let caller = &call.request.caller;
+    hide_new_bucket(&caller.meta(&call.api), caller.actor(), &name).await?;
     let setting = BucketSetting::KeepDeleted(Some(KEEP_DELETED_MS));
     call.propose(Op::Setting(SettingOp::Bucket { name, setting })).await?;
     Ok(())

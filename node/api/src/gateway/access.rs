@@ -44,11 +44,8 @@ impl Authorizer {
         user: Option<Principal>,
         cid: Cid,
     ) -> Result<Option<(BlockReader, Bytes)>, Fault> {
-        let reads_any = match user.clone() {
-            Some(user) => {
-                let read = move |state: &dyn Source| user.may_read_any_cid(state);
-                self.node.meta().read(Freshness::Local, read).await?
-            }
+        let reads_any = match &user {
+            Some(user) => user.may_read_any_cid(),
             None => {
                 let audience = self.node.meta().read(Freshness::Latest, friends::query::audience);
                 if audience.await? != Audience::Everyone {

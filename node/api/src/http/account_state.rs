@@ -13,8 +13,8 @@ use protocol_metadata::metadata::accounts::{self, AccountOp, maker};
 use protocol_metadata::metadata::{Label, Op, Refusal, Source, UserName, query};
 use utoipa_axum::router::OpenApiRouter;
 
-use super::users::{current, token_document};
-use super::{id_of, named, proposed};
+use super::users::current;
+use super::{id_of, named, proposed, tokens};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
@@ -65,8 +65,7 @@ async fn state_of(api: &Api, name: UserName) -> Result<Json<api::UserState>, Fai
     let Json(user) = current(api, name.clone()).await?;
     let now = api.node.env().wall();
     let read = move |state: &dyn Source| {
-        let tokens = maker::issued_tokens(state, &name)?;
-        tokens.iter().map(|token| token_document(state, token, now)).collect::<Result<Vec<_>, _>>()
+        tokens::describe(state, &maker::issued_tokens(state, &name)?, now)
     };
     let mut issued_keys = api.node.meta().read(Freshness::Local, read).await?;
     issued_keys.retain(|key| !key.expired);
@@ -115,9 +114,9 @@ async fn revoke_keys(
         }
         let opener = accounts::query::session(state, credential)?.and_then(|it| it.token);
         let in_use = maker::with_ancestors(state, opener.unwrap_or(credential))?;
-        let tokens = query::tokens(state, Some(&user), None, usize::MAX)?;
-        let others = tokens.iter().filter(|token| !in_use.contains(&token.id));
-        others.map(|token| token_document(state, token, now)).collect::<Result<Vec<_>, _>>().map(Ok)
+        let mut others = query::tokens(state, Some(&user), None, usize::MAX)?;
+        others.retain(|token| !in_use.contains(&token.id));
+        tokens::describe(state, &others, now).map(Ok)
     };
     let tokens = api.node.meta().read(Freshness::Latest, read).await?.map_err(Fault::from)?;
     let mut conflict = None;

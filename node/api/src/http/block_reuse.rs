@@ -10,7 +10,6 @@ use node_peer::objects::{Base, held_blocks};
 use protocol_api as api;
 use protocol_base::limits::HAS_CIDS_MAX;
 use protocol_base::{Cid, Kind};
-use protocol_metadata::metadata::Source;
 
 use super::blocks::object_of;
 use super::named;
@@ -36,10 +35,7 @@ pub(super) async fn look_up(
     }
     let cids: Vec<Cid> =
         request.cids.iter().map(|cid| named(cid.parse::<Cid>())).collect::<Result<_, _>>()?;
-    let principal = caller.principal.clone();
-    let reads_any = move |state: &dyn Source| principal.may_read_any_cid(state);
-    let reads_any = api.node.meta().read(GUARDED, reads_any).await?;
-    let confined = (!reads_any).then(|| caller.user().name.clone());
+    let confined = (!caller.principal.may_read_any_cid()).then(|| caller.user().name.clone());
     let held = Box::pin(held_blocks(api.node.objects(), confined.as_ref(), &cids)).await?;
     Ok(Json(api::HeldBlocks { held: held.iter().map(Cid::to_string).collect() }))
 }

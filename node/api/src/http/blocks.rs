@@ -93,11 +93,9 @@ pub(super) async fn read(
         )));
     }
     let object = object_of(&headers)?;
-    let principal = caller.principal.clone();
-    let reads_any = move |state: &dyn Source| principal.may_read_any_cid(state);
     let bytes = if let Some(upload) = upload_of(&mut params)? {
         Box::pin(uploaded_block(api.node.objects(), caller.actor(), upload, cid)).await?
-    } else if !caller.is_admin() && !api.node.meta().read(GUARDED, reads_any).await? {
+    } else if !caller.principal.may_read_any_cid() {
         read_restricted(&api, caller, object, &above, cid).await?
     } else {
         match api.node.block_below(above.clone(), cid).await {

@@ -13,12 +13,12 @@ use protocol_base::erasure::StorageClass;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::policy::Rights;
 use protocol_metadata::metadata::{
-    AccessOp, BucketName, BucketSetting, ClassOp, ObjectKey, Op, RequestId, SettingOp, Source,
-    UserName,
+    AccessOp, BucketName, BucketSetting, ClassOp, FeatureLevel, ObjectKey, Op, RequestId,
+    SettingOp, Source, UserName, query,
 };
 
 use super::{
-    PAGE_MAX, access, acl, classes, info, limit_of, named, new_bucket, proposed, request_id,
+    PAGE_MAX, access, acl, classes, home, info, limit_of, named, new_bucket, proposed, request_id,
 };
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
@@ -68,7 +68,7 @@ pub(super) async fn show(
     bucket(&api, &services, caller, named(BucketName::new(&name))?).await.map(Json)
 }
 
-/// Creates a bucket.
+/// Creates a bucket, which is private unless the request says otherwise.
 ///
 /// If the class or another setting is refused, no bucket is created.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}", request_body = api::BucketUpdate,
@@ -84,18 +84,19 @@ pub(super) async fn create(
     let name = named(BucketName::new(&name))?;
     let request = request_id(&api, &headers)?;
     let mut ops = vec![Op::CreateBucket { name: name.clone() }];
-    if let Some(Json(mut set)) = body {
-        // A new bucket is already replicated. Unless it becomes a home, it is
-        // also neither indexed, thinned nor private.
-        set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
-        if !new_bucket::may_become_home(&name) {
-            for setting in [&mut set.index_contents, &mut set.thin_history, &mut set.private] {
-                setting.take_if(|is_on| !*is_on);
-            }
+    let mut set = body.map(|Json(set)| set).unwrap_or_default();
+    // A new bucket is already replicated. Unless it becomes a home, it is neither indexed nor thinned.
+    set.class.take_if(|class| class.parse() == Ok(StorageClass::Replicated));
+    if !new_bucket::may_become_home(&name) {
+        for setting in [&mut set.index_contents, &mut set.thin_history] {
+            setting.take_if(|is_on| !*is_on);
         }
-        if set != api::BucketUpdate::default() {
-            ops.extend(setting_ops(&name, set)?);
-        }
+    }
+    let level = api.node.meta().read(Freshness::Latest, query::level).await?;
+    let is_born_private = level >= FeatureLevel::PRIVATE_DEFAULTS;
+    set.private = Some(set.private.unwrap_or(true)).filter(|wanted| *wanted != is_born_private);
+    if set != api::BucketUpdate::default() {
+        ops.extend(setting_ops(&name, set)?);
     }
     let mut ops = checked(&api, &caller, request, ops).await?.into_iter();
     let meta = caller.meta(&api);
@@ -169,7 +170,8 @@ pub(super) async fn remove(
 /// A large bucket joins the catalog in the background while `scanning` is true. Requires the bucket's
 /// owner or an administrator.
 #[utoipa::path(put, path = "/api/v1/buckets/{name}/public",
-    params(("prefix" = Option<String>, Query, description = "Change only this folder")),
+    params(("prefix" = Option<String>, Query, description = "Change only this folder"),
+        ("whole_home" = Option<bool>, Query, description = "Allow the bucket to be a home")),
     responses((status = 200, body = api::Bucket)))]
 pub(super) async fn publish(
     State(api): State<Arc<Api>>,
@@ -220,6 +222,9 @@ async fn set_public(
         proposed(api, &caller, headers, Op::Setting(op)).await?;
         return bucket(api, services, caller, name).await.map(Json);
     }
+    if public && !params.flag("whole_home")?.unwrap_or(false) {
+        home::refuse_whole(api, &caller, &name, "publish").await?;
+    }
     let op = Op::Access(AccessOp::SetBucketPublic { bucket: name.clone(), public });
     proposed(api, &caller, headers, op).await?;
     if !public {
@@ -235,13 +240,10 @@ fn setting_ops(name: &BucketName, mut set: api::BucketUpdate) -> Result<Vec<Op>,
     if let Some(class) = set.class.take() {
         ops.push(Op::Class(ClassOp::Set { bucket: name.clone(), class: named(class.parse())? }));
     }
-    if set.private == Some(false) {
-        return Err(Failure::invalid(
-            "private can only be true; grant access to open a bucket again",
-        ));
-    }
     let settings = [
-        set.private.take().map(|_| BucketSetting::Private),
+        set.private
+            .take()
+            .map(|is_on| if is_on { BucketSetting::Private } else { BucketSetting::Open }),
         set.keep_deleted_ms.take().map(|ms| BucketSetting::KeepDeleted((ms > 0).then_some(ms))),
         set.index_contents.take().map(BucketSetting::IndexContents),
         set.thin_history.take().map(BucketSetting::ThinHistory),

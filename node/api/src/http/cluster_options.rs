@@ -53,6 +53,7 @@ pub(super) async fn set(
         .list_people
         .map(SettingOp::ListPeople)
         .into_iter()
+        .chain(change.hold_deliveries.map(SettingOp::HoldDeliveries))
         .chain(audience.map(SettingOp::Audience))
         .chain(change.wait_for_zones.map(SettingOp::WaitForZones))
         .chain(url)
@@ -70,7 +71,9 @@ async fn describe(api: &Api, freshness: Freshness) -> Options {
             degraded_writes: query::allows_degraded_writes(state)?,
             wait_for_zones: Some(query::waits_for_zones(state)?),
             audience: Some(audience_document(friends::query::audience(state)?)),
+            audience_pending: friends::query::is_audience_pending(state)?,
             list_people: Some(query::lists_people(state)?),
+            hold_deliveries: query::holds_deliveries(state)?,
         })
     };
     Ok(Json(api.node.meta().read(freshness, read).await?))

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/exposure`: the access by strangers that the audience does not close.
+//! `/api/v1/cluster/exposure`: what is published, and the access that the audience does not close.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use protocol_api as api;
 use protocol_metadata::metadata::share::query::{Index, shares};
-use protocol_metadata::metadata::{BucketName, Source};
+use protocol_metadata::metadata::{BucketName, Published, Source, SourceError, query};
 
 use super::{PAGE_MAX, info};
 use crate::common::Api;
@@ -19,7 +19,7 @@ const BUCKETS_PER_READ: usize = 100;
 /// Buckets that one sentence names.
 const NAMES_MAX: usize = 20;
 
-/// Lists what strangers can reach even if the audience is `friends`.
+/// Lists what is published, and what strangers can reach even if the audience is `friends`.
 ///
 /// Requires an administrator.
 #[utoipa::path(get, path = "/api/v1/cluster/exposure", responses((status = 200, body = api::Exposure)))]
@@ -28,7 +28,7 @@ pub(super) async fn show(
     caller: Caller,
 ) -> Result<Json<api::Exposure>, Failure> {
     caller.must_be_admin()?;
-    let (mut over_s3, mut websites) = (Vec::new(), Vec::new());
+    let (mut over_s3, mut websites, mut folders) = (Vec::new(), Vec::new(), Vec::new());
     let mut after: Option<BucketName> = None;
     loop {
         let principal = caller.principal.clone();
@@ -46,6 +46,9 @@ pub(super) async fn show(
         for bucket in buckets {
             over_s3
                 .extend((bucket.public_read || bucket.public_access).then(|| bucket.name.clone()));
+            let whole = bucket.public.then(String::new);
+            let prefixes = whole.iter().chain(&bucket.public_folders);
+            folders.extend(prefixes.map(|prefix| format!("{}/{prefix}", bucket.name)));
             websites.extend(bucket.website.then_some(bucket.name));
         }
         after = last;
@@ -67,7 +70,31 @@ pub(super) async fn show(
         "Catalogs and files that strangers have already copied, and whatever a friend passes on."
             .to_owned(),
     ];
-    Ok(Json(api::Exposure { open }))
+    let mut published = api.node.meta().read(GUARDED, single_publications).await?;
+    if !folders.is_empty() {
+        published
+            .insert(0, format!("Folders and buckets, with later files: {}.", summary(&folders)));
+    }
+    Ok(Json(api::Exposure { open, published }))
+}
+
+/// Describes what is published apart from whole folders and buckets.
+fn single_publications(state: &dyn Source) -> Result<Vec<String>, SourceError> {
+    let (rows, mut files) = (query::published(state, None, PAGE_MAX)?, Vec::new());
+    for (_, Published { name, .. }) in &rows {
+        if !query::is_in_publication(state, &name.bucket, name.key.as_str())? {
+            files.push(format!("{}/{}", name.bucket, name.key));
+        }
+    }
+    let mut sentences = Vec::new();
+    sentences.extend((!files.is_empty()).then(|| format!("Single files: {}.", summary(&files))));
+    if query::publishes_anything(state)? {
+        let count = query::catalog(state)?.entries;
+        sentences.push(format!(
+            "Files in all: {count}, and any published pins. `shoal ls BUCKET --public` lists those of a bucket."
+        ));
+    }
+    Ok(sentences)
 }
 
 fn summary(names: &[String]) -> String {

@@ -9,8 +9,9 @@ use node_runtime::env::Env;
 use node_services::meta::Freshness::Local;
 use protocol_api::doctor::{Facts, Input};
 use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::wide_access;
 use protocol_metadata::metadata::lineage::{self, Hold};
-use protocol_metadata::metadata::{Source, alerts, home, https, query};
+use protocol_metadata::metadata::{Source, alerts, home, query};
 
 use super::oidc::SignOnFacts;
 use super::{cluster, encryption, friends, webhooks};
@@ -20,6 +21,9 @@ use crate::monitor::alerts::classify;
 
 /// How long one input may delay the status.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Users and keys with too much access that are reported at a time. Fixing one brings up the next.
+const REPORTED_MAX: usize = 10;
 
 pub(super) fn source(api: &Arc<Api>) -> FactSource {
     let (api, sign_on) = (Arc::downgrade(api), Arc::new(SignOnFacts::default()));
@@ -31,13 +35,10 @@ pub(super) fn source(api: &Arc<Api>) -> FactSource {
 
 async fn read(api: &Api, sign_on: &SignOnFacts) -> Facts {
     let meta = api.node.meta();
-    let token_file = |state: &dyn Source| {
-        https::authority(state)?.map(|_| cluster::admin_token_file(state)).transpose()
-    };
     let (receivers, encryption, admin_token, webhooks, sign_on, friends, follows) = tokio::join!(
         input(api, meta.read(Local, alerts::receivers).boxed()),
         input(api, encryption::describe(api, Local).boxed()),
-        input(api, meta.read(Local, token_file).boxed()),
+        input(api, meta.read(Local, cluster::admin_token_file).boxed()),
         input(api, webhooks::describe_all(api, Local, true).boxed()),
         input(api, sign_on.read(api).boxed()),
         input(api, friends::describe_all(api, Local).boxed()),
@@ -46,15 +47,18 @@ async fn read(api: &Api, sign_on: &SignOnFacts) -> Facts {
     let is_held = |state: &dyn Source| {
         Ok(query::gc_paused(state)? && lineage::hold(state)? == Hold::Requested)
     };
+    let wide_access = |state: &dyn Source| wide_access::find(state, REPORTED_MAX);
     Facts {
         false_homes: input(api, meta.read(Local, home::lookalikes).boxed()).await,
+        wide_access: input(api, meta.read(Local, wide_access).boxed()).await,
+        holds_deliveries: input(api, meta.read(Local, query::holds_deliveries).boxed()).await,
         is_held_for_names: input(api, meta.read(Local, is_held).boxed()).await,
         safety: None,
         degraded_writes: None,
         reclaimable: None,
         receivers: receivers.map(|read| read.map(|all| classify(&all))),
         encryption: encryption.map(|read| read.map(|it| it.members)),
-        admin_token: admin_token.and_then(Result::transpose),
+        admin_token,
         webhooks,
         sign_on,
         friends,

@@ -13,6 +13,7 @@ use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::accounts::AccountOp;
 use protocol_metadata::metadata::accounts::handover::{Cursor, Holding, plan};
 use protocol_metadata::metadata::path_grant::{self, GrantState, Recipient};
+use protocol_metadata::metadata::share::ShareOp;
 use protocol_metadata::metadata::share::query::{self as links, Index};
 use protocol_metadata::metadata::{
     Access, Op, Principal, Refusal, Source, SourceError, UserName, follows, query,
@@ -52,7 +53,7 @@ async fn list_given(
 
 /// Passes a user's buckets, pins, follows, shares and links to another user, and removes the user.
 ///
-/// After a failure, repeat the request to pass on the rest. Requires an administrator.
+/// The links of a disabled user end instead. After a failure, repeat the request to pass on the rest. Requires an administrator.
 #[utoipa::path(post, path = "/api/v1/users/{name}/handover", request_body = api::HandoverRequest,
     responses((status = 200, body = api::Handover)))]
 async fn hand_over(
@@ -76,14 +77,17 @@ async fn hand_over(
         let read = move |state: &dyn Source| Principal::named(state, &name);
         let leaver = api.node.meta().read(Freshness::Local, read).await?;
         report.was_disabled = leaver.is_some_and(|it| !it.is_active());
-        let note = match report.was_disabled {
-            true => ". Links and follows that have already passed on work again",
-            false => "",
-        };
+        // Under an active heir, the links of a disabled user would work again.
+        for (id, _) in given.iter().filter(|(_, it)| it.kind == "link" && it.giver == user.as_str())
+        {
+            if report.was_disabled {
+                let revoke = Op::Share(ShareOp::Revoke { id: *id });
+                proposed(&api, &caller, &HeaderMap::new(), revoke).await?;
+            }
+        }
         for _ in 0..PASSES {
             pass_all(&api, &caller, &user, &to, &mut report).await.map_err(|Failure(fault)| {
-                let detail =
-                    format!("{}; then repeat the handover to finish it{note}", fault.detail);
+                let detail = format!("{}; then repeat the handover to finish it", fault.detail);
                 Fault { detail, ..fault }
             })?;
         }

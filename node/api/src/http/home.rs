@@ -11,10 +11,11 @@ use protocol_api as api;
 use protocol_base::Kind;
 use protocol_metadata::metadata::{BucketName, Op, SettingOp, Source, home};
 
-use super::{new_bucket, proposed};
+use super::{access, new_bucket, proposed};
 use crate::common::Api;
 use crate::common::auth::Caller;
 use crate::common::problem::Failure;
+use protocol_metadata::metadata::policy::Rights;
 
 /// Returns the name of the caller's home: a bucket that other unrestricted users cannot see.
 ///
@@ -57,4 +58,20 @@ async fn find(api: &Api, caller: &Caller, freshness: Freshness) -> Result<api::H
     let user = caller.user().name.clone();
     let read = move |state: &dyn Source| home::of(state, &user);
     Ok(api::Home { bucket: api.node.meta().read(freshness, read).await?.map(String::from) })
+}
+
+/// Refuses to `verb` a whole bucket if it is a home. A script with an unset variable asks for that.
+pub(super) async fn refuse_whole(
+    api: &Api,
+    caller: &Caller,
+    bucket: &BucketName,
+    verb: &str,
+) -> Result<(), Failure> {
+    let is_home = |state: &dyn Source, rights: &Rights| {
+        Ok(rights.base_access().is_some() && home::is_home(state, rights.bucket())?)
+    };
+    match access::in_bucket(api, caller, bucket, Freshness::Latest, is_home).await? {
+        true => Err(Failure::invalid(api::whole_home_refusal(verb, bucket.as_str()))),
+        false => Ok(()),
+    }
 }

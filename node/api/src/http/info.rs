@@ -188,6 +188,7 @@ pub(super) fn bucket_with_all_settings(
         index_contents: query::indexes_contents(state, name)?,
         thin_history: history.is_thinned(),
         private: home::is_private(state, name)?,
+        home: home::is_home(state, rights.bucket())?,
         counted_bytes: Some(history.counted_bytes(&record)).filter(|it| *it != record.bytes),
     };
     if !rights.allows(&Operation::listing(Action::ListBucket, "", None)) {

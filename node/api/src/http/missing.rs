@@ -70,10 +70,11 @@ pub(super) async fn check_bucket<T>(
 ) -> Result<T, Failure> {
     if matches!(&result, Err(Failure(fault)) if fault.kind == Kind::NotFound) {
         let wanted = name.clone();
-        let user = caller.user().clone();
+        let actor = caller.actor();
         // The caller of a write may have been loaded from stale state.
-        let read =
-            move |state: &dyn Source| Principal::of(state, user.clone())?.visible(state, &wanted);
+        let read = move |state: &dyn Source| {
+            Principal::of_actor(state, &actor)?.map_or(Ok(None), |it| it.visible(state, &wanted))
+        };
         if let Ok(None) = api.node.meta().read(Freshness::Latest, read).await {
             return Err(bucket(name));
         }

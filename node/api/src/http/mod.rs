@@ -65,7 +65,6 @@ mod relays;
 mod remote;
 mod repair;
 mod restore_check;
-mod s3_keys;
 mod search;
 mod server;
 mod session;
@@ -77,6 +76,7 @@ mod status;
 mod text;
 mod text_failures;
 mod thumbnails;
+mod tokens;
 mod trash;
 mod trust;
 mod unreadable;
@@ -245,9 +245,7 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .routes(routes!(grants::list))
         .routes(routes!(grants::set, grants::revoke))
         .routes(routes!(audit::list))
-        .routes(routes!(users::tokens, users::create_token))
-        .routes(routes!(s3_keys::create))
-        .routes(routes!(users::revoke_token));
+        .merge(tokens::routes());
     let without_quorum: OpenApiRouter<Arc<Api>> = OpenApiRouter::new()
         .routes(routes!(status::show))
         .routes(routes!(status::events))

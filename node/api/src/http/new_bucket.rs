@@ -14,6 +14,7 @@ use protocol_metadata::metadata::{Bucket, BucketName, Op, SettingOp, Source, hom
 
 use crate::common::auth::Caller;
 use crate::common::headers::insert;
+use crate::common::privacy::hide_new_bucket;
 use crate::common::problem::Failure;
 use crate::common::{Api, body};
 
@@ -59,7 +60,10 @@ impl Destination {
     ) -> Response {
         match self {
             Self::Missing(name) if response.status().is_success() => {
-                Box::pin(announce(api, caller, name, response)).await
+                match Box::pin(hide_new_bucket(&caller.meta(api), caller.actor(), &name)).await {
+                    Ok(()) => Box::pin(announce(api, caller, name, response)).await,
+                    Err(fault) => Failure(fault).into_response(),
+                }
             }
             Self::NewHome(name) => Box::pin(announce(api, caller, name, response)).await,
             Self::NotHome(name) if response.status().is_success() => {

@@ -62,7 +62,7 @@ async fn find(
             return Ok(None);
         };
         let get = Operation::on_object(Action::GetObject, wanted.key.as_str());
-        let is_served = query::is_object_public(state, &wanted.bucket, &found.object)?
+        let is_served = query::is_object_public(state, &wanted, &found.object)?
             && found.attributes.sealed_key().is_none()
             && !rights.denies(&get.with_existing_tags(Some(&found.object.tags)));
         Ok(is_served.then_some(found.object))

@@ -23,12 +23,13 @@ use protocol_metadata::metadata::{
 };
 use utoipa_axum::router::OpenApiRouter;
 
-use super::{documents, id_of, limit_of, named, proposed, request_id, visitor};
+use super::{access, documents, home, id_of, limit_of, named, proposed, request_id, visitor};
 use crate::common::auth::{Caller, GUARDED};
 use crate::common::params::Params;
 use crate::common::problem::Failure;
 use crate::common::route::routes;
 use crate::common::{Api, Services, passwords};
+use protocol_metadata::metadata::policy::Rights;
 
 /// The timeout for committing a share link. It covers a leader election with some margin.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -62,6 +63,7 @@ async fn create(
         ttl_ms: body.expires_in_ms,
         password: None,
     };
+    check_reach(&api, &caller, &new, body.whole_home).await?;
     env.fill_secret(&mut new.secret.0);
     if let Some(password) = &body.password {
         passwords::check_new(password)?;
@@ -82,6 +84,28 @@ async fn create(
     let created = api.node.meta().read(Freshness::Since(id), read).await?;
     let created = created.ok_or_else(|| Fault::from(Refusal::from(ShareRefusal::NoShare(id))))?;
     Ok((StatusCode::CREATED, Json(created)))
+}
+
+/// Refuses a link that would show more than its maker is likely to mean.
+async fn check_reach(
+    api: &Api,
+    caller: &Caller,
+    new: &NewShare,
+    allows_whole_home: bool,
+) -> Result<(), Failure> {
+    if new.scope == Scope::Folder(String::new()) && !allows_whole_home {
+        home::refuse_whole(api, caller, &new.bucket, "link").await?;
+    }
+    let scope = new.scope.clone();
+    let would_publish = move |state: &dyn Source, rights: &Rights| {
+        Ok(rights.base_access().is_some() && scope.would_publish(state, &rights.bucket().name)?)
+    };
+    if access::in_bucket(api, caller, &new.bucket, Freshness::Latest, would_publish).await? {
+        return Err(Failure::invalid(
+            "that folder is published, so whatever visitors send would be public; choose another",
+        ));
+    }
+    Ok(())
 }
 
 fn scope_of(key: String, upload: Option<api::DropLimits>) -> Result<Scope, Failure> {

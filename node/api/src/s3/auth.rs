@@ -91,7 +91,7 @@ async fn find(
     for freshness in attempts {
         let read = move |state: &dyn Source| {
             let Some(key) = query::s3_key(state, access_key)? else { return Ok(None) };
-            let principal = Principal::active(state, key.user.clone())?;
+            let principal = Principal::of_credential(state, key.user.clone(), key.token)?;
             Ok(principal.map(|principal| (key, principal)))
         };
         let found = node.meta().read(*freshness, read).await.map_err(unavailable)?;

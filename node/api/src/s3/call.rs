@@ -345,7 +345,7 @@ impl Call {
         op: Op,
         staged: Option<Staged>,
     ) -> Result<std::result::Result<Outcome, Refusal>> {
-        let actor = self.caller.as_ref().map_or_else(Actor::anonymous, Caller::actor);
+        let actor = self.actor();
         // Otherwise anyone could fill the log with refused commands. Content was checked before it
         // was stored.
         if self.caller.is_none() && staged.is_none() {
@@ -363,6 +363,10 @@ impl Call {
     ) -> Result<Option<VersionInfo>> {
         let outcome = self.propose(Op::S3(op), staged).await??;
         Ok(if let Outcome::S3(S3Outcome::Version(info)) = outcome { Some(info) } else { None })
+    }
+
+    pub(super) fn actor(&self) -> Actor {
+        self.caller.as_ref().map_or_else(Actor::anonymous, Caller::actor)
     }
 
     pub(super) async fn configure(&self, change: BucketChange) -> Result<()> {

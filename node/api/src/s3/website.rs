@@ -183,7 +183,7 @@ fn public_object(
         .with_existing_tags(Some(&found.object.tags));
     let is_public = rights.allows(&get)
         || rights.allows_by_object_acl(found.attributes.acl(), &get)
-        || (query::is_object_public(state, &name.bucket, &found.object)? && !rights.denies(&get));
+        || (query::is_object_public(state, &name, &found.object)? && !rights.denies(&get));
     Ok((is_public && found.attributes.sealed_key().is_none()).then(|| Box::new((name, found))))
 }
 

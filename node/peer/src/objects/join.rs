@@ -3,8 +3,6 @@
 //!
 //! Only interior nodes are read and stored. The commit verifies the leaves.
 
-use std::sync::Arc;
-
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
 use protocol_base::dag::{Block, DagError, FileBuilder, LeafStep, Leaves};
@@ -14,7 +12,7 @@ use protocol_metadata::metadata::{Actor, Principal, Source, UserName};
 
 use super::multipart::while_renewed;
 use super::provenance::require_uploaded;
-use super::{ObjectContext, Root, UploadOptions, Uploaded, block, put_block, write};
+use super::{ObjectContext, Root, UploadOptions, Uploaded, block, put_block};
 
 /// The most parts in one file, as in S3. The list fits in a request body.
 const PARTS_MAX: usize = 10_000;
@@ -75,11 +73,9 @@ async fn confined_user<E: Env>(
     actor: &Actor,
 ) -> Result<Option<UserName>, Fault> {
     let Some(user) = actor.user().cloned() else { return Ok(None) };
-    let name = user.clone();
-    let client = write::client_of(context);
-    let read = move |state: &dyn Source| match Principal::named(state, &name)? {
-        Some(principal) => principal.with_context(Arc::clone(&client)).may_read_any_cid(state),
-        None => Ok(false),
+    let actor = actor.clone();
+    let read = move |state: &dyn Source| {
+        Ok(Principal::of_actor(state, &actor)?.is_some_and(|it| it.may_read_any_cid()))
     };
     let reads_any = context.meta.read(Freshness::Latest, read).await?;
     Ok((!reads_any).then_some(user))

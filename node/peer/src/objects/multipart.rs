@@ -247,13 +247,11 @@ pub async fn refer<E: Env>(
     base: Option<Base>,
 ) -> Result<Outcome, Fault> {
     let request = request_of(request, &actor, &RequestParams::Change(&op))?;
-    let user = actor.user().cloned();
-    let client = write::client_of(context);
+    let (sender, client) = (actor.clone(), write::client_of(context));
     let read = move |state: &dyn Source| {
-        let principal = user.as_ref().map(|user| Principal::named(state, user)).transpose()?;
-        let principal = principal.flatten().map(|it| it.with_context(Arc::clone(&client)));
-        let reads_any = principal.as_ref().map_or(Ok(true), |it| it.may_read_any_cid(state))?;
-        Ok((recall(state, request)?.is_some(), principal.filter(|_| !reads_any)))
+        let principal = Principal::of_actor(state, &sender)?.filter(|it| !it.may_read_any_cid());
+        let principal = principal.map(|it| it.with_context(Arc::clone(&client)));
+        Ok((recall(state, request)?.is_some(), principal))
     };
     let (has_result, principal) = context.meta.read(Freshness::Latest, read).await?;
     // A retry gets its original result, even after the upload has ended.

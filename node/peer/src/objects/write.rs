@@ -234,8 +234,7 @@ pub(super) fn rights(
     client: &Arc<RequestContext>,
     bucket: &BucketName,
 ) -> Result<Option<Rights>, SourceError> {
-    let Some(user) = actor.user() else { return Ok(None) };
-    let Some(principal) = Principal::named(state, user)? else { return Ok(None) };
+    let Some(principal) = Principal::of_actor(state, actor)? else { return Ok(None) };
     principal.with_context(Arc::clone(client)).rights(state, bucket)
 }
 

@@ -109,7 +109,7 @@ impl<E: Env> IndexUpdater<E> {
                     batch.others.push(IndexChange::Remove(id_of(name)));
                     continue;
                 };
-                version.public = query::is_object_public(state, &name.bucket, &version)?;
+                version.public = query::is_object_public(state, name, &version)?;
                 version.modified = query::saved_at(state, name, &version)?;
                 batch.has_public |= version.public;
                 let document = document_of(name, &version);
@@ -175,7 +175,8 @@ impl<E: Env> IndexUpdater<E> {
                 let page = self.context.meta.read(Freshness::Local, move |state| {
                     let mut page = query::list(state, &of, &listed)?;
                     for named in &mut page.objects {
-                        named.object.public = query::is_object_public(state, &of, &named.object)?;
+                        named.object.public =
+                            query::is_object_public(state, &named.name, &named.object)?;
                     }
                     Ok(page)
                 });

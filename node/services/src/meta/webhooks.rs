@@ -18,7 +18,7 @@ use protocol_metadata::metadata::notification::{
     Authorization, ERROR_BYTES_MAX, Event, NotificationOp, Outbox, SignedRequest, Webhook,
     WebhookName, query, retry_delay,
 };
-use protocol_metadata::metadata::{Actor, Op, Source, SourceError};
+use protocol_metadata::metadata::{self, Actor, Op, Source, SourceError};
 use tracing::{debug, info, warn};
 
 use super::handle::Meta;
@@ -75,7 +75,11 @@ async fn run_senders<E: Env>(meta: &Meta<E>, client: &Arc<dyn WebhookClient>) {
 
 async fn outboxes_after<E: Env>(meta: &Meta<E>, pause: Duration) -> Vec<Outbox> {
     meta.env().sleep_until(meta.env().now().after(pause)).await;
-    meta.read(Freshness::Local, query::outboxes).await.unwrap_or_else(|fault| {
+    let unless_held = |state: &dyn Source| match metadata::query::holds_deliveries(state)? {
+        true => Ok(Vec::new()),
+        false => query::outboxes(state),
+    };
+    meta.read(Freshness::Local, unless_held).await.unwrap_or_else(|fault| {
         debug!(err = %fault, "cannot read the webhooks");
         Vec::new()
     })
@@ -106,7 +110,8 @@ struct OutboxPage {
 
 impl OutboxPage {
     fn read(state: &dyn Source, name: &WebhookName, id: u64) -> Result<Option<Self>, SourceError> {
-        let outbox = query::outbox(state, name)?.filter(|outbox| outbox.id == id);
+        let is_held = metadata::query::holds_deliveries(state)?;
+        let outbox = query::outbox(state, name)?.filter(|outbox| outbox.id == id && !is_held);
         let Some((webhook, outbox)) = query::webhook(state, name)?.zip(outbox) else {
             return Ok(None);
         };

@@ -52,7 +52,7 @@ async fn a_save_keeps_the_stored_form_and_a_rename_can_change_it() {
 }
 
 #[tokio::test]
-async fn a_user_name_matches_exactly_and_then_in_any_case() {
+async fn a_user_name_matches_in_any_case() {
     let daemon = Daemon::start(&[]).await;
     let create = async |user: &str, password: &str| {
         let token = daemon.restricted(user).await.token;
@@ -64,10 +64,7 @@ async fn a_user_name_matches_exactly_and_then_in_any_case() {
     let token = create("Ann", "first password").await;
     open("ann", &token).expect(200).await;
     open("ann", "first password").expect(200).await;
-    create("ann", "second password").await;
-    open("Ann", "first password").expect(200).await;
-    open("ann", "second password").expect(200).await;
-    open("ann", "first password").expect(401).await;
+    create("ben", "second password").await;
     open("ANN", "second password").expect(401).await;
 }
 

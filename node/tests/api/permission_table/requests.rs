@@ -608,7 +608,7 @@ impl Native<'_> {
             ("GET tokens", _) => plain.shows("{token.label}"),
             ("POST tokens" | "POST s3-keys", "") => plain.json(&json!({})),
             ("POST tokens" | "POST s3-keys", _) => plain.json(&json!({ "user": "owner" })),
-            ("DELETE tokens/{id}", _) => with("{token}", ""),
+            ("DELETE tokens/{id}" | "GET tokens/{id}/dependents", _) => with("{token}", ""),
             ("GET /console/{path}", _) => with("main.js", ""),
             ("GET queue", "failed jobs") => plain.shows("{failed_job.cid}"),
             ("POST queue/{number}/retry" | "DELETE queue/{number}", _) => with("{failed_job}", ""),

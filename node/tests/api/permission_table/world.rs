@@ -34,13 +34,15 @@ const LASTING: [&str; 7] = ["bucket", "own", "indexed", "remote", "friend", "pee
 type Fixture = BTreeMap<&'static str, String>;
 
 pub(super) struct World {
-    daemon: Daemon,
+    pub(super) daemon: Daemon,
+    /// Whether new buckets are opened to unrestricted users.
+    pub(super) opens_buckets: bool,
     mode: Option<&'static str>,
     /// Returns the policy for a new bucket, given its name.
     policy: Option<fn(&str) -> String>,
     /// The shared folder that holds the requested keys, or the empty string.
     pub(super) folder: &'static str,
-    users: BTreeMap<&'static str, (String, S3)>,
+    pub(super) users: BTreeMap<&'static str, (String, S3)>,
     /// The fixtures created so far, keyed by fixture name and by the user who created the fixture.
     fixtures: BTreeMap<(String, &'static str), Fixture>,
     others: Vec<Daemon>,
@@ -87,7 +89,17 @@ impl World {
             unrestrict.json(&json!({ "restricted": false })).expect(200).await;
         }
         let (fixtures, others) = (BTreeMap::new(), Vec::new());
-        Self { daemon, mode, policy: None, folder: "", users, fixtures, others, names: 0 }
+        Self {
+            daemon,
+            opens_buckets: true,
+            mode,
+            policy: None,
+            folder: "",
+            users,
+            fixtures,
+            others,
+            names: 0,
+        }
     }
 
     /// Makes later requests use new buckets that have a policy.
@@ -107,7 +119,7 @@ impl World {
     pub(super) async fn state(&self) -> BTreeSet<String> {
         let mut state = snapshot::metadata_rows(&self.daemon).await;
         if self.others.is_empty() {
-            let metrics = self.daemon.guest("GET /metrics").expect(200).await.body;
+            let metrics = self.daemon.admin("GET /metrics").expect(200).await.body;
             let blocks = metrics.lines().find(|line| line.starts_with("shoal_store_blocks "));
             state.insert(blocks.unwrap().to_owned());
         }
@@ -339,6 +351,10 @@ impl World {
             _ => s3.request(&create),
         })
         .await;
+        if self.opens_buckets {
+            let open = self.api("owner", &format!("PATCH buckets/{name}"));
+            succeed(open.json(&json!({ "private": false }))).await;
+        }
         if let "enabled" | "suspended" = mode {
             let status = if mode == "enabled" { "Enabled" } else { "Suspended" };
             configure("versioning", versioning(status)).await;

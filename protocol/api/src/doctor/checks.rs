@@ -17,6 +17,13 @@ pub(super) fn paused_gc(check: &mut Check, status: &Status, facts: &Facts) {
     }
 }
 
+pub(super) fn held_deliveries(check: &mut Check, _: &Status, facts: &Facts) {
+    if check.read(&facts.holds_deliveries) == Some(&true) {
+        let remedy = "Unless this is a drill, run `shoal cluster config --hold-deliveries false`.";
+        check.report(Warning, "alerts and webhooks are held, and reach nobody", remedy);
+    }
+}
+
 /// Returns whether too few voters respond to elect a leader. Only then may a message suggest
 /// recovery, which would split a cluster that is merely slow. A joining peer knows no voters yet.
 #[must_use]

@@ -10,6 +10,15 @@ use crate::{CertificateStatus, Peer, PeerDetails, Status};
 /// Shoal cannot tell whether a removed machine was erased, so its advice ends after 30 days.
 const EXPOSURE_ADVICE_MS: u64 = 30 * 86_400_000;
 
+pub(super) fn plain_http(check: &mut Check, status: &Status, _: &Facts) {
+    for (member, _) in reports(status).filter(|(_, details)| details.is_plain_by_default) {
+        let message = format!("{} lets passwords cross the network unencrypted", name(member));
+        let remedy = "Set `tls = \"auto\"` there, restart it, and log in again with the link from \
+                      `shoal cluster ca --link`. To keep plain HTTP, set `tls = \"manual\"`.";
+        check.report(Warning, message, remedy).on(member);
+    }
+}
+
 pub(super) fn certificates(check: &mut Check, status: &Status, _: &Facts) {
     let now = status.time_ms;
     // Every peer reports the root and the ACME certificate.

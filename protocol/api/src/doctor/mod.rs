@@ -3,6 +3,7 @@
 //!
 //! A check is a pure function of a [`Status`] and the [`Facts`] that a status lacks. [`RULES`] lists them.
 
+mod access;
 mod alert_path;
 mod capacity;
 mod checks;
@@ -33,6 +34,7 @@ mod timeouts;
 
 use std::cmp::Reverse;
 
+use protocol_metadata::metadata::accounts::wide_access::WideAccess;
 use protocol_metadata::metadata::{Bucket, UserName};
 
 use crate::oidc::OidcSettings;
@@ -78,7 +80,6 @@ pub struct Facts {
     pub reclaimable: Input<Reclaimable>,
     pub receivers: Input<Receivers>,
     pub encryption: Input<Vec<MemberEncryption>>,
-    /// `None` in a cluster without a CA. Setup did not create it, so its scripts keep that token.
     pub admin_token: Input<AdminTokenFile>,
     pub webhooks: Input<Vec<WebhookInfo>>,
     pub sign_on: Input<OidcSettings>,
@@ -89,6 +90,8 @@ pub struct Facts {
     pub is_held_for_names: Input<bool>,
     /// The buckets that only look like the homes of these users.
     pub false_homes: Input<Vec<(Bucket, UserName)>>,
+    pub holds_deliveries: Input<bool>,
+    pub wide_access: Input<WideAccess>,
     pub stalled_followers: Vec<crate::StalledFollower>,
 }
 

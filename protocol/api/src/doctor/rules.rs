@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::Severity::{self, Failure, Warning};
 use super::{
-    Check, Facts, alert_path, capacity, checks, classes, copies, disks, features, follows, homes,
-    https, links, machines, newer_names, part_time, reclaimable, space, timeouts,
+    Check, Facts, access, alert_path, capacity, checks, classes, copies, disks, features, follows,
+    homes, https, links, machines, newer_names, part_time, reclaimable, space, timeouts,
 };
 use crate::Status;
 
@@ -136,12 +136,18 @@ pub const RULES: &[Rule] = &[
     Rule::new("timeouts", timeouts::check, "the timeouts are too short for this network")
         .never_alerts("a busy link causes it, and a machine that drops out alerts"),
     Rule::new("gc", checks::paused_gc, "garbage collection is paused").never_alerts(CHOSEN),
+    Rule::new("deliveries", checks::held_deliveries, "alerts and webhooks are held")
+        .never_alerts("no alert is sent while they are held"),
+    Rule::new("https", https::plain_http, "a machine does not use HTTPS").never_alerts(CHOSEN),
     Rule::new("encryption", features::encryption, "some machines do not encrypt")
         .never_alerts(CHOSEN),
     Rule::new("admin-token", features::admin_token, "an old administrator's token still works")
         .never_alerts(CHOSEN)
         .private(),
     Rule::new("homes", homes::check, "a bucket is named like a home but is not private")
+        .never_alerts(CHOSEN)
+        .private(),
+    Rule::new("access", access::check, "some accounts or keys reach more than they were given")
         .never_alerts(CHOSEN)
         .private(),
     Rule::new("versions", machines::versions, "an upgrade is unfinished")

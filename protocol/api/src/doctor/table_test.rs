@@ -1,6 +1,7 @@
 //! Injects a fault for every check into a healthy cluster, and compares everything that reports it.
 
 use protocol_metadata::metadata::BucketName;
+use protocol_metadata::metadata::accounts::wide_access::WideAccess;
 use serde_json::{from_value, json};
 
 use super::Severity::{self, Failure, Warning};
@@ -231,6 +232,14 @@ const ROWS: &[Row] = &[
             "name": "home-ann", "owner": PRIVATE, "created": 0, "objects": 0, "versions": 0, "bytes": 0,
         });
         f.false_homes = Some(Ok(vec![from_value(json!([bucket, "ann"])).unwrap()]));
+    }),
+    ("deliveries", Warning, "are held", SILENT, |_, f| f.holds_deliveries = Some(Ok(true))),
+    ("https", Warning, "b lets passwords cross", SILENT, |s, _| {
+        details(s).is_plain_by_default = true
+    }),
+    ("access", Warning, "can read buckets without a grant: photos", SILENT, |_, f| {
+        let readers = from_value(json!([[PRIVATE, ["photos"]]])).unwrap();
+        f.wide_access = Some(Ok(WideAccess { readers, keys: Vec::new() }));
     }),
     ("versions", Warning, "older version runs on b", SILENT, |s, _| {
         details(s).supported_level = Some(5);

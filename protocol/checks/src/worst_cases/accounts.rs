@@ -1,12 +1,14 @@
 //! Commands on users, tokens, sessions, groups, grants, pins and quotas.
 
 use protocol_base::limits::*;
-use protocol_metadata::metadata::accounts::maker::DEPENDENT_TOKENS_MAX;
+use protocol_metadata::metadata::accounts::credential::{NewCredential, Secret};
+use protocol_metadata::metadata::accounts::maker::{DEPENDENT_TOKENS_MAX, DEPENDENT_USERS_MAX};
 use protocol_metadata::metadata::accounts::oidc::{
     ClaimDetails, GroupMapping, OidcAdmission, OidcOp, OidcProvider, OidcSignIn,
     REFRESH_TOKEN_BYTES_MAX, RefreshToken, RenewalResult, Verdict,
 };
 use protocol_metadata::metadata::accounts::{AccountOp, GroupGrant, GroupName, GroupOp, LoginOp};
+use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::{
     Access, AccessOp, Actor, ControlOp, CreateS3Key, FeatureLevel, Grant, Op, PasswordHash,
     QuotaOp, Role, S3AccessKey, S3Credentials, S3SecretKey, SettingOp, UserName, home,
@@ -28,19 +30,35 @@ fn device_password(world: &World, user: UserName) -> Op {
     AccountOp::CreateDevicePassword { user, hash, label: label(), ttl_ms: None }.into()
 }
 
-/// Revokes a device password that made the most tokens, each for a user with the most sessions.
+fn issue(user: UserName, secret: Secret) -> Op {
+    let new = NewCredential { user, secret, label: label(), ttl_ms: None, scope: None };
+    AccountOp::Issue(Box::new(new)).into()
+}
+
+/// Ends a login that made the most tokens, for the most administrators with the most sessions.
 fn dependent_tokens(world: &mut World) {
-    let id = world.run(device_password(world, UserName::admin()));
-    for user in (100..).map(user).take(DEPENDENT_TOKENS_MAX) {
-        let maker = Actor::Bearer { user: UserName::admin(), token: id };
-        let token = world.run_as(maker, device_password(world, user.clone()));
-        for _ in 0..USER_SESSIONS_MAX {
+    let holders: Vec<UserName> = (0..DEPENDENT_USERS_MAX).map(|it| padded(it, 60)).collect();
+    for name in holders.iter().cloned() {
+        world.run(Op::CreateUser { name, role: Role::Admin });
+    }
+    let (boss, hash_of_password) = (holders[0].clone(), PasswordHash::default());
+    let bearer = |token| Actor::Bearer { user: boss.clone(), token };
+    let set = |verified| {
+        Op::Login(LoginOp::SetPassword { user: boss.clone(), hash: hash_of_password, verified })
+    };
+    let password = world.run(set(None));
+    let id = world.run_as(bearer(password), issue(boss.clone(), Secret::Login(hash(world.index))));
+    for (number, user) in holders.iter().cycle().take(DEPENDENT_TOKENS_MAX - 2).enumerate() {
+        let token = world.run_as(bearer(id), device_password(world, user.clone()));
+        for _ in (0..USER_SESSIONS_MAX).filter(|_| number < holders.len()) {
             let secret_hash = hash(world.index);
             let open = LoginOp::OpenSession { secret_hash, ttl_ms: DAY_MS, client: label() };
             world.run_as(Actor::Bearer { user: user.clone(), token }, Op::Login(open));
         }
     }
-    world.measure(admin(), [Op::RevokeToken { id }]);
+    let last = issue(boss.clone(), Secret::Token(hash(world.index)));
+    world.measure(bearer(id), [last, AccountOp::LogOut.into(), set(Some(password))]);
+    world.measure(admin(), [Op::RevokeToken { id }, set(None)]);
 }
 
 /// The long names of all users start alike, so each would get the same name for a home.
@@ -233,6 +251,7 @@ pub(super) fn administrators(world: &mut World) {
     }
     let upgrade = ControlOp::RaiseLevel { level: FeatureLevel::LATEST, members: [1].into() };
     world.measure_and_run(admin(), Op::Control(upgrade));
+    world.run(Op::Setting(SettingOp::Audience(Audience::Everyone)));
     for _ in 0..PURGE_STEP / USAGE_COUNT_STEP {
         world.measure_and_run(admin(), Op::Quota(QuotaOp::Count));
     }

@@ -126,6 +126,7 @@ pub(super) fn settings(world: &mut World) {
             setting(BucketSetting::KeepDeleted(Some(DAY_MS))),
             setting(BucketSetting::IndexContents(true)),
             setting(BucketSetting::Private),
+            setting(BucketSetting::Open),
             configure(BucketChange::Versioning { enabled: true }),
             configure(BucketChange::PublicRead(true)),
             configure(BucketChange::Cors(vec![cors; S3_RULES_MAX])),

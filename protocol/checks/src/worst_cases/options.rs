@@ -56,6 +56,7 @@ pub(super) fn largest_records(world: &mut World) {
             Op::Setting(SettingOp::DegradedWrites(true)),
             Op::Setting(SettingOp::WaitForZones(false)),
             Op::Setting(SettingOp::ListPeople(true)),
+            Op::Setting(SettingOp::HoldDeliveries(true)),
         ],
     );
     let revision = 2;

@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol_base::{OwnerId, WallTime};
 use protocol_metadata::metadata::feed::apply_recording;
+use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::policy::RequestContext;
 use protocol_metadata::metadata::{
     Actor, ClockReading, Command, ControlOp, Draft, FeatureLevel, Op, Outcome, Refusal, RequestId,
-    Role, Source, SourceError, StampedCommand, apply_stamped, meter, query, upload_in,
+    Role, SettingOp, Source, SourceError, StampedCommand, apply_stamped, meter, query, upload_in,
 };
 use serde::Serialize;
 
@@ -63,6 +64,9 @@ impl World {
         let mut world = Self::default();
         world.run(found());
         world.run(Op::Control(ControlOp::RaiseLevel { level, members: [1].into() }));
+        if level >= FeatureLevel::PRIVATE_DEFAULTS {
+            world.run(Op::Setting(SettingOp::Audience(Audience::Everyone)));
+        }
         world.session = world.run(Op::OpenSession { raft_id: 1, ttl_ms: DAY_MS });
         world.run(Op::CreateUser { name: user(0), role: Role::User });
         world.run_as(owner(), Op::CreateBucket { name: bucket(0) });

@@ -126,6 +126,9 @@ impl AuditEntry {
             Op::Setting(SettingOp::ListPeople(is_on)) => {
                 ("cluster.set", format!("change the cluster: list people {is_on}"))
             }
+            Op::Setting(SettingOp::HoldDeliveries(is_on)) => {
+                ("cluster.set", format!("change the cluster: hold deliveries {is_on}"))
+            }
             Op::Setting(SettingOp::PartTime { peer, is_part_time }) => {
                 ("peer.set", format!("change peer {peer}: part-time {is_part_time}"))
             }
@@ -147,7 +150,7 @@ impl AuditEntry {
             Op::Setting(SettingOp::Friend(op)) => op.describe(id),
             Op::Setting(SettingOp::Alert(op)) => op.describe(id),
             Op::Setting(SettingOp::Follow(op)) => op.describe(),
-            Op::Login(op) => op.describe(),
+            Op::Login(op) => op.describe(id),
             Op::Group(op) => op.describe(),
             Op::Share(op) => op.describe(id),
             Op::Notification(op) => op.describe(),

@@ -214,6 +214,7 @@ impl SettingOp {
             Self::PartTime { .. } => (feature::PART_TIME, Verbatim),
             Self::Presence { .. } => (feature::PART_TIME, Never),
             Self::ListPeople(_) => (feature::LISTED_PEOPLE, Verbatim),
+            Self::HoldDeliveries(_) => (feature::PRIVATE_DEFAULTS, Verbatim),
         }
     }
 }
@@ -232,6 +233,7 @@ impl BucketSetting {
             Self::IndexContents(_) => (FILES, Verbatim),
             Self::ThinHistory(_) => (feature::THINNING, Verbatim),
             Self::Private => (feature::PRIVATE_BUCKETS, Verbatim),
+            Self::Open => (feature::PRIVATE_DEFAULTS, Verbatim),
         }
     }
 }
@@ -309,6 +311,9 @@ impl LoginOp {
                 | AccountOp::HandOver { .. }
                 | AccountOp::BindTokenFile { .. },
             ) => (feature::ACCOUNT_STATES, ByHandler),
+            Self::Account(AccountOp::Issue(_) | AccountOp::LogOut) => {
+                (feature::PRIVATE_DEFAULTS, ByHandler)
+            }
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A home is *private*: being unrestricted gives no access to it. If it gets another owner, it stays
 //! private but is nobody's home. From level 7 any bucket can be made private, and a new bucket
-//! cannot take the name of a home that is yet to be created. Every query fails only if the state
+//! cannot take the name of a home that is yet to be created. From level 8 every new bucket is
+//! private until its owner opens it. Every query fails only if the state
 //! cannot be read.
 
 use std::collections::BTreeMap;
@@ -40,12 +41,27 @@ pub(super) fn private_key(bucket: &BucketName) -> Vec<u8> {
 /// The key of the number of private buckets. Absent if there are none.
 pub(super) const PRIVATE_COUNT_KEY: &[u8] = &[keys::table::HOME, 2];
 
+/// The key of the flag that an owner chose to open a bucket.
+pub(super) fn opened_key(bucket: &BucketName) -> Vec<u8> {
+    Key::of(keys::table::HOME).bytes(&[3]).text(bucket.as_str()).end()
+}
+
+/// Returns whether unrestricted users can read a bucket although its owner never chose that.
+pub fn is_open_by_default(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
+    Ok(!is_private(source, bucket)? && source.get(&opened_key(bucket))?.is_none())
+}
+
+/// Returns whether a bucket is its owner's home. Cost: one read.
+pub fn is_home(source: &dyn Source, bucket: &Bucket) -> Result<bool, SourceError> {
+    Ok(of(source, &bucket.owner)?.as_ref() == Some(&bucket.name))
+}
+
 /// Returns a user's home. Cost: one read.
 pub fn of(source: &dyn Source, user: &UserName) -> Result<Option<BucketName>, SourceError> {
     Ok(table::get(source, &home_key(user))?)
 }
 
-/// Returns whether a bucket was created as a home, or made private. Cost: one read.
+/// Returns whether a bucket is hidden from unrestricted users. Cost: one read.
 pub fn is_private(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
     Ok(source.get(&private_key(bucket))?.is_some())
 }

@@ -61,6 +61,10 @@ pub(super) const SKIP_SLOW_ZONES: &[u8] = &[table::OPTION, 5];
 pub(super) const AUDIENCE: &[u8] = &[table::OPTION, 6];
 /// Present while users can list each other.
 pub(super) const LIST_PEOPLE: &[u8] = &[table::OPTION, 7];
+/// A flag from feature level 8: no alert or webhook is sent. A recovery sets it.
+pub(super) const HOLD_DELIVERIES: &[u8] = &[table::OPTION, 21];
+/// A flag from feature level 8: nothing can be published, because nobody has chosen the audience.
+pub(super) const AUDIENCE_PENDING: &[u8] = &[table::OPTION, 20];
 
 /// The prefix of the members' records of attendance.
 pub(super) const ATTENDANCE: &[u8] = &[table::OPTION, 32];

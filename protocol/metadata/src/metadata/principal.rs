@@ -1,8 +1,8 @@
 //! The permission check. The state machine and every API front end use it.
 //!
 //! A restricted user sees only the buckets that they own, were granted, or that a policy opens to
-//! them. Any other bucket is reported as missing. All other users can read everything that no policy
-//! denies them, except for the homes of others. [`Principal::rights`] decides about actions in a
+//! them. Any other bucket is reported as missing. An unrestricted user can also read the buckets that
+//! are not private. A credential's [`Scope`] narrows both. [`Principal::rights`] decides about actions in a
 //! bucket, and applies shares. The methods that take or return an [`Access`] know only roles and
 //! grants on whole buckets.
 
@@ -13,9 +13,10 @@ use protocol_base::limits::LIST_ROWS_MAX;
 use protocol_base::limits::cost::{PAGE_COST_MAX, VERSION_COST};
 
 use super::access::{Access, Account};
+use super::accounts::credential::{self, Scope};
 use super::accounts::query::{group_access, profile};
 use super::accounts::state::{DisabledBy, Profile};
-use super::home;
+use super::actor::Actor;
 use super::name::{BucketName, Label, LockName, ObjectName, UserName};
 use super::path_grant::{self, history::SharedHistory};
 use super::policy::{Action, Operation, RequestContext, Rights, any_denies_reading};
@@ -23,6 +24,7 @@ use super::query::{self, NamedObject, Verdict};
 use super::refusal::{Need, Refusal};
 use super::source::{Source, SourceError};
 use super::value::{Bucket, Lock, ObjectVersion, Pin, Role, User};
+use super::{files, home, table};
 
 /// A user and the rules that apply to them. Load one for each request.
 ///
@@ -33,6 +35,8 @@ pub struct Principal {
     account: Account,
     profile: Profile,
     context: Arc<RequestContext>,
+    /// The only bucket that the credential reaches, and its access there.
+    only_bucket: Option<(BucketName, Option<Access>)>,
 }
 
 impl Principal {
@@ -40,12 +44,49 @@ impl Principal {
     pub fn of(source: &dyn Source, user: User) -> Result<Self, SourceError> {
         let account = query::account(source, &user.name)?;
         let profile = profile(source, &user.name)?;
-        Ok(Self { user, account, profile, context: Arc::default() })
+        Ok(Self { user, account, profile, context: Arc::default(), only_bucket: None })
     }
 
-    /// Loads the user of a credential, unless they are disabled.
-    pub fn active(source: &dyn Source, user: User) -> Result<Option<Self>, SourceError> {
-        Ok(Some(Self::of(source, user)?).filter(Self::is_active))
+    /// Loads the rights of a token, session or password. Returns `None` if its user is disabled, or
+    /// if it only reads metrics. It does not check that the credential is valid.
+    pub fn of_credential(
+        source: &dyn Source,
+        user: User,
+        credential: u64,
+    ) -> Result<Option<Self>, SourceError> {
+        let whole = Self::of(source, user)?;
+        if !whole.is_active() {
+            return Ok(None);
+        }
+        // A session acts as the token that opened it.
+        let opener = super::accounts::query::session(source, credential)?.and_then(|it| it.token);
+        Ok(match credential::scope(source, opener.unwrap_or(credential))? {
+            None | Some(Scope::Admin) => Some(whole),
+            Some(Scope::OwnFiles) => Some(whole.without_privileges()),
+            Some(Scope::Metrics) => None,
+            Some(Scope::Bucket(name)) => {
+                // Ids are log indexes. A bucket that is newer than the key only has the same name.
+                let created: Option<u64> = table::get(source, &files::rows::bucket_created(&name))?;
+                let found = whole.bucket(source, &name)?.filter(|_| created < Some(credential));
+                let access = found.map(|(_, access)| access.min(Access::Write));
+                Some(Self { only_bucket: Some((name, access)), ..whole.without_privileges() })
+            }
+        })
+    }
+
+    /// Loads the rights of a command's sender, or `None` for a peer and for a sender without any.
+    pub fn of_actor(source: &dyn Source, actor: &Actor) -> Result<Option<Self>, SourceError> {
+        match actor {
+            Actor::System => Ok(None),
+            Actor::User(name) => Self::named(source, name),
+            Actor::Bearer { user, token } => query::user(source, user)?
+                .map_or(Ok(None), |user| Self::of_credential(source, user, *token)),
+        }
+    }
+
+    /// Returns the bucket to which the credential is limited, if it is.
+    pub(super) fn only_bucket(&self) -> Option<&BucketName> {
+        self.only_bucket.as_ref().map(|(name, _)| name)
     }
 
     /// Returns whether the user may act. What a disabled user shared with other users keeps
@@ -130,12 +171,11 @@ impl Principal {
         Ok(!self.is_restricted() && !home::is_private(source, name)?)
     }
 
-    /// Returns whether knowing a CID lets the user read its content. A CID does not say which
-    /// objects have it, so one Deny ends that. An administrator could remove the Deny. Homes do not
-    /// end it, so the CIDs in a home must be kept from other users.
-    pub fn may_read_any_cid(&self, source: &dyn Source) -> Result<bool, SourceError> {
-        Ok(self.user.role == Role::Admin
-            || !(self.is_restricted() || any_denies_reading(source, self)?))
+    /// Returns whether knowing a CID lets the user read its content. A CID does not say which objects
+    /// have it, and cannot be taken back, so only an administrator may.
+    #[must_use]
+    pub fn may_read_any_cid(&self) -> bool {
+        self.user.role == Role::Admin
     }
 
     /// Loads a user by name. Cost: three reads.
@@ -162,6 +202,9 @@ impl Principal {
         source: &dyn Source,
         bucket: &Bucket,
     ) -> Result<Option<Access>, SourceError> {
+        if let Some((name, access)) = &self.only_bucket {
+            return Ok(access.filter(|_| *name == bucket.name));
+        }
         if self.user.role == Role::Admin || bucket.owner == self.user.name {
             return Ok(Some(Access::Manage));
         }
@@ -223,7 +266,7 @@ impl Principal {
     /// Returns whether the user may read the DAG below `root`. Unless the user
     /// [may read any CID](Self::may_read_any_cid), they need a pin on it, or it must be published.
     pub fn may_read_root(&self, source: &dyn Source, root: &Cid) -> Result<bool, SourceError> {
-        Ok(self.may_read_any_cid(source)?
+        Ok(self.may_read_any_cid()
             || query::has_pin(source, root, &self.user.name)?
             || query::is_public(source, root)?)
     }
@@ -396,46 +439,21 @@ impl Principal {
         Ok((found, resume.filter(|_| !is_full)))
     }
 
-    /// Returns a page of the visible pins, and whether each is public. A restricted user sees only
-    /// their own. Only administrators see those of another user who has a home.
+    /// Returns a page of the visible pins, and whether each is public. Only administrators see those
+    /// of other users.
     pub fn pins(
         &self,
         source: &dyn Source,
         after: Option<(&Cid, &UserName)>,
         limit: usize,
     ) -> Result<Vec<(Pin, bool)>, SourceError> {
-        let pins = if self.is_restricted() {
-            query::pins_by(source, &self.user.name, after.map(|(root, _)| root), limit)?
-        } else if self.sees_all_buckets(source)? {
+        let pins = if self.may_read_any_cid() {
             query::pins(source, after, limit)?
         } else {
-            self.pins_outside_homes(source, after, limit.min(LIST_ROWS_MAX))?
+            query::pins_by(source, &self.user.name, after.map(|(root, _)| root), limit)?
         };
         let found = pins.iter().map(|pin| query::pin(source, &pin.root, &pin.user));
         found.filter_map(Result::transpose).collect()
-    }
-
-    /// A pin can have the CID of a file in its user's home, and the CID is enough to read the file.
-    fn pins_outside_homes(
-        &self,
-        source: &dyn Source,
-        after: Option<(&Cid, &UserName)>,
-        limit: usize,
-    ) -> Result<Vec<Pin>, SourceError> {
-        let mut pins = Vec::new();
-        let mut after = after.map(|(root, user)| (*root, user.clone()));
-        while pins.len() < limit {
-            let page = query::pins(source, after.as_ref().map(|(root, user)| (root, user)), limit)?;
-            let Some(last) = page.last() else { break };
-            after = Some((last.root, last.user.clone()));
-            for pin in page {
-                if pin.user == self.user.name || home::of(source, &pin.user)?.is_none() {
-                    pins.push(pin);
-                }
-            }
-        }
-        pins.truncate(limit);
-        Ok(pins)
     }
 
     /// Returns a page of the visible locks, sorted by name.

@@ -1,10 +1,11 @@
 //! Tests that content is public only after it is published explicitly.
 
 use super::command::Op;
+use super::friends::Audience;
 use super::name::ObjectName;
 use super::precondition::Precondition;
 use super::testing::{World, content, object, put, upload};
-use super::{Refusal, query};
+use super::{Refusal, SettingOp, query};
 
 fn publish(name: &ObjectName, upload: protocol_base::OwnerId) -> Op {
     let mut op = put(name, upload, Precondition::default());
@@ -12,6 +13,13 @@ fn publish(name: &ObjectName, upload: protocol_base::OwnerId) -> Op {
         *public = true;
     }
     op
+}
+
+/// Returns a cluster that has chosen its audience, and a session.
+fn publishing() -> (World, u64) {
+    let (mut world, session) = World::founded();
+    world.system(Op::Setting(SettingOp::Audience(Audience::Everyone))).unwrap();
+    (world, session)
 }
 
 /// Returns whether an upload's content is public.
@@ -34,7 +42,7 @@ fn a_restored_version_is_private() {
     };
     // The old version was either never public, or was public until it was deleted.
     for was_public in [false, true] {
-        let (mut world, session) = World::founded();
+        let (mut world, session) = publishing();
         let [draft, clean] = [1, 2].map(|number| upload(session, number));
         let first = if was_public {
             publish(&name, draft)
@@ -66,7 +74,7 @@ fn a_restored_version_is_private() {
 
 #[test]
 fn a_pin_is_public_until_unpublished_or_removed() {
-    let (mut world, session) = World::founded();
+    let (mut world, session) = publishing();
     let root = content(upload(session, 1)).root;
     let pin = Op::Pin { root, size: 5, upload: upload(session, 1) };
     let set = |public| Op::SetPin { root, public };

@@ -137,7 +137,7 @@ pub enum Refusal {
     },
     /// The cluster would be left without a permanent administrator token.
     #[error(
-        "this would leave the cluster without an administrator token that does not expire; first create another token for {user}, or one for an administrator other than {user}"
+        "this would leave the cluster without lasting access for an administrator; first create a token that does not expire, for {user} or for another administrator"
     )]
     LastAdmin {
         /// The user.

@@ -64,6 +64,8 @@ pub enum SettingOp {
     Presence { peer: PeerId, is_online: bool },
     /// Sets whether the users whom an administrator added can list each other. For administrators.
     ListPeople(bool),
+    /// Sets whether alerts and webhooks are held. For administrators, from feature level 8.
+    HoldDeliveries(bool),
 }
 
 /// A new value for a bucket's setting. `None` removes it. Variants are only appended.
@@ -83,8 +85,10 @@ pub enum BucketSetting {
     IndexContents(bool),
     /// Whether old versions are thinned instead of counting against quotas. Needs feature level 5.
     ThinHistory(bool),
-    /// Hides the bucket from unrestricted users, like a home, for good. Needs feature level 7.
+    /// Hides the bucket from unrestricted users, like a home. Needs feature level 7.
     Private,
+    /// Lets unrestricted users read the bucket, unless it is a home. Needs feature level 8.
+    Open,
 }
 
 impl BucketSetting {
@@ -96,7 +100,7 @@ impl BucketSetting {
             Self::Policy(None) => Action::DeleteBucketPolicy,
             Self::PublicAccessBlock(_) => Action::PutBucketPublicAccessBlock,
             Self::Ownership(_) => Action::PutBucketOwnershipControls,
-            Self::Acl(_) | Self::Private => Action::PutBucketAcl,
+            Self::Acl(_) | Self::Private | Self::Open => Action::PutBucketAcl,
             Self::Website(Some(_)) => Action::PutBucketWebsite,
             Self::Website(None) => Action::DeleteBucketWebsite,
             Self::Encryption(_) => Action::PutEncryptionConfiguration,
@@ -124,6 +128,7 @@ impl BucketSetting {
             Self::IndexContents(is_on) => return format!("index contents {is_on}"),
             Self::ThinHistory(is_on) => return format!("thin history {is_on}"),
             Self::Private => return "make it private".to_owned(),
+            Self::Open => return "open it to unrestricted users".to_owned(),
         };
         format!("{} {what}", if is_set { "set" } else { "remove" })
     }

@@ -9,7 +9,9 @@ use protocol_metadata::metadata::{
     home, query, trash,
 };
 
-use crate::cluster::{Applied, Cluster, LATEST, command_line, create_restricted, grant, name};
+use crate::cluster::{
+    Applied, Cluster, LATEST, command_line, create_restricted, grant, name, open,
+};
 
 /// A way for a user to create a bucket.
 type Way = fn(&mut Cluster, &str, &str) -> Applied;
@@ -119,7 +121,7 @@ fn a_name_that_is_not_exactly_one_users_stays_ordinary() {
     cluster.admin(create_restricted("cy_lee"));
     for bucket in ["home-videos", "home-an", "home-ann-2", "home-cy-lee"] {
         create(&mut cluster, "bob", bucket).unwrap();
-        assert_eq!(home::is_private(&cluster.state, &name(bucket)), Ok(false));
+        cluster.run("bob", open(bucket)).expect("only a home cannot be opened");
     }
     assert_eq!(lookalikes(&cluster), ["home-cy-lee Cy.Lee"]);
     cluster.admin(Op::RemoveBucket { name: name("home-cy-lee") });
@@ -159,6 +161,7 @@ fn a_home_that_cannot_be_made_leaves_no_bucket() {
 fn the_owner_makes_a_bucket_private_and_its_grants_stay() {
     let mut cluster = cluster();
     create(&mut cluster, "ann", "home-dee").unwrap();
+    cluster.admin(open("home-dee"));
     cluster.admin(create_restricted("dee"));
     cluster.admin(grant("home-dee", "dee", Access::Write));
     assert!(may_read(&cluster, "bob", "home-dee"));

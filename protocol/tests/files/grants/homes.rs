@@ -81,7 +81,7 @@ fn an_unrestricted_user_does_not_see_the_home_of_another() {
             !user.locks(state, None, 10).unwrap().is_empty(),
         ];
         assert_eq!(answers, [sees; 7]);
-        assert!(user.may_read_any_cid(state).unwrap());
+        assert_eq!(user.may_read_any_cid(), user.user().name.as_str() == "admin");
     }
 }
 
@@ -115,7 +115,7 @@ fn removing_a_user_removes_only_an_empty_home() {
 }
 
 #[test]
-fn the_pins_of_a_user_with_a_home_are_hidden_from_other_users() {
+fn pins_are_hidden_from_other_users() {
     let mut cluster = Cluster::new();
     let pins = |cluster: &Cluster, user: &str, limit: usize| {
         cluster.principal(user).pins(&cluster.state, None, limit).unwrap()
@@ -125,11 +125,8 @@ fn the_pins_of_a_user_with_a_home_are_hidden_from_other_users() {
         cluster.pin(user, "y");
     }
     let all = pins(&cluster, "admin", 100);
-    create(&mut cluster, "bob").unwrap();
-    assert_eq!(pins(&cluster, "bob", 100), all);
-    create(&mut cluster, "ann").unwrap();
-    assert_eq!(pins(&cluster, "admin", 100), all);
-    let visible: Vec<_> = all.into_iter().filter(|(pin, _)| pin.user.as_str() != "ann").collect();
+    assert_eq!(all.len(), 6);
+    let visible: Vec<_> = all.into_iter().filter(|(pin, _)| pin.user.as_str() == "bob").collect();
     for limit in 1..=visible.len() {
         assert_eq!(pins(&cluster, "bob", limit), visible[..limit]);
     }

@@ -10,8 +10,11 @@ use node_peer::{Founding, StartMode};
 use node_runtime::env::Env as _;
 use protocol_base::invite::{Ticket, secret_hash};
 use protocol_base::{Fault, Kind, PeerId, Prng};
+use protocol_metadata::metadata::friends::Audience;
 use protocol_metadata::metadata::voters::voter_count;
-use protocol_metadata::metadata::{Actor, DisplayName, Label, MemberState, Op, query};
+use protocol_metadata::metadata::{
+    Actor, DisplayName, FeatureLevel, Label, MemberState, Op, SettingOp, query,
+};
 
 use super::cluster::{Cluster, Host};
 use super::plan::Plan;
@@ -46,12 +49,20 @@ pub async fn form(cluster: &Arc<Cluster>) -> bool {
         match hosts.iter().find(|host| host.node().is_none()) {
             Some(next) if next.needs_invitation() => invite(cluster, &hosts[0], next).await,
             Some(next) => next.boot(),
-            None if is_settled(&hosts) => return true,
+            None if is_settled(&hosts) && open_to_everyone(&hosts[0]).await => return true,
             None => {}
         }
         clock.sleep(POLL_INTERVAL).await;
     }
     false
+}
+
+/// Chooses the audience, without which nothing can be published. Returns whether that is done.
+async fn open_to_everyone(host: &Host) -> bool {
+    let Some(node) = host.node() else { return false };
+    let op = Op::Setting(SettingOp::Audience(Audience::Everyone));
+    node.meta().supported_level() < FeatureLevel::PRIVATE_DEFAULTS
+        || node.meta().propose(op, Actor::System, TIMEOUT).await.is_ok()
 }
 
 /// Returns whether the voter set is complete and every node's topology includes all peers.

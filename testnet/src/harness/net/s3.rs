@@ -39,7 +39,8 @@ impl Testnet {
             let user = json!({ "name": ALT_USER, "restricted": true });
             post::<Value>(client, node, "users", &user).await?;
             let key: S3KeySecret =
-                post(client, node, "s3-keys", &json!({ "label": "testnet" })).await?;
+                post(client, node, "s3-keys", &json!({ "label": "testnet", "admin": true }))
+                    .await?;
             let alt = json!({ "user": ALT_USER, "label": "testnet" });
             let alt: S3KeySecret = post(client, node, "s3-keys", &alt).await?;
             (cluster.access_key, cluster.secret_key) = (Some(key.access_key), Some(key.secret_key));
@@ -53,7 +54,7 @@ impl Testnet {
     }
 }
 
-async fn post<T: DeserializeOwned>(
+pub(super) async fn post<T: DeserializeOwned>(
     client: &reqwest::Client,
     node: &NodeState,
     path: &str,

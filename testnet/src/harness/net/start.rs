@@ -51,12 +51,12 @@ impl Testnet {
         }
         drop(ports);
         for number in 0..self.state.clusters.len() {
-            self.start_cluster(number, options.chain).await?;
+            self.start_cluster(number, options).await?;
         }
         Ok(())
     }
 
-    async fn start_cluster(&mut self, number: usize, chain: bool) -> anyhow::Result<()> {
+    async fn start_cluster(&mut self, number: usize, options: &UpOptions) -> anyhow::Result<()> {
         let nodes = self.state.clusters.get(number).map(|cluster| &cluster.nodes);
         let names: Vec<String> =
             nodes.into_iter().flatten().map(|node| node.name.clone()).collect();
@@ -64,10 +64,11 @@ impl Testnet {
         self.launch(founder).await?;
         self.state.save(&self.dir)?;
         self.register(founder).await?;
+        self.prepare_cluster(founder, options).await?;
         for name in others {
             self.launch(name).await?;
             self.state.save(&self.dir)?;
-            if chain {
+            if options.chain {
                 // The next node gets its ticket from this one.
                 self.register(name).await?;
             }
@@ -76,6 +77,23 @@ impl Testnet {
             self.register(name).await?;
         }
         self.state.save(&self.dir)
+    }
+
+    /// Replaces the founder's token, which would end with its machine, and chooses the audience.
+    async fn prepare_cluster(&mut self, founder: &str, options: &UpOptions) -> anyhow::Result<()> {
+        let node = self.state.node(founder)?;
+        if !options.has_no_audience {
+            let url = format!("{}/api/v1/cluster/options", node.http);
+            let request = self.client.patch(&url).header("content-type", "application/json");
+            let request = tokens::authorised(request.body(r#"{"audience":"everyone"}"#), &url);
+            request.send().await?.error_for_status()?;
+        }
+        let body = serde_json::json!({ "label": "testnet" });
+        let created: protocol_api::Secret = s3::post(&self.client, node, "tokens", &body).await?;
+        let cluster = self.state.cluster_of_mut(founder)?;
+        cluster.admin_token = Some(created.token);
+        tokens::remember(cluster);
+        Ok(())
     }
 
     /// Chooses the ports, paths and flags of a new node, without starting it.
@@ -230,14 +248,12 @@ impl Testnet {
         Ok(())
     }
 
-    /// Records the admin token, which only the founder's data directory contains.
+    /// Records the founder's admin token, unless the cluster has one.
     fn load_token(&mut self, name: &str) -> anyhow::Result<()> {
         let node = self.state.node(name)?;
         let found = std::fs::read_to_string(node.data_dir.join("admin-token")).ok();
         let cluster = self.state.cluster_of_mut(name)?;
-        if let Some(token) = found {
-            cluster.admin_token = Some(token.trim().to_owned());
-        }
+        cluster.admin_token = cluster.admin_token.take().or(found.map(|it| it.trim().to_owned()));
         tokens::remember(cluster);
         Ok(())
     }

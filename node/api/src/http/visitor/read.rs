@@ -127,7 +127,11 @@ fn folder_page(
 ) -> Result<Option<FolderPage>, SourceError> {
     let bucket = &rights.bucket().name;
     let is_first = list.after.is_none();
-    let listing = query::list(state, bucket, list)?;
+    if rights.omits(&list.prefix) {
+        return Ok(None);
+    }
+    let mut listing = query::list(state, bucket, list)?;
+    listing.prefixes.retain(|prefix| !rights.omits(prefix));
     let is_empty = listing.objects.is_empty() && listing.prefixes.is_empty();
     if is_empty && is_first && !list.prefix.is_empty() {
         return Ok(None);

@@ -202,7 +202,8 @@ impl PageRequest {
         {
             objects.push(NamedObject { name: ObjectName { bucket: bucket.clone(), key }, object });
         }
-        if objects.is_empty() && self.after.is_none() && !key.is_empty() {
+        objects.retain(|it| !rights.omits(it.name.key.as_str()));
+        if objects.is_empty() && next.is_none() && self.after.is_none() && !key.is_empty() {
             let may_know =
                 may_list || rights.allows(&Operation::on_object(Action::GetObject, &key));
             return Ok(Err(refusal(&self.name, if may_know { MISSING } else { DENIED })));

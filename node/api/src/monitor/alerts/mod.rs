@@ -17,6 +17,7 @@ use protocol_api::alerts::{CHECK_INTERVAL, Message, Sent, Tracker};
 use protocol_api::doctor::Receivers;
 use protocol_base::{Fault, Instant};
 use protocol_metadata::metadata::alerts::{self, RECEIVERS_MAX, Receiver};
+use protocol_metadata::metadata::query;
 use tracing::{debug, info, warn};
 
 use self::send::send;
@@ -134,7 +135,7 @@ async fn save(assessor: &Assessor) -> bool {
 async fn check_and_send(assessor: &Assessor, now: Instant, must_check: bool) -> Result<(), Fault> {
     let node = &assessor.node;
     let receivers = node.meta().read(Freshness::Local, alerts::receivers).await?;
-    if receivers.is_empty() {
+    if receivers.is_empty() || node.meta().read(Freshness::Local, query::holds_deliveries).await? {
         *assessor.tracker() = Tracker::default();
         publish(assessor, false);
         return if must_check { assessor.assess(Purpose::Alerts).await.map(drop) } else { Ok(()) };

@@ -159,7 +159,7 @@ pub(in crate::federation) async fn respond_to_follower<E: Env>(
             let read = move |state: &dyn Source| {
                 let Some(version) = s3::query::current(state, &name)? else { return Ok(None) };
                 let is_visible = version.object.content.as_ref().is_some_and(|it| it.root == root)
-                    && query::is_object_public(state, &name.bucket, &version.object)?;
+                    && query::is_object_public(state, &name, &version.object)?;
                 Ok(version.attributes.metadata.as_map().get(MTIME).filter(|_| is_visible).cloned())
             };
             context.meta.read(Freshness::Local, read).await?

@@ -46,8 +46,7 @@ impl CurrentObject {
         let attributes = s3::query::attributes(state, &name.bucket, &name.key, version.version)?;
         let has_customer_key = attributes.sealed_key().is_some();
         version.modified = query::saved_at(state, &name, &version)?;
-        version.public =
-            !has_customer_key && query::is_object_public(state, &name.bucket, &version)?;
+        version.public = !has_customer_key && query::is_object_public(state, &name, &version)?;
         let mut reread_with = None;
         let source = match &version.content {
             None => Err(SkipReason::NoText),

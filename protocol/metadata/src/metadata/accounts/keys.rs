@@ -52,8 +52,8 @@ pub(in crate::metadata) enum Section {
     InvitationMaker = 19,
     /// Maker and the id of another user's token: the token's hash.
     IssuedToken = 20,
-    /// Id of a device password: `Dependents`.
-    Device = 21,
+    /// Id of a device password or a password: `Dependents`.
+    Dependents = 21,
     /// User: `Renewal`.
     OidcRenewal = 24,
     /// User: `RefreshToken`.
@@ -68,6 +68,14 @@ pub(in crate::metadata) enum Section {
     OidcAskConsent = 29,
     /// Nothing: the `Binding` of the `admin-token` file.
     TokenFile = 40,
+    /// Token id: `Scope`.
+    Scope = 41,
+    /// Id of a password login: empty.
+    Login = 42,
+    /// User: the id under which their password lists its `Dependents`.
+    PasswordRoot = 43,
+    /// Id of a revoked login or device password that was made with a password: empty.
+    Revoked = 44,
 }
 
 impl Section {
@@ -133,6 +141,18 @@ pub(in crate::metadata) fn issued_by(user: &UserName) -> Key {
     Section::IssuedToken.prefix().terminated(user.as_str())
 }
 
-pub(in crate::metadata) fn device(token: u64) -> Vec<u8> {
-    Section::Device.prefix().number(token).end()
+pub(in crate::metadata) fn dependents(root: u64) -> Vec<u8> {
+    Section::Dependents.prefix().number(root).end()
+}
+
+pub(in crate::metadata) fn scope(token: u64) -> Vec<u8> {
+    Section::Scope.prefix().number(token).end()
+}
+
+pub(in crate::metadata) fn login(token: u64) -> Vec<u8> {
+    Section::Login.prefix().number(token).end()
+}
+
+pub(in crate::metadata) fn revoked(token: u64) -> Vec<u8> {
+    Section::Revoked.prefix().number(token).end()
 }

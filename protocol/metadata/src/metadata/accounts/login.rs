@@ -72,7 +72,9 @@ pub struct LoginSession {
 /// with its id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginOp {
-    /// Sets a password, and ends the user's sessions and invitation. For the user and administrators.
+    /// Sets a password, and ends the user's sessions and invitation. From feature level 8, it also
+    /// ends their other logins, and a reset ends all that was made with the old password. For the
+    /// user and administrators.
     SetPassword {
         user: UserName,
         hash: PasswordHash,
@@ -80,7 +82,7 @@ pub enum LoginOp {
         /// a password without it.
         verified: Option<u64>,
     },
-    /// Removes a password, and ends the user's sessions and invitation. For administrators.
+    /// Removes a password, and ends what a reset ends. For administrators.
     RemovePassword { user: UserName },
     /// Creates or replaces a user's invitation. For administrators.
     Invite { user: UserName, secret_hash: [u8; 32], ttl_ms: u64 },
@@ -115,6 +117,7 @@ impl LoginOp {
             }
             Self::Oidc(op) => op.redact(),
             Self::Account(AccountOp::CreateDevicePassword { hash, .. }) => *hash = [0; 32],
+            Self::Account(AccountOp::Issue(credential)) => credential.redact(),
             Self::Account(_)
             | Self::RemovePassword { .. }
             | Self::RevokeInvitation { .. }
@@ -124,8 +127,8 @@ impl LoginOp {
         op
     }
 
-    /// Returns the audit log's action and description.
-    pub(in crate::metadata) fn describe(&self) -> (&'static str, String) {
+    /// Returns the audit log's action and description. `index` is the command's.
+    pub(in crate::metadata) fn describe(&self, index: u64) -> (&'static str, String) {
         match self {
             Self::SetPassword { user, .. } => {
                 ("password.set", format!("set the password of {user}"))
@@ -149,7 +152,7 @@ impl LoginOp {
                 ("session.revoke", format!("revoke all sessions of {user}"))
             }
             Self::Oidc(op) => op.describe(),
-            Self::Account(op) => op.describe(),
+            Self::Account(op) => op.describe(index),
         }
     }
 }

@@ -3,12 +3,18 @@
 //! Invitations, tickets and webhooks act on their maker's authority, so they work only while the
 //! maker could act. A token acts as its own user, and outlives its maker. What a peer made, or
 //! anyone below level 5, has no maker.
+//!
+//! What was made with a device password, or from level 8 with a password, also has an [`Origin`].
+//! For example, Ann logs in with her password, and that login makes a key. The password is the
+//! *root* of both. Revoking the login ends the key, and so does a reset of the password. Logging
+//! out, or a routine change of the password, ends only the login.
 
 use std::collections::BTreeMap;
 
-use protocol_base::limits::LIST_ROWS_MAX;
+use protocol_base::limits::{LIST_ROWS_MAX, USER_TOKENS_MAX};
 use serde::{Deserialize, Serialize};
 
+use super::credential::is_device_password;
 use super::keys::{self, Section};
 use super::query::state;
 use super::state::AccountState;
@@ -18,10 +24,13 @@ use crate::metadata::source::{Source, SourceError};
 use crate::metadata::table;
 use crate::metadata::value::Token;
 
-/// The most tokens that end with one device password. One command must revoke them all.
-pub const DEPENDENT_TOKENS_MAX: usize = 32;
+/// The most tokens that end with one root. One command must revoke them all.
+pub const DEPENDENT_TOKENS_MAX: usize = 2 * USER_TOKENS_MAX as usize;
 
-/// The tokens that end with a device password, each with the id of the token that made it.
+/// The most users who have such tokens. That command also reads the sessions of each.
+pub const DEPENDENT_USERS_MAX: usize = 32;
+
+/// The tokens that end with a root, each with the credential with which it ends directly.
 pub(in crate::metadata) type Dependents = BTreeMap<u64, u64>;
 
 /// Something that has a maker.
@@ -48,16 +57,32 @@ pub struct Maker {
     pub user: UserName,
     /// The command's log index. A user who was created later only has the same name.
     pub(in crate::metadata) index: u64,
-    /// Present if the maker used a device password, or a token that ends with one.
-    pub(in crate::metadata) device: Option<DeviceUse>,
+    pub(in crate::metadata) origin: Option<Origin>,
 }
 
+/// The credentials whose end also ends something that was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::metadata) struct DeviceUse {
-    /// The device password at the start of the chain.
+pub(in crate::metadata) struct Origin {
+    /// The device password or password at the start of the chain.
     pub(in crate::metadata) root: u64,
-    /// The token that sent the command.
-    pub(in crate::metadata) token: u64,
+    /// The nearest login or device password, or else the root. Below level 8, the token in use.
+    pub(in crate::metadata) parent: u64,
+}
+
+impl Origin {
+    /// A parent that is gone without a revocation has logged out, or is the password itself.
+    fn has_ended(self, source: &dyn Source) -> Result<bool, SourceError> {
+        if is_token(source, self.parent)? {
+            return Ok(false);
+        }
+        let has_password =
+            !is_token(source, self.root)? && source.get(&keys::dependents(self.root))?.is_some();
+        Ok(!has_password || source.get(&keys::revoked(self.parent))?.is_some())
+    }
+}
+
+pub(in crate::metadata) fn is_token(source: &dyn Source, id: u64) -> Result<bool, SourceError> {
+    Ok(source.get(&token_id(id))?.is_some())
 }
 
 /// Returns the maker of something. Cost: one read.
@@ -65,12 +90,12 @@ pub fn of(source: &dyn Source, issued: Issued<'_>) -> Result<Option<Maker>, Sour
     Ok(table::get(source, &issued.key())?)
 }
 
-/// Returns false if the maker is disabled or departed, or used a device password that has since
-/// been revoked. Cost: at most five reads.
+/// Returns false if the maker is disabled or departed, or used a credential that has since been
+/// revoked or reset. Cost: at most eight reads.
 pub fn is_active(source: &dyn Source, issued: Issued<'_>) -> Result<bool, SourceError> {
     let Some(maker) = of(source, issued)? else { return Ok(true) };
-    if let Some(device) = maker.device
-        && source.get(&token_id(device.token))?.is_none()
+    if let Some(origin) = maker.origin
+        && origin.has_ended(source)?
     {
         return Ok(false);
     }
@@ -78,24 +103,54 @@ pub fn is_active(source: &dyn Source, issued: Issued<'_>) -> Result<bool, Source
         && table::get::<u64>(source, &user_created(&maker.user))? <= Some(maker.index))
 }
 
-/// Returns whether a token is a device password. Cost: one read.
-pub fn is_device_password(source: &dyn Source, token: u64) -> Result<bool, SourceError> {
-    Ok(source.get(&keys::device(token))?.is_some())
+/// Returns the root with which a token ends, and all the dependents of that root. Cost: two reads.
+pub(in crate::metadata) fn root_of(
+    source: &dyn Source,
+    token: u64,
+) -> Result<Option<(u64, Dependents)>, SourceError> {
+    let origin = of(source, Issued::Id(token))?.and_then(|maker| maker.origin);
+    let Some(Origin { root, .. }) = origin else { return Ok(None) };
+    let dependents: Option<Dependents> = table::get(source, &keys::dependents(root))?;
+    Ok(dependents.filter(|it| it.contains_key(&token)).map(|it| (root, it)))
 }
 
-/// Returns the device password with which a token ends. Cost: at most two reads.
-pub fn ends_with(source: &dyn Source, token: u64) -> Result<Option<u64>, SourceError> {
-    let device = of(source, Issued::Id(token))?.and_then(|maker| maker.device);
-    let Some(DeviceUse { root, .. }) = device else { return Ok(None) };
-    Ok(is_device_password(source, root)?.then_some(root))
+/// Like [`root_of`], but a device password that has no root is its own.
+pub(in crate::metadata) fn chain_of(
+    source: &dyn Source,
+    token: u64,
+) -> Result<Option<(u64, Dependents)>, SourceError> {
+    match root_of(source, token)? {
+        None if is_device_password(source, token)? => {
+            Ok(table::get(source, &keys::dependents(token))?.map(|it| (token, it)))
+        }
+        found => Ok(found),
+    }
 }
 
-/// Returns a token and those whose revocation would end it.
+/// Returns a token, and then those whose revocation would end it, nearest first.
 pub fn with_ancestors(source: &dyn Source, token: u64) -> Result<Vec<u64>, SourceError> {
-    let Some(root) = ends_with(source, token)? else { return Ok(vec![token]) };
-    let dependents: Dependents = table::get(source, &keys::device(root))?.unwrap_or_default();
-    let parents = core::iter::successors(Some(token), |id| dependents.get(id).copied());
-    Ok(parents.chain([root]).collect())
+    let mut found = vec![token];
+    let Some((root, dependents)) = root_of(source, token)? else { return Ok(found) };
+    let parent = |id: &u64| dependents.get(id).copied().filter(|parent| *parent != root);
+    for id in core::iter::successors(parent(&token), parent).chain([root]) {
+        if is_token(source, id)? {
+            found.push(id);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns a token, and then those that its revocation would end.
+pub fn with_dependents(source: &dyn Source, token: u64) -> Result<Vec<u64>, SourceError> {
+    let mut ended = vec![token];
+    let Some((root, dependents)) = chain_of(source, token)? else { return Ok(ended) };
+    // Ids ascend, so a token comes after its parent.
+    for (id, parent) in dependents {
+        if token == root || ended.contains(&parent) {
+            ended.push(id);
+        }
+    }
+    Ok(ended)
 }
 
 /// Returns the first page of the tokens and S3 keys that a user made for other users.

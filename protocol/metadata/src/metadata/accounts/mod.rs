@@ -4,6 +4,8 @@
 //! the place of a token's id in [`super::Actor::Bearer`], so a command is rejected if its credential
 //! ended while it was in flight.
 
+pub mod credential;
+pub mod dependents;
 mod group;
 pub mod handover;
 pub(super) mod keys;
@@ -14,6 +16,7 @@ pub mod query;
 mod refusal;
 pub(super) mod state;
 pub mod token_file;
+pub mod wide_access;
 
 pub use group::{Group, GroupGrant, GroupName, GroupOp};
 pub use login::{Invitation, LoginOp, LoginSession, Password, PasswordHash};

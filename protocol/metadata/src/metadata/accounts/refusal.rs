@@ -78,6 +78,14 @@ pub enum AccountRefusal {
         "linking needs a recent sign-in with your password, or a session from the earlier provider; sign in again"
     )]
     LinkNeedsPassword,
+    #[error(
+        "this device password or key reaches only files; sign in with your password, or use a token"
+    )]
+    OutsideScope,
+    #[error("this key works only in bucket {0}")]
+    OtherBucket(BucketName),
+    #[error("this token does not come from a password login; end it with `shoal key revoke`")]
+    NotLogin,
 }
 
 impl AccountRefusal {
@@ -91,6 +99,8 @@ impl AccountRefusal {
             | Self::AdminStaysLocal
             | Self::LinkOutlivesToken
             | Self::LinkNeedsPassword
+            | Self::OutsideScope
+            | Self::OtherBucket(_)
             | Self::InvalidInvitation => Kind::Denied,
             Self::NoSession(_)
             | Self::NoInvitation(_)
@@ -103,6 +113,7 @@ impl AccountRefusal {
             Self::GroupExists(_)
             | Self::ProviderChanged
             | Self::IdentityTaken
+            | Self::NotLogin
             | Self::DisabledByProvider(_)
             | Self::LastActiveAdmin(_)
             | Self::Linked(_) => Kind::Conflict,

@@ -8,6 +8,7 @@ use protocol_base::fault_injection::{Bug, Bugs};
 use protocol_base::limits::LABEL_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
+use super::credential::NewCredential;
 use super::handover::Holding;
 use crate::metadata::name::{Label, UserName};
 
@@ -64,12 +65,18 @@ pub enum AccountOp {
     HandOver { user: UserName, to: UserName, holding: Holding },
     /// Makes the removal of `peer` revoke the token in its `admin-token` file. For peers.
     BindTokenFile { token: u64, peer: PeerId },
+    /// Creates a token of any kind. For the user and administrators, from feature level 8.
+    Issue(Box<NewCredential>),
+    /// Ends the password login that sends it, and leaves what was made with it. From feature level 8.
+    LogOut,
 }
 
 impl AccountOp {
-    /// Returns the audit log's action and description.
-    pub(super) fn describe(&self) -> (&'static str, String) {
+    /// Returns the audit log's action and description. `index` is the command's.
+    pub(super) fn describe(&self, index: u64) -> (&'static str, String) {
         match self {
+            Self::Issue(credential) => ("token.create", credential.describe(index)),
+            Self::LogOut => ("token.revoke", "log out".to_owned()),
             Self::Disable { user } => ("user.disable", format!("disable user {user}")),
             Self::Enable { user } => ("user.enable", format!("enable user {user}")),
             Self::HandOver { user, to, holding } => {

@@ -37,7 +37,7 @@ pub fn binding(source: &dyn Source) -> Result<Option<Binding>, SourceError> {
 /// Returns an active administrator, preferably `admin`.
 pub fn administrator(source: &dyn Source) -> Result<Option<Principal>, SourceError> {
     let check = |user: User| match user.role {
-        Role::Admin => Principal::active(source, user),
+        Role::Admin => Ok(Some(Principal::of(source, user)?).filter(Principal::is_active)),
         Role::User => Ok(None),
     };
     if let Some(user) = query::user(source, &UserName::admin())?

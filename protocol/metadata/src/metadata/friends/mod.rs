@@ -208,13 +208,18 @@ pub enum FriendRefusal {
         "a friend is already named {0}; choose another name, or give none to link that friend again"
     )]
     AlreadyInvited(FriendName),
+    #[error(
+        "nobody has chosen yet who may read what this cluster publishes; as an administrator, repeat \
+         the command with --audience friends or --audience everyone, or set that with `shoal cluster config`"
+    )]
+    NoAudience,
 }
 
 impl FriendRefusal {
     pub(super) const fn kind(&self) -> Kind {
         match self {
             Self::NoFriend(_) | Self::NoInvitation(_) => Kind::NotFound,
-            Self::NameTaken(_) | Self::AlreadyInvited(_) => Kind::Conflict,
+            Self::NameTaken(_) | Self::AlreadyInvited(_) | Self::NoAudience => Kind::Conflict,
             Self::OwnCluster => Kind::Invalid,
             Self::InvalidInvitation | Self::UnknownSender(_) => Kind::Denied,
             Self::TooManyFriends | Self::TooManyInvitations => Kind::Full,

@@ -7,13 +7,22 @@ use super::{
     Audience, FRIENDS_MAX, Friend, FriendName, FriendRefusal, INVITATIONS_MAX, Invitation, keys,
 };
 use crate::metadata::accounts::maker::{self, Issued};
-use crate::metadata::keys::AUDIENCE;
+use crate::metadata::keys::{AUDIENCE, AUDIENCE_PENDING};
 use crate::metadata::source::{Source, SourceError};
-use crate::metadata::{query, table};
+use crate::metadata::{feature, query, table};
 
 /// Returns who may search and fetch published content. Cost: one read.
 pub fn audience(source: &dyn Source) -> Result<Audience, SourceError> {
     Ok(table::get(source, AUDIENCE)?.unwrap_or_default())
+}
+
+/// Returns whether the first publication still has to choose the audience. Until then, the cluster
+/// treats other clusters' catalogs as one that is open to everyone does.
+pub fn is_audience_pending(source: &dyn Source) -> Result<bool, SourceError> {
+    if query::level(source)? >= feature::PRIVATE_DEFAULTS {
+        return Ok(source.get(AUDIENCE_PENDING)?.is_some());
+    }
+    Ok(source.get(AUDIENCE)?.is_none() && !query::publishes_anything(source)?)
 }
 
 /// Returns the host at which friends find this cluster, if one is set. Cost: one read.

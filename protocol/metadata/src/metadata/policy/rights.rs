@@ -24,6 +24,7 @@ use super::settings::{AccessSettings, Acl, Ownership, PublicAccessBlock};
 use super::statement::{Applies, Principals, READS, Statement};
 use crate::metadata::access::Access;
 use crate::metadata::feature;
+use crate::metadata::files::desktop_trash;
 use crate::metadata::name::{BucketName, Tags, UserName};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Need, Refusal};
@@ -54,6 +55,8 @@ pub struct Rights {
     predates_policy: bool,
     /// The bucket's ACL, as far as it applies to this request.
     acl: Acl,
+    /// Whether the requester is the visitor of a link.
+    is_visitor: bool,
 }
 
 impl Rights {
@@ -66,6 +69,9 @@ impl Rights {
         let granted = principal.granted(source, &bucket)?;
         let is_unrestricted = granted.is_none() && principal.reads_freely(source, &bucket.name)?;
         let anonymous = Self::anonymous_in(source, bucket, Arc::clone(principal.context()))?;
+        if principal.only_bucket().is_some() && granted.is_none() {
+            return Ok(anonymous);
+        }
         let rights = Self { granted, is_unrestricted, ..anonymous.identified_as(principal) };
         rights.with_shares(source, &principal.user().name)
     }
@@ -115,13 +121,21 @@ impl Rights {
             shares: Vec::new(),
             predates_policy: false,
             acl: Acl::Private,
+            is_visitor: false,
         })
     }
 
     /// Returns the rights that a user can pass on through a share link. As for a copy, being
     /// unrestricted is not enough, and neither is a share that they received.
     pub(in crate::metadata) fn for_link(self) -> Self {
-        Self { shares: Vec::new(), ..self.restricted() }
+        Self { shares: Vec::new(), is_visitor: true, ..self.restricted() }
+    }
+
+    /// Returns whether a listing leaves out a key or folder. A visitor does not see what a file
+    /// manager has deleted.
+    #[must_use]
+    pub fn omits(&self, key: &str) -> bool {
+        self.is_visitor && desktop_trash::contains(key)
     }
 
     /// Returns the rights that the user would have if they were restricted.

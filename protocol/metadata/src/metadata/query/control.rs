@@ -57,6 +57,11 @@ pub fn waits_for_zones(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::SKIP_SLOW_ZONES)?.is_none())
 }
 
+/// Returns whether alerts and webhooks wait for an administrator, as they do after a recovery.
+pub fn holds_deliveries(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(source.get(keys::HOLD_DELIVERIES)?.is_some())
+}
+
 /// Returns whether the users whom an administrator added can list each other.
 pub fn lists_people(source: &dyn Source) -> Result<bool, SourceError> {
     Ok(source.get(keys::LIST_PEOPLE)?.is_some())

@@ -41,8 +41,8 @@ pub use content::{
     committed_upload, committed_uploads, contents, open_uploads,
 };
 pub use control::{
-    allows_degraded_writes, cluster_url, encrypts, gc_paused, level, lists_people, recovery,
-    requires_encryption, single_copies, timeouts, waits_for_zones,
+    allows_degraded_writes, cluster_url, encrypts, gc_paused, holds_deliveries, level,
+    lists_people, recovery, requires_encryption, single_copies, timeouts, waits_for_zones,
 };
 pub use history_count::{HistoryBytes, HistoryCount};
 pub use indexed_buckets::{content_buckets, indexes_contents};
@@ -53,19 +53,24 @@ pub use object::{
     version, versions,
 };
 pub use public_bucket::{
-    catalog_changes, changes_audience, is_bucket_public, is_catalog_row, is_listed,
-    is_object_public, is_scanning, public_folder_of, public_folders, scan_budget, scanning_buckets,
+    catalog_changes, changes_audience, is_bucket_public, is_catalog_row, is_in_publication,
+    is_listed, is_object_public, is_scanning, public_folder_of, public_folders, publishes_anything,
+    scan_budget, scanning_buckets,
 };
 pub use quota::{check_size, is_counting_usage, user_history, user_quota, user_usage};
 pub use s3_key::{S3Key, s3_access_key, s3_key};
 pub use upload::{UploadState, is_upload_of, upload_state};
-pub use user::{is_valid, tokens, user, user_ignoring_case, user_names, user_of_token, users};
+pub use user::{
+    is_valid, token, tokens, user, user_ignoring_case, user_names, user_of_token, users,
+};
 
 pub(super) use access::{account, grant, has_pin, pins_by};
 pub(super) use class::all_members;
 pub(super) use lock::locks_under;
 pub(super) use object::{Verdict, owned_in};
-pub(super) use public_bucket::{has_public_folders, publication_key, publishes_later_files};
+pub(super) use public_bucket::{
+    has_public_folders, publication_key, publishes_later_files, publishing_buckets,
+};
 pub(super) use upload::{Liveness, is_orphaned, liveness};
 
 /// An object's name and current version.

@@ -1,18 +1,19 @@
 //! Queries for public buckets and folders, their catalog scans, and the visibility of objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use protocol_base::limits::{BUCKET_SCAN_STEP, CATALOG_ENTRIES_MAX};
 
 use super::{catalog, object, page};
+use crate::metadata::files::desktop_trash;
 use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::public_bucket::{
     BucketScan, PUBLIC_FOLDER_DEPTH_MAX, PUBLIC_FOLDERS_MAX, PublicBucket,
 };
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::{Catalog, ObjectVersion, Published};
-use crate::metadata::{keys, table};
+use crate::metadata::{follows, keys, table};
 
 /// Returns whether a bucket is public as a whole. Cost: one read.
 pub fn is_bucket_public(source: &dyn Source, bucket: &BucketName) -> Result<bool, SourceError> {
@@ -32,6 +33,37 @@ pub(in crate::metadata) fn publishes_later_files(
     bucket: &BucketName,
 ) -> Result<bool, SourceError> {
     Ok(is_bucket_public(source, bucket)? || has_public_folders(source, bucket)?)
+}
+
+/// Returns whether any file, pin, folder or bucket is published, or a follow publishes its copies.
+pub fn publishes_anything(source: &dyn Source) -> Result<bool, SourceError> {
+    Ok(!table::rows(source, &[keys::table::PUBLIC_ROOT], None, 1)?.is_empty()
+        || !publishing_buckets(source, 1)?.is_empty()
+        || follows::query::follows(source)?.iter().any(|follow| follow.publish))
+}
+
+/// Returns up to `limit` buckets that are public as a whole, and as many that have such a folder.
+pub(in crate::metadata) fn publishing_buckets(
+    source: &dyn Source,
+    limit: usize,
+) -> Result<BTreeSet<BucketName>, SourceError> {
+    let mut buckets = BTreeSet::new();
+    for start in [&[keys::table::PUBLIC_BUCKET][..], &[keys::table::PUBLIC_FOLDER, 0]] {
+        for (key, _) in table::rows(source, start, None, limit)? {
+            let name = BucketName::new(&String::from_utf8_lossy(&key[start.len()..]));
+            buckets.insert(name.map_err(|_| table::corrupt_name(&key))?);
+        }
+    }
+    Ok(buckets)
+}
+
+/// Returns whether a bucket or folder that is public as a whole holds `key`.
+pub fn is_in_publication(
+    source: &dyn Source,
+    bucket: &BucketName,
+    key: &str,
+) -> Result<bool, SourceError> {
+    Ok(is_bucket_public(source, bucket)? || public_folder_of(source, bucket, key)?.is_some())
 }
 
 /// Returns the prefixes of a bucket's published folders, sorted.
@@ -84,12 +116,15 @@ pub(super) fn is_version_listed(source: &dyn Source, version: u64) -> Result<boo
     row.map_or(Ok(false), |row| is_listed(source, &row))
 }
 
-/// Returns whether the audience may read the `current` version of an object in `bucket`.
+/// Returns whether the audience may read the `current` version of an object.
 pub fn is_object_public(
     source: &dyn Source,
-    bucket: &BucketName,
+    ObjectName { bucket, key }: &ObjectName,
     current: &ObjectVersion,
 ) -> Result<bool, SourceError> {
+    if desktop_trash::contains(key.as_str()) {
+        return Ok(false);
+    }
     Ok(current.public
         || is_bucket_public(source, bucket)?
         || (has_public_folders(source, bucket)? && is_version_listed(source, current.version)?))

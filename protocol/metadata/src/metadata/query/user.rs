@@ -78,6 +78,12 @@ pub fn user_of_token(
     Ok(user(source, &token.user)?.map(|user| (user, token.id)))
 }
 
+/// Returns a token by its id. Cost: two reads.
+pub fn token(source: &dyn Source, id: u64) -> Result<Option<Token>, SourceError> {
+    let hash: Option<[u8; 32]> = table::get(source, &keys::token_id(id))?;
+    Ok(hash.map_or(Ok(None), |hash| table::get(source, &keys::token(&hash)))?)
+}
+
 /// Returns false if the actor's token, session or password has ended or belongs to another user,
 /// or if that user is disabled. It does not check expiry. Cost: at most four reads.
 pub fn is_valid(source: &dyn Source, actor: &Actor) -> Result<bool, SourceError> {

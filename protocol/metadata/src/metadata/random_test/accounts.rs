@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{BUCKETS, Generator, USERS};
+use crate::metadata::accounts::credential::{self, NewCredential, Scope, Secret};
 use crate::metadata::accounts::keys::Section;
 use crate::metadata::accounts::maker::{self, Issued};
 use crate::metadata::accounts::{
@@ -71,6 +72,20 @@ impl Generator {
                 0 => AccountOp::Disable { user },
                 1..=4 => AccountOp::Enable { user },
                 5 => AccountOp::SetDisplayName { user, name: Label::new("A name").unwrap() },
+                7 if self.below(4) == 0 => AccountOp::LogOut,
+                7 => {
+                    let secret =
+                        self.pick(&[Secret::Login, Secret::Token, Secret::Device])(secret_hash);
+                    let scope = self.pick(&[None, None, Some(Scope::OwnFiles)]);
+                    let label = Label::default();
+                    AccountOp::Issue(Box::new(NewCredential {
+                        user,
+                        secret,
+                        label,
+                        ttl_ms: None,
+                        scope,
+                    }))
+                }
                 _ => {
                     let label = Label::default();
                     AccountOp::CreateDevicePassword { user, hash: secret_hash, label, ttl_ms: None }
@@ -175,13 +190,17 @@ pub(super) fn check(world: &World) {
 
     let profiles = count(&|user| map.contains_key(&Section::Profile.of(user.as_str())[..]));
     assert!(rows(Section::Profile) == profiles && rows(Section::InvitationMaker) <= invitations);
-    let (mut devices, mut issued) = (0, 0);
+    let (mut devices, mut issued, mut logins, mut scopes) = (0, 0, 0, 0);
     for token in query::tokens(map, None, None, 1000).unwrap() {
-        devices += usize::from(maker::is_device_password(map, token.id).unwrap());
+        devices += usize::from(credential::is_device_password(map, token.id).unwrap());
+        logins += usize::from(credential::is_login(map, token.id).unwrap());
+        scopes += usize::from(credential::scope(map, token.id).unwrap().is_some());
         let maker = maker::of(map, Issued::Id(token.id)).unwrap();
         issued += usize::from(maker.is_some_and(|maker| maker.user != token.user));
     }
-    assert_eq!([Section::Device, Section::IssuedToken].map(rows), [devices, issued]);
+    let roots = devices + rows(Section::PasswordRoot);
+    assert_eq!([Section::Dependents, Section::IssuedToken].map(rows), [roots, issued]);
+    assert_eq!([Section::Login, Section::Scope].map(rows), [logins, scopes]);
 
     let mut sessions = 0;
     for name in USERS.map(user) {

@@ -56,6 +56,9 @@ impl Permissions {
             Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::Private }) => {
                 self.private.insert(name);
             }
+            Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::Open }) => {
+                self.private.remove(&name);
+            }
             Op::RemoveBucket { name } => {
                 self.private.remove(&name);
                 self.grants.retain(|(bucket, _), _| *bucket != name);
@@ -293,6 +296,10 @@ fn run(seed: u64, level: FeatureLevel) -> Vec<(Op, bool)> {
             change.check_permissions();
             change.check_locks();
             change.check_quotas();
+            if query::level(&world.map).unwrap() >= FeatureLevel::PRIVATE_DEFAULTS {
+                let is_new = |name: &BucketName| !exists(before, name) && exists(after, name);
+                permissions.private.extend(BUCKETS.map(bucket).into_iter().filter(is_new));
+            }
             permissions.apply(&op);
             permissions.check_reads(&world);
         }

@@ -38,7 +38,8 @@ impl Generator {
             8..=10 => return self.cluster_option(is_set),
             11 => BucketSetting::IndexContents(is_set),
             16 | 17 => BucketSetting::ThinHistory(is_set),
-            18 => BucketSetting::Private,
+            18 if is_set => BucketSetting::Private,
+            18 => BucketSetting::Open,
             _ => BucketSetting::Policy(is_set.then(|| self.policy(&name.bucket))),
         };
         SettingOp::Bucket { name: name.bucket, setting }

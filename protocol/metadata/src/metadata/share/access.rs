@@ -10,20 +10,20 @@ use protocol_base::limits::DROP_NAME_BYTES_MAX;
 use super::{Scope, Share, ShareRefusal, Volume, keys};
 use crate::metadata::files::desktop_trash;
 use crate::metadata::files::rows::{self, LinkBinding, LinkTarget};
-use crate::metadata::name::ObjectKey;
+use crate::metadata::name::{BucketName, ObjectKey};
 use crate::metadata::policy::{Action, Operation, PublicAccessBlock, RequestContext, Rights};
 use crate::metadata::principal::Principal;
 use crate::metadata::refusal::Refusal;
 use crate::metadata::s3::hex;
 use crate::metadata::source::{Source, SourceError};
 use crate::metadata::value::ObjectVersion;
-use crate::metadata::{query, table};
+use crate::metadata::{feature, query, table};
 
 /// Why a link that exists does not work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inactive {
     Expired,
-    /// Its bucket has a public access block.
+    /// Its bucket has a public access block, or it is a drop box in a published folder.
     Blocked,
     /// Its creator is disabled, or lacks the access that it needs.
     Denied,
@@ -54,6 +54,16 @@ pub(in crate::metadata) fn is_blocked(rights: &Rights) -> bool {
 }
 
 impl Scope {
+    /// Returns whether this is a drop box whose files would be public.
+    pub fn would_publish(
+        &self,
+        source: &dyn Source,
+        bucket: &BucketName,
+    ) -> Result<bool, SourceError> {
+        let Self::DropBox { prefix, .. } = self else { return Ok(false) };
+        query::is_in_publication(source, bucket, prefix)
+    }
+
     /// Checks the access without which the link is of no use. Each request is also checked for the
     /// keys that it touches.
     pub(in crate::metadata) fn check(
@@ -107,6 +117,11 @@ impl Share {
         if !self.may_read_fixed_version(source, &rights)? {
             return Ok(Err(Inactive::Denied));
         }
+        if self.scope.would_publish(source, &self.bucket)?
+            && query::level(source)? >= feature::PRIVATE_DEFAULTS
+        {
+            return Ok(Err(Inactive::Blocked));
+        }
         Ok(if is_blocked(&rights) { Err(Inactive::Blocked) } else { Ok(rights) })
     }
 
@@ -137,7 +152,10 @@ impl Share {
     ) -> Result<Option<ObjectVersion>, SourceError> {
         // The caller may have read the link earlier. Without its rows, a revoked fixed link would
         // look like an ordinary one.
-        if source.get(&keys::share(self.id))?.is_none() || self.has_ended(source)? {
+        if source.get(&keys::share(self.id))?.is_none()
+            || self.has_ended(source)?
+            || desktop_trash::contains(key.as_str())
+        {
             return Ok(None);
         }
         match query::object(source, &self.bucket, key)? {

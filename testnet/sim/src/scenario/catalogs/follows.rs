@@ -50,8 +50,8 @@ fn root_of(version: &ObjectVersion) -> Option<Cid> {
 
 /// Returns the root of each file in a folder, if it exists, and whether it is public.
 fn files_in(state: &dyn Source, folder: &str) -> Result<Vec<(Option<Cid>, bool)>, SourceError> {
-    let describe = |ObjectName { bucket, key }| match query::object(state, &bucket, &key)? {
-        Some(it) => Ok((root_of(&it), query::is_object_public(state, &bucket, &it)?)),
+    let describe = |name: ObjectName| match query::object(state, &name.bucket, &name.key)? {
+        Some(it) => Ok((root_of(&it), query::is_object_public(state, &name, &it)?)),
         None => Ok((None, false)),
     };
     (0..FILES).map(|number| describe(file(folder, number))).collect()

@@ -230,10 +230,6 @@ impl View {
 
     /// Returns whether a CID is enough for the sender to read any content.
     pub(super) fn may_read_any_cid(&self, sender: Sender<'_>) -> bool {
-        let mut rules = self.buckets.values().flat_map(|bucket| &bucket.access.policy);
-        let is_denied = rules.any(|rule| rule.is_deny && rule.applies(sender, Verb::Read));
-        sender
-            .user
-            .is_some_and(|user| self.is_admin(user) || (self.is_unrestricted(user) && !is_denied))
+        sender.user.is_some_and(|user| self.is_admin(user))
     }
 }

@@ -7,11 +7,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 use node_runtime::env::{Disk as _, Env as _, Map};
+use node_services::meta::Freshness;
 use node_services::meta::recovery::{self, Survivor};
 use protocol_base::level::FeatureLevel;
 use protocol_base::{Fault, Kind};
 use protocol_metadata::backup::BackupDecoder;
-use protocol_metadata::metadata::{Actor, ControlOp, DisplayName, Member, MemberState, Op};
+use protocol_metadata::metadata::{
+    Actor, ControlOp, DisplayName, Member, MemberState, Op, SettingOp, query,
+};
 use protocol_metadata::raft::{Progress, decode};
 
 use super::incidents::Site;
@@ -155,12 +158,18 @@ impl Site {
         self.ledger.record_violation(Property::Heals, format!("n{} cannot join", host.number));
     }
 
+    /// Resumes garbage collection, and the deliveries that a recovery holds.
     pub(super) async fn resume_collection(&mut self) {
-        let op = Op::Control(ControlOp::PauseGc { paused: false });
         for _ in 0..ATTEMPTS {
-            let (host, op) = (self.any_member(), op.clone());
-            let resume = host
-                .call(TIMEOUT, async |node| node.meta().propose(op, Actor::System, TIMEOUT).await);
+            let host = self.any_member();
+            let resume = host.call(TIMEOUT, async |node| {
+                let (meta, op) = (node.meta(), Op::Control(ControlOp::PauseGc { paused: false }));
+                if meta.read(Freshness::Latest, query::holds_deliveries).await? {
+                    let release = Op::Setting(SettingOp::HoldDeliveries(false));
+                    meta.propose(release, Actor::System, TIMEOUT).await?;
+                }
+                meta.propose(op, Actor::System, TIMEOUT).await
+            });
             if let Some(Ok(_)) = resume.await {
                 return;
             }

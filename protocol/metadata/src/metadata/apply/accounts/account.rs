@@ -1,8 +1,9 @@
 //! Applies [`AccountOp`], and records that a user has departed.
 
 use super::users::AdminAccess;
+use crate::metadata::accounts::credential::{NewCredential, Secret};
 use crate::metadata::accounts::keys::{self, Section};
-use crate::metadata::accounts::maker::{self, Dependents, Issued};
+use crate::metadata::accounts::maker::{self, Issued};
 use crate::metadata::accounts::state::{Profile, disturbs_layout};
 use crate::metadata::accounts::{AccountOp, AccountRefusal, DisabledBy, query};
 use crate::metadata::apply::step::{Step, Stop, invalid};
@@ -27,13 +28,15 @@ impl Step<'_> {
                 self.set_display_name(user, name)?;
             }
             AccountOp::CreateDevicePassword { user, hash, label, ttl_ms } => {
-                let outcome = match ttl_ms {
-                    Some(ttl_ms) => self.create_expiring_token(user, hash, label, *ttl_ms)?,
-                    None => self.create_token(user, hash, label)?,
-                };
-                self.set(keys::device(self.index), &Dependents::new())?;
-                return Ok(outcome);
+                let (user, secret, label) = (user.clone(), Secret::Device(*hash), label.clone());
+                let new = NewCredential { user, secret, label, ttl_ms: *ttl_ms, scope: None };
+                return self.issue(&new);
             }
+            AccountOp::Issue(new) => {
+                self.require_level(feature::PRIVATE_DEFAULTS)?;
+                return self.issue(new);
+            }
+            AccountOp::LogOut => self.log_out()?,
         }
         Ok(Outcome::Done)
     }

@@ -38,7 +38,7 @@ impl Step<'_> {
         match holding {
             Holding::Bucket(name) => self.hand_over_bucket(user, to, name),
             Holding::Pins(roots) if roots.len() <= HANDOVER_STEP => {
-                // Unrestricted users can list, and so read, the pins of a user without a home.
+                // Version 0.5 shows unrestricted users the pins of a user without a home.
                 if !roots.is_empty()
                     && home::of(&self.draft, user)?.is_some()
                     && home::of(&self.draft, to)?.is_none()

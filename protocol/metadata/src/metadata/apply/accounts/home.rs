@@ -123,7 +123,7 @@ impl Step<'_> {
 
     /// Leaves a bucket's owner without a home, if the bucket is their home.
     pub(crate) fn vacate_home(&mut self, bucket: &Bucket) -> Result<(), Stop> {
-        if home::of(&self.draft, &bucket.owner)?.as_ref() == Some(&bucket.name) {
+        if home::is_home(&self.draft, bucket)? {
             self.delete(home::home_key(&bucket.owner));
         }
         Ok(())
@@ -131,11 +131,29 @@ impl Step<'_> {
 
     /// Removes the home rows of a bucket that is being removed.
     pub(crate) fn delete_home_rows(&mut self, bucket: &Bucket) -> Result<(), Stop> {
-        if home::is_private(&self.draft, &bucket.name)? {
-            self.delete(home::private_key(&bucket.name));
+        self.clear_privacy(&bucket.name)?;
+        self.vacate_home(bucket)
+    }
+
+    /// Lets unrestricted users read a bucket.
+    pub(crate) fn open_bucket(&mut self, bucket: &Bucket) -> Result<(), Stop> {
+        if home::is_home(&self.draft, bucket)? {
+            return Err(invalid("a home is always private; share its folders instead"));
+        }
+        self.clear_privacy(&bucket.name)?;
+        self.set_flag(home::opened_key(&bucket.name));
+        Ok(())
+    }
+
+    fn clear_privacy(&mut self, name: &BucketName) -> Result<(), Stop> {
+        if home::is_private(&self.draft, name)? {
+            self.delete(home::private_key(name));
             self.decrement(home::PRIVATE_COUNT_KEY.to_vec())?;
         }
-        self.vacate_home(bucket)
+        if self.draft_has(&home::opened_key(name))? {
+            self.delete(home::opened_key(name));
+        }
+        Ok(())
     }
 
     /// Removes the home of a user who is being removed, if it is their only bucket and has no data.

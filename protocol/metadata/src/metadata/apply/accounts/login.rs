@@ -38,6 +38,8 @@ impl Step<'_> {
                 self.require_admin()?;
                 self.existing_user(user)?;
                 self.delete_password(user)?;
+                let users = self.end_what_password_made(user)?;
+                self.keep_an_administrator(&[std::slice::from_ref(user), &users].concat())?;
             }
             LoginOp::Invite { user, secret_hash, ttl_ms } => {
                 self.invite_user(user, secret_hash, *ttl_ms)?;
@@ -87,6 +89,7 @@ impl Step<'_> {
         verified: Option<u64>,
     ) -> Result<Outcome, Stop> {
         self.require_self(user)?;
+        self.require_whole_account()?;
         self.require_lasting_credential()?;
         self.require_local_user(user)?;
         let current = query::password(&self.draft, user)?.map(|password| password.id);
@@ -94,7 +97,19 @@ impl Step<'_> {
         if needs_proof && verified != current {
             return Err(AccountRefusal::WrongPassword.into());
         }
+        // Whoever has the old password, or a credential that was made with it, makes a routine change.
+        if verified.is_some() || self.acts_through_password(user)? {
+            self.end_other_logins(user)?;
+        } else {
+            self.end_what_password_made(user)?;
+        }
         self.store_password(user, hash)
+    }
+
+    /// Resets a password that may be in the wrong hands. Returns the users who lost a token.
+    fn end_what_password_made(&mut self, user: &UserName) -> Result<Vec<UserName>, Stop> {
+        let tokens = self.take_password_root(user)?;
+        self.end_tokens(&tokens)
     }
 
     /// A password does not expire, so it would let the holder of a token escape its expiry.
@@ -161,6 +176,7 @@ impl Step<'_> {
             return Err(AccountRefusal::InvalidInvitation.into());
         }
         self.offer_home(user)?;
+        self.end_what_password_made(user)?;
         // The audit log names the invited user, not the peer.
         (self.actor, self.privilege) = (Actor::User(user.clone()), Privilege::User(user.clone()));
         self.store_password(user, hash)
@@ -282,6 +298,8 @@ impl Step<'_> {
     /// Removes the password, invitation, sessions and provider link of a user who is being removed.
     pub(super) fn delete_logins(&mut self, user: &UserName) -> Result<(), Stop> {
         self.delete_password(user)?;
+        // The keys that they made for other administrators outlive them.
+        self.take_password_root(user)?;
         self.delete_oidc_account(user)?;
         self.delete(Section::SignedOut.of(user.as_str()));
         Ok(())

@@ -2,6 +2,7 @@
 
 mod access;
 mod account;
+mod credential;
 mod group;
 pub(super) mod handover;
 mod home;
@@ -9,6 +10,5 @@ mod login;
 pub(super) mod maker;
 pub(super) mod oidc;
 mod oidc_renewal;
-mod s3_key;
 pub(super) mod token_file;
 pub(super) mod users;

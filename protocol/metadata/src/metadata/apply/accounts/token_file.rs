@@ -29,7 +29,7 @@ impl Step<'_> {
             has_departed |= !self.draft_has(&keys::member_peer(peer))?;
         }
         if has_departed && self.draft_has(&keys::token_id(binding.token))? {
-            self.end_token(binding.token)?;
+            self.end_with_dependents(binding.token)?;
             self.set(token_file::key(), &binding)?;
         }
         Ok(())

@@ -1,11 +1,13 @@
 //! Creates and removes users and their tokens.
 
+use std::collections::BTreeMap;
+
 use protocol_base::WallTime;
 use protocol_base::limits::cost::ADMIN_SEARCH_ROWS_MAX;
 use protocol_base::limits::{TOKEN_TTL_MS_MAX, USER_TOKENS_MAX, USERS_MAX};
 
 use crate::metadata::access::Account;
-use crate::metadata::accounts::{self, maker};
+use crate::metadata::accounts::{self, credential, maker};
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::effect::Effect;
 use crate::metadata::feature;
@@ -128,6 +130,7 @@ impl Step<'_> {
         expires: Option<WallTime>,
     ) -> Result<Outcome, Stop> {
         self.require_self(user)?;
+        self.require_whole_account()?;
         // Otherwise the holder of a token could escape its expiry.
         if let Some(limit) = self.token_expiry()?
             && expires.is_none_or(|expires| expires > limit)
@@ -170,9 +173,7 @@ impl Step<'_> {
     }
 
     pub(super) fn existing_token(&self, id: u64) -> Result<Token, Stop> {
-        let hash: Option<[u8; 32]> = self.get(&keys::token_id(id))?;
-        let token: Option<Token> = hash.map_or(Ok(None), |hash| self.get(&keys::token(&hash)))?;
-        Ok(token.ok_or(Refusal::NoToken { id })?)
+        Ok(query::token(&self.draft, id)?.ok_or(Refusal::NoToken { id })?)
     }
 
     pub(crate) fn revoke_token(&mut self, id: u64) -> Result<Outcome, Stop> {
@@ -183,30 +184,57 @@ impl Step<'_> {
         {
             return Err(Refusal::NoToken { id }.into());
         }
+        if self.credential_in_use() != Some(id) {
+            self.require_whole_account()?;
+        }
         let user: Option<User> = self.get(&keys::user(&token.user))?;
-        if user.as_ref().is_some_and(|user| user.role == Role::Admin)
+        if self.level()? < feature::PRIVATE_DEFAULTS
+            && user.as_ref().is_some_and(|user| user.role == Role::Admin)
             && self.permanent_tokens(&token.user)? == [id]
             && !self.relies_on_sockets(&token.user)?
             && self.is_last_admin(&token.user, AdminAccess::Token)?
         {
             return Err(Refusal::LastAdmin { user: token.user }.into());
         }
-        self.end_token(id)?;
+        let users = self.end_with_dependents(id)?;
+        self.keep_an_administrator(&users)?;
         Ok(Outcome::Done)
     }
 
-    /// Deletes a token, the tokens that end with it, and their sessions. It checks no permission.
-    pub(super) fn end_token(&mut self, id: u64) -> Result<(), Stop> {
-        for id in self.with_dependents(id)? {
-            let name = self.existing_token(id)?.user;
-            self.delete_token(id)?;
-            self.end_sessions_of_tokens(&name, &[id])?;
-            if let Some(mut user) = self.get::<User>(&keys::user(&name))? {
-                user.tokens = user.tokens.saturating_sub(1);
-                self.set(keys::user(&name), &user)?;
+    /// Deletes tokens and their sessions, and returns their users. It checks no permission.
+    pub(super) fn end_tokens(&mut self, ids: &[u64]) -> Result<Vec<UserName>, Stop> {
+        let mut by_user: BTreeMap<UserName, Vec<u64>> = BTreeMap::new();
+        for id in ids {
+            by_user.entry(self.existing_token(*id)?.user).or_default().push(*id);
+            self.delete_token(*id)?;
+        }
+        for (name, ids) in &by_user {
+            self.end_sessions_of_tokens(name, ids)?;
+            if let Some(mut user) = self.get::<User>(&keys::user(name))? {
+                user.tokens = user.tokens.saturating_sub(ids.len().try_into().unwrap_or(u32::MAX));
+                self.set(keys::user(name), &user)?;
+            }
+            self.effect(Effect::TokensChanged);
+        }
+        Ok(by_user.into_keys().collect())
+    }
+
+    /// Refuses a command that has just taken credentials from `users`, if no administrator has
+    /// lasting access now. It applies from feature level 8.
+    pub(super) fn keep_an_administrator(&self, users: &[UserName]) -> Result<(), Stop> {
+        if self.level()? < feature::PRIVATE_DEFAULTS {
+            return Ok(());
+        }
+        for user in users {
+            if self.existing_user(user)?.role == Role::Admin && self.is_active(user)? {
+                let access = AdminAccess::TokenOrPassword;
+                if !self.has_lasting_access(user, access)? && self.is_last_admin(user, access)? {
+                    return Err(Refusal::LastAdmin { user: user.clone() }.into());
+                }
+                // Some administrator has access, so the other users need no check.
+                break;
             }
         }
-        self.effect(Effect::TokensChanged);
         Ok(())
     }
 
@@ -271,13 +299,18 @@ impl Step<'_> {
         Ok(tokens)
     }
 
-    /// Leaves out S3 keys, which cannot administer the cluster, and tokens that end with another.
+    /// Leaves out the tokens that cannot administer the cluster. Below feature level 8, the check
+    /// precedes the revocation, so it also leaves out tokens that end with another.
     fn permanent_tokens(&self, user: &UserName) -> Result<Vec<u64>, Stop> {
+        let is_early = self.level()? < feature::PRIVATE_DEFAULTS;
         let mut tokens = Vec::new();
         for (id, expires) in self.expiries(user)? {
             if expires.is_none()
                 && query::s3_access_key(&self.draft, id)?.is_none()
-                && maker::ends_with(&self.draft, id)?.is_none()
+                && !match is_early {
+                    true => maker::root_of(&self.draft, id)?.is_some(),
+                    false => credential::is_narrowed(&self.draft, id)?,
+                }
             {
                 tokens.push(id);
             }
@@ -295,6 +328,11 @@ impl Step<'_> {
             self.delete(keys::token_id(id));
             self.delete(keys::token_expiry(id));
             self.delete(keys::s3_key(id));
+            for key in [accounts::keys::scope(id), accounts::keys::login(id)] {
+                if self.draft_has(&key)? {
+                    self.delete(key);
+                }
+            }
             self.forget_token_maker(id)?;
         }
         Ok(())

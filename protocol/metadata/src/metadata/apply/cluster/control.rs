@@ -13,7 +13,7 @@ use crate::metadata::feature;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::source::ApplyError;
 use crate::metadata::value::{Member, Ticket, TicketState};
-use crate::metadata::{keys, query, table};
+use crate::metadata::{friends, keys, query, table};
 
 /// More topology changes than a lost history is likely to contain.
 const TOPOLOGY_EPOCH_GAP: u64 = 1_000;
@@ -50,6 +50,12 @@ impl Step<'_> {
         level.check_supported().map_err(ApplyError::Unsupported)?;
         let previous = self.level()?;
         if level > previous {
+            if (previous.0 + 1..=level.0).contains(&feature::PRIVATE_DEFAULTS.0) {
+                if friends::query::is_audience_pending(&self.draft)? {
+                    self.set_flag(keys::AUDIENCE_PENDING.to_vec());
+                }
+                self.rescan_publications()?;
+            }
             self.set(keys::LEVEL.to_vec(), &level)?;
             self.start_history()?;
             if previous < feature::FILES {
@@ -73,6 +79,10 @@ impl Step<'_> {
         self.revoke_open_tickets()?;
         self.delete_friend_invitations(|_| true)?;
         self.end_all_logins()?;
+        // This may be a drill, whose messages would reach the real receivers.
+        if self.level()? >= feature::PRIVATE_DEFAULTS {
+            self.set_flag(keys::HOLD_DELIVERIES.to_vec());
+        }
 
         // Uploads from the lost history now count as dead. Keep their blocks until the operator
         // resumes garbage collection.

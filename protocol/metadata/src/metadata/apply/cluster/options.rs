@@ -78,6 +78,14 @@ impl Step<'_> {
                     false => self.delete(keys::LIST_PEOPLE.to_vec()),
                 }
             }
+            SettingOp::HoldDeliveries(is_on) => {
+                self.require_admin()?;
+                self.require_level(feature::PRIVATE_DEFAULTS)?;
+                match is_on {
+                    true => self.set_flag(keys::HOLD_DELIVERIES.to_vec()),
+                    false => self.delete(keys::HOLD_DELIVERIES.to_vec()),
+                }
+            }
             SettingOp::MarkSingleCopies { holder } => self.mark_single_copies(*holder)?,
             SettingOp::ClearSingleCopies { holder, index } => {
                 self.clear_single_copies(*holder, *index)?;
@@ -140,6 +148,11 @@ impl Step<'_> {
             self.authorize_owner(name, setting.action())?;
             return self.make_private(name);
         }
+        if *setting == BucketSetting::Open {
+            self.require_level(feature::PRIVATE_DEFAULTS)?;
+            let bucket = self.authorize_owner(name, setting.action())?;
+            return self.open_bucket(&bucket);
+        }
         self.authorize(name, &Operation::on_bucket(setting.action()))?;
         let mut settings = access_settings(&self.draft, name)?;
         match setting {
@@ -179,6 +192,7 @@ impl Step<'_> {
             | BucketSetting::KeepDeleted(_)
             | BucketSetting::ThinHistory(_)
             | BucketSetting::Private
+            | BucketSetting::Open
             | BucketSetting::IndexContents(_) => {}
         }
         self.set_access_settings(name, &settings)

@@ -2,11 +2,12 @@
 
 use crate::metadata::apply::step::{Step, Stop};
 use crate::metadata::effect::Effect;
+use crate::metadata::files::desktop_trash;
 use crate::metadata::name::{BucketName, ObjectName};
 use crate::metadata::public_bucket::PublicBucket;
 use crate::metadata::s3::PackedAttributes;
 use crate::metadata::value::{ObjectVersion, Published};
-use crate::metadata::{keys, query};
+use crate::metadata::{feature, keys, query};
 
 impl Step<'_> {
     /// Removes the rows of `before`, and adds those of `after` if it, its folder or its bucket is
@@ -24,6 +25,12 @@ impl Step<'_> {
             None => false,
         };
         let mut after = after.filter(|after| after.public || bucket.is_some());
+        if after.is_some() {
+            self.require_audience()?;
+            if self.is_withheld(name)? {
+                after = None;
+            }
+        }
         // Other clusters would take the ciphertext for the content.
         if let Some(version) = after
             && PackedAttributes::of(&self.draft, &name.bucket, &name.key, version.version)?
@@ -56,6 +63,11 @@ impl Step<'_> {
             self.set(record_key, &bucket)?;
         }
         Ok(self.set(keys::CATALOG.to_vec(), &catalog)?)
+    }
+
+    /// Returns whether a name stays out of the catalog, because a file manager has deleted its file.
+    pub(super) fn is_withheld(&self, name: &ObjectName) -> Result<bool, Stop> {
+        Ok(desktop_trash::contains(name.key.as_str()) && self.level()? >= feature::PRIVATE_DEFAULTS)
     }
 
     /// Removes a version's rows, if it has any, and returns whether they counted as an entry.

@@ -64,6 +64,9 @@ impl Step<'_> {
             }
             FollowOp::Add { origin, from, to, max_bytes, publish }
             | FollowOp::Adopt { origin, from, to, max_bytes, publish } => {
+                if publish {
+                    self.require_audience()?;
+                }
                 let friend = friends::query::friend(&self.draft, origin)?;
                 let resumed = query::with_ended(&self.draft)?.into_iter().find(|it| {
                     it.has_ended

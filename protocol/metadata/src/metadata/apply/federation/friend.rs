@@ -14,7 +14,7 @@ use crate::metadata::friends::{
     Audience, Friend, FriendName, FriendOp, FriendRefusal, INVITATIONS_MAX, Invitation, Roster,
     keys, query,
 };
-use crate::metadata::keys::AUDIENCE;
+use crate::metadata::keys::{AUDIENCE, AUDIENCE_PENDING};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::refusal::Refusal;
 
@@ -31,7 +31,18 @@ impl Step<'_> {
             self.check_wider_audience(|_| true)?;
         }
         self.effect(Effect::MembersChanged);
+        if self.draft_has(AUDIENCE_PENDING)? {
+            self.delete(AUDIENCE_PENDING.to_vec());
+        }
         Ok(self.set(AUDIENCE.to_vec(), &audience)?)
+    }
+
+    /// Refuses a publication until someone has chosen who may read it.
+    pub(crate) fn require_audience(&self) -> Result<(), Stop> {
+        match self.draft_has(AUDIENCE_PENDING)? {
+            true => Err(FriendRefusal::NoAudience.into()),
+            false => Ok(()),
+        }
     }
 
     pub(crate) fn change_friend(&mut self, op: &FriendOp) -> Result<Outcome, Stop> {

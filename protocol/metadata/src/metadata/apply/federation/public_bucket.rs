@@ -17,6 +17,9 @@ use crate::metadata::setting::SettingRefusal;
 use crate::metadata::value::{Bucket, Published};
 use crate::metadata::{keys, query, table};
 
+/// One command schedules the scans, so their number needs a bound.
+const RESCANNED_BUCKETS_MAX: usize = 4_000;
+
 const CATALOG_FULL: Refusal =
     Refusal::TooMany { what: Bounded::CatalogEntries, limit: CATALOG_ENTRIES_MAX };
 
@@ -136,6 +139,7 @@ impl Step<'_> {
 
     /// Stores a new record under `key`, if the catalog has room for `objects` more entries.
     fn start_publishing(&mut self, key: Vec<u8>, objects: u64) -> Result<(), Stop> {
+        self.require_audience()?;
         let catalog = query::catalog(&self.draft)?;
         if catalog.entries + objects > CATALOG_ENTRIES_MAX {
             return Err(CATALOG_FULL.into());
@@ -197,6 +201,16 @@ impl Step<'_> {
         self.advance_scan(name)
     }
 
+    /// Schedules a scan of each bucket that publishes later files, which applies a new rule to the
+    /// existing ones.
+    pub(crate) fn rescan_publications(&mut self) -> Result<(), Stop> {
+        for bucket in query::publishing_buckets(&self.draft, RESCANNED_BUCKETS_MAX)? {
+            self.delete(keys::scan_prefix(&bucket));
+            self.set(keys::bucket_scan(&bucket), &BucketScan { bucket, after: None })?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn end_scan(&mut self, name: &BucketName) {
         self.delete(keys::bucket_scan(name));
         self.delete(keys::scan_prefix(name));
@@ -243,6 +257,7 @@ impl Step<'_> {
             scan.after = Some(name.key.clone());
             let row: Option<Published> = self.get(&keys::public(object.version))?;
             let is_up_to_date = match (row, record) {
+                (row, _) if self.is_withheld(&name)? => row.is_none(),
                 (None, record) => record.is_none(),
                 (Some(row), record) => {
                     object.public || record.is_some_and(|record| record.covers(&row))

@@ -2,12 +2,14 @@
 
 use protocol_base::limits::{BUCKETS_MAX, KEEP_VERSIONS_MAX};
 
+use crate::metadata::accounts::AccountRefusal;
 use crate::metadata::apply::step::{Privilege, Step, Stop, check_limit, invalid};
 use crate::metadata::command::Op;
 use crate::metadata::feature;
 use crate::metadata::name::{BucketName, UserName};
 use crate::metadata::outcome::Outcome;
 use crate::metadata::policy::{Action, Operation};
+use crate::metadata::principal::Principal;
 use crate::metadata::refusal::{Bounded, Refusal};
 use crate::metadata::share::query::Index;
 use crate::metadata::value::{Bucket, User};
@@ -49,6 +51,9 @@ impl Step<'_> {
     }
 
     pub(crate) fn insert_bucket(&mut self, name: &BucketName, owner: UserName) -> Result<(), Stop> {
+        if let Some(only) = self.principal.as_ref().and_then(Principal::only_bucket) {
+            return Err(AccountRefusal::OtherBucket(only.clone()).into());
+        }
         let mut totals = self.totals()?;
         check_limit(Bounded::Buckets, totals.buckets, BUCKETS_MAX)?;
         totals.buckets += 1;
@@ -69,6 +74,9 @@ impl Step<'_> {
         if self.level()? >= feature::FILES {
             let created = self.index;
             self.set(files::rows::bucket_created(name), &created)?;
+        }
+        if self.level()? >= feature::PRIVATE_DEFAULTS {
+            self.make_private(name)?;
         }
         Ok(())
     }

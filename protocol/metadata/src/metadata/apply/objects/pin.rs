@@ -86,6 +86,7 @@ impl Step<'_> {
             return Err(Refusal::NoPin { root: *root }.into());
         }
         if is_public {
+            self.require_audience()?;
             self.set_flag(keys::public_pin(root, &user));
             self.effect(Effect::RootPublished { root: *root });
         } else {

@@ -148,7 +148,7 @@ impl<'a> Step<'a> {
             return Err(Refusal::TokenExpired { id: *token }.into());
         }
         let Some(name) = actor.user() else { return Ok(()) };
-        let principal = Principal::named(&self.draft, name)?;
+        let principal = Principal::of_actor(&self.draft, &self.actor)?;
         let principal = principal.ok_or_else(|| Refusal::UnknownActor { user: name.clone() })?;
         self.privilege = match principal.user().role {
             Role::Admin => Privilege::Admin(name.clone()),

@@ -1,4 +1,4 @@
-//! A home and its name belong to their user, and a bucket becomes private only for a cause.
+//! A home and its name belong to their user, and a bucket opens only on request.
 
 use protocol_metadata::metadata::s3::Versioning;
 use protocol_metadata::metadata::{BucketSetting, Op, SettingOp};
@@ -35,15 +35,17 @@ pub(super) fn names(change: &Change<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// A bucket is private from its creation as a home or from a request, and for as long as it exists.
+/// A bucket is private from its creation, except between a request to open it and one to close it.
 pub(super) fn privacy(change: &Change<'_>) -> Result<(), String> {
     let Change { before, after, command, .. } = change;
     let mut expected = before.private_buckets.clone();
     expected.retain(|name| after.buckets.contains_key(name));
-    expected.extend(after.homes.values().cloned());
-    if let Op::Setting(SettingOp::Bucket { name, setting: BucketSetting::Private }) = &command.op {
-        expected.insert(name.clone());
+    expected.extend(after.buckets.keys().filter(|it| !before.buckets.contains_key(*it)).cloned());
+    if let Op::Setting(SettingOp::Bucket { name, setting }) = &command.op {
+        expected.extend((*setting == BucketSetting::Private).then(|| name.clone()));
+        expected.retain(|it| it != name || *setting != BucketSetting::Open);
     }
+    expected.extend(after.homes.values().cloned());
     match expected.symmetric_difference(&after.private_buckets).next() {
         Some(name) => Err(format!("the privacy of bucket {name} is not what was asked for")),
         None => Ok(()),

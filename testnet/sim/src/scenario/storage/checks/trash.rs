@@ -43,7 +43,8 @@ pub(super) fn restores(change: &Change<'_>) -> Result<(), String> {
 pub(super) fn periods(change: &Change<'_>) -> Result<(), String> {
     for name in change.after.buckets.keys() {
         let mut expected = change.before.own_period(name);
-        if change.after.private_buckets.contains(name) && !change.before.buckets.contains_key(name)
+        if change.after.homes.values().any(|home| home == name)
+            && !change.before.buckets.contains_key(name)
         {
             expected = Some(Duration::from_millis(HOME_TRASH_MS));
         }

@@ -51,10 +51,11 @@ pub(super) async fn claim_home(mut client: Client) -> Result<(), Fault> {
     created.map(drop)
 }
 
-/// A bucket stays private, so this mostly picks the one that clients create again.
-pub(super) async fn make_private(mut client: Client) -> Result<(), Fault> {
-    let name = if client.one_in(3) { client.bucket()? } else { bucket(SPARE_BUCKET) };
-    let op = SettingOp::Bucket { name: name.clone(), setting: BucketSetting::Private };
+/// A new bucket is private, so this mostly opens one.
+pub(super) async fn set_privacy(mut client: Client) -> Result<(), Fault> {
+    let name = client.bucket()?;
+    let setting = if client.one_in(4) { BucketSetting::Private } else { BucketSetting::Open };
+    let op = SettingOp::Bucket { name: name.clone(), setting };
     client.send(&name, Access::Manage, Op::Setting(op)).await
 }
 

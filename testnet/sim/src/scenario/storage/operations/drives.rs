@@ -128,7 +128,7 @@ pub(super) async fn rename_folder(mut client: Client) -> Result<(), Fault> {
     let member = EditBase { key: file.key.clone(), version: view.versions(file)[0].object.version };
     let folder = from.clone();
     let read = move |state: &dyn Source| match query::bucket(state, &bucket)? {
-        Some(bucket) => renamed_folder::new_name(state, &bucket, &folder, &member),
+        Some(bucket) => renamed_folder::new_name(state, &bucket, &folder, &member, None),
         None => Ok(None),
     };
     let found = client.node.meta().read(Freshness::Latest, read).await?;

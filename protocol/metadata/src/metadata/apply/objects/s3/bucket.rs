@@ -24,7 +24,7 @@ impl Step<'_> {
         location: &Label,
     ) -> Result<Outcome, Stop> {
         self.create_bucket(name)?;
-        let is_home = home::is_private(&self.draft, name)?;
+        let is_home = home::is_home(&self.draft, &self.bucket(name)?)?;
         if is_home && (object_lock || public_read) {
             return Err(invalid(format!(
                 "{name} names a home, which starts without object lock or a public ACL; choose another name"
