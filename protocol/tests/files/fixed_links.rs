@@ -78,6 +78,7 @@ fn every_removal_of_its_version_ends_it_for_good() {
             drive.purge_after(400 * 86_400_000);
         },
         |drive, _| {
+            drive.cluster.admin(crate::cluster::open("box"));
             drive.run(ops::rename(in_box("a"), object("docs/a")));
             drive.run(ops::rename(object("docs/a"), in_box("a")));
         },

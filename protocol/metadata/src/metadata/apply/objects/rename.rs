@@ -1,24 +1,27 @@
-//! Moves an object to another name. From feature level 3 its older versions move with it.
+//! Moves an object to another name. From feature level 3 its older versions move with it,
+//! unless they would gain a reader.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use protocol_base::limits::MOVE_VERSIONS_MAX;
+use protocol_base::limits::{HOME_TRASH_MS, MOVE_VERSIONS_MAX};
 
 use super::object::{NewVersion, check, no_object};
 use super::upload::Release;
 use crate::metadata::apply::step::authorize::on_object;
 use crate::metadata::apply::step::{Step, Stop, invalid};
 use crate::metadata::clock::{VersionTimes, saved_at};
-use crate::metadata::feature;
-use crate::metadata::keys;
 use crate::metadata::name::ObjectName;
 use crate::metadata::notification::EventKind;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::path_grant::rows as grant_rows;
-use crate::metadata::policy::Action;
+use crate::metadata::policy::{Action, access_settings};
 use crate::metadata::precondition::Precondition;
+use crate::metadata::principal::Principal;
 use crate::metadata::s3::{Attributes, PackedAttributes, VersionId, Versioning, query};
 use crate::metadata::source::Source;
-use crate::metadata::value::{Bucket, ObjectVersion};
+use crate::metadata::value::{Bucket, Due, ObjectVersion};
+use crate::metadata::{self, accounts, feature, home, keys, trash};
 
 /// A version between its old and its new name.
 struct MovedVersion {
@@ -52,7 +55,9 @@ impl Step<'_> {
         check(to_precondition, self.current(&to.bucket, &to.key)?.as_ref())?;
         let saved = Some(saved_at(&self.draft, from, &current)?);
         // The source goes first, so that a rename fits in a bucket that is at its quota.
-        match self.movable_history(from, to, &target)? {
+        let would_expose = self.would_expose_history(from, &source, &target)?;
+        let history = if would_expose { None } else { self.movable_history(from, to, &target)? };
+        match history {
             Some(history) => {
                 self.record_move(from, to, &history)?;
                 let older = self.take_history(from, history)?;
@@ -61,12 +66,52 @@ impl Step<'_> {
             }
             None => _ = self.mark_deleted(&source, &from.key)?,
         }
+        // The user has moved a file and deleted nothing, so a short trash period is no consent.
+        if would_expose && let Some(purge) = trash::deadline(&self.draft, &from.bucket, &from.key)?
+        {
+            let due = Due::Object { bucket: from.bucket.clone(), key: from.key.clone() };
+            self.add_due(due, purge.max(self.cluster_time().after_millis(HOME_TRASH_MS)))?;
+        }
         let outcome = self.write(&target, &to.key, new, attributes)?;
         if self.level()? >= feature::SAVE_TIMES {
             let times = VersionTimes { saved, ..self.times(&to.bucket, &to.key, self.index)? };
             self.set_times(&to.bucket, &to.key, self.index, times)?;
         }
         Ok(outcome)
+    }
+
+    /// Returns whether an object has earlier versions, and someone could read them in `target` who
+    /// cannot in `source`. Shares and links do not count, because they show no history from before
+    /// a file's arrival. It applies from feature level 8.
+    fn would_expose_history(
+        &self,
+        from: &ObjectName,
+        source: &Bucket,
+        target: &Bucket,
+    ) -> Result<bool, Stop> {
+        if source.name == target.name
+            || self.level()? < feature::PRIVATE_DEFAULTS
+            || self.newest(&from.bucket, &from.key, 2)?.len() < 2
+        {
+            return Ok(false);
+        }
+        let state = &self.draft;
+        let (old, new) = (&source.name, &target.name);
+        // A policy can open the target's history, or close the source's to some of its readers.
+        if access_settings(state, old)?.policy.is_some()
+            || access_settings(state, new)?.policy.is_some()
+            || (home::is_private(state, old)? && !home::is_private(state, new)?)
+        {
+            return Ok(true);
+        }
+        let groups = accounts::query::grants_on(state, old)?;
+        let grants = metadata::query::grants_on(state, old)?;
+        let mut readers: BTreeSet<_> = grants.into_iter().map(|grant| grant.user).collect();
+        readers.insert(source.owner.clone());
+        let owner = Principal::of(state, self.existing_user(&target.owner)?)?;
+        Ok(owner.access(state, source)?.is_none()
+            || accounts::query::grants_on(state, new)?.keys().any(|it| !groups.contains_key(it))
+            || metadata::query::grants_on(state, new)?.iter().any(|it| !readers.contains(&it.user)))
     }
 
     /// Returns all versions of `from`, newest first, or `None` if they stay under the old name.

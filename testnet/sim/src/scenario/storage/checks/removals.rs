@@ -3,7 +3,9 @@
 use protocol_metadata::metadata::accounts::{AccountOp, LoginOp};
 use protocol_metadata::metadata::s3::{S3Op, Version, VersionChange, VersionId, Versioning};
 use protocol_metadata::metadata::trash::TrashOp;
-use protocol_metadata::metadata::{Access, BucketName, ObjectKey, ObjectName, Op, QuotaOp};
+use protocol_metadata::metadata::{
+    Access, BucketName, ObjectKey, ObjectName, Op, QuotaOp, UserName,
+};
 
 use super::{Change, files, trash};
 use crate::scenario::storage::policy::{Sender, covers};
@@ -104,14 +106,29 @@ fn moved_history(change: &Change<'_>) -> Result<(), String> {
     // A policy can let a recipient write outside the share in the same bucket.
     let leaves_share = is_recipient
         && (from.bucket != to.bucket || !change.before.is_shared(sender, to, Access::Write));
+    let reads = |user: &UserName, name| {
+        change.before.has(Sender { user: Some(user), ..sender }, name, Access::Read)
+            || (change.before.is_unrestricted(user)
+                && !change.before.private_buckets.contains(name))
+    };
+    let gains_reader =
+        change.before.users.keys().any(|it| reads(it, &to.bucket) && !reads(it, &from.bucket));
     for (rank, old) in change.before.versions(from).iter().enumerate() {
         let number = old.object.version;
         // A version that replaces a marker with its own number does not count as added.
         let mut candidates = change.added(to).chain(change.after.version(to, number));
         let has_moved = candidates.any(|new| upload_of(new) == upload_of(old));
+        if gains_reader
+            && rank > 0
+            && change.after.version(to, number).is_some_and(|it| it.object == old.object)
+            && !old.object.is_delete_marker()
+        {
+            return Err(format!("the move showed version {number} of {from:?} to a new reader"));
+        }
         // A save leaves the document's history, or a temporary file's drafts, under a delete marker.
-        // So does a recipient who moves a file out of the share.
-        let may_stay = change.context.is_from_drive() || leaves_share;
+        // So does a recipient who moves a file out of the share, and a move to a bucket that others
+        // may be able to read.
+        let may_stay = change.context.is_from_drive() || leaves_share || from.bucket != to.bucket;
         let stays = match change.after.version(from, number) {
             Some(_) => may_stay || !change.after.is_deleted(from),
             None => may_stay && is_displaced(change, from, old),
