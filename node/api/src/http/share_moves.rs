@@ -154,8 +154,9 @@ async fn renamed(
             |to: &String| rights.allows(&Operation::listing(Action::ListBucket, to, None));
         let mut folder = api::RenamedFolder::default();
         if let Some(member) = &member {
-            folder.recorded =
-                renamed_folder::new_name(state, rights.bucket(), &prefix, member)?.filter(may_list);
+            let since = rights.shared_since(state, member.key.as_str())?;
+            let name = renamed_folder::new_name(state, rights.bucket(), &prefix, member, since)?;
+            folder.recorded = name.filter(may_list);
         } else if !sharing::exists(state, &rights.bucket().name, &prefix)? {
             folder.to = lineage::renamed_to(state, rights.bucket(), &prefix)?.filter(may_list);
         }

@@ -26,6 +26,7 @@ fn new_name(mode: Versioning, reader: &str, member: &str, steps: &str) -> Option
         match Vec::from_iter(step.split(' '))[..] {
             ["report", from, to] => _ = drive.run(report(from, to)),
             ["give", key] => _ = drive.run(give(key, "ann", Access::Write)),
+            ["show", key] => _ = drive.run(give(key, "ann", Access::Read)),
             ["revert", key] => {
                 let (name, precondition) = (in_box(key), Precondition::default());
                 drive.run(Op::Trash(TrashOp::Revert { name, to: then, precondition }));
@@ -40,8 +41,15 @@ fn new_name(mode: Versioning, reader: &str, member: &str, steps: &str) -> Option
     let state = &drive.cluster.state;
     let rights = drive.cluster.principal(reader).rights(state, &name("box")).unwrap().unwrap();
     let folder = member.trim_end_matches(|it| it != '/');
-    renamed_folder::new_name(&SharedHistory::new(state, &rights), rights.bucket(), folder, &base)
-        .unwrap()
+    let since = rights.shared_since(state, member).unwrap();
+    renamed_folder::new_name(
+        &SharedHistory::new(state, &rights),
+        rights.bucket(),
+        folder,
+        &base,
+        since,
+    )
+    .unwrap()
 }
 
 #[test]
@@ -88,9 +96,9 @@ fn every_bucket_with_history_records_renames() {
 #[test]
 fn a_recipient_learns_no_rename_from_before_their_share() {
     let rename = "mv s/a/x s/b/x; report s/a/ s/b/";
-    for (steps, expected) in
-        [(format!("give s/; {rename}"), true), (format!("{rename}; give s/"), false)]
-    {
+    let orders =
+        |verb| [(format!("{verb} s/; {rename}"), true), (format!("{rename}; {verb} s/"), false)];
+    for (steps, expected) in ["give", "show"].into_iter().flat_map(orders) {
         assert_eq!(new_name(Versioning::Native, "ann", "s/a/x", &steps).is_some(), expected);
     }
 }

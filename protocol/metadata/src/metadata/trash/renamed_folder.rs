@@ -22,9 +22,14 @@ pub fn new_name(
     bucket: &Bucket,
     folder: &str,
     member: &EditBase,
+    shared_since: Option<u64>,
 ) -> Result<Option<String>, SourceError> {
     let trail = Trail::of(source, bucket, member.key.clone(), member.version)?;
     if trail.key.is_none() || !member.key.as_str().starts_with(folder) {
+        return Ok(None);
+    }
+    // The recipient of a share must not learn a name that was gone before the share began.
+    if trail.moves.first().is_some_and(|(departure, _)| shared_since > Some(*departure)) {
         return Ok(None);
     }
     let (mut name, mut key) = (folder.to_owned(), &member.key);

@@ -7,8 +7,11 @@ use super::Rights;
 use crate::metadata::access::Access;
 use crate::metadata::accounts::query::groups_of;
 use crate::metadata::name::UserName;
+use crate::metadata::path_grant::history::paths_to;
 use crate::metadata::path_grant::key_set::KeySet;
 use crate::metadata::path_grant::query::giver_access;
+use crate::metadata::path_grant::query::load;
+use crate::metadata::path_grant::rows::SharedPath;
 use crate::metadata::path_grant::rows::{self, GrantPair, PairCounts};
 use crate::metadata::path_grant::{PathGrant, Recipient};
 use crate::metadata::policy::operation::Fact;
@@ -143,6 +146,20 @@ impl Rights {
         self.base_access().is_none()
             && self.is_shared(key, Access::Write)
             && !self.is_allowed_by_policy(&Operation { existing_tags: Fact::Unknown, ..read })
+    }
+
+    /// Returns the log index that created the requester's oldest share of a key, unless they read it
+    /// without one.
+    pub fn shared_since(&self, source: &dyn Source, key: &str) -> Result<Option<u64>, SourceError> {
+        let mut ids = Vec::new();
+        for path in paths_to(key).filter(|_| self.base_access().is_none()) {
+            let shared = table::get::<SharedPath>(source, &rows::path(&self.bucket.name, path))?;
+            let grants = load(source, &shared.unwrap_or_default().ids)?.into_iter();
+            let is_own =
+                |it: &PathGrant| self.shares.iter().any(|own| own.pair == GrantPair::of(it));
+            ids.extend(grants.filter(is_own).map(|grant| grant.id));
+        }
+        Ok(ids.into_iter().min())
     }
 
     /// Returns whether a grant in this bucket gives the requester write access.
