@@ -428,8 +428,8 @@ pub(crate) struct Restore {
     /// Print what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// With --at, delete newer objects even if some earlier content is no longer retained or is lost
-    #[arg(long, requires = "at")]
+    /// Also restore a folder's files that were deleted before it was linked, shared or published. With --at, delete newer objects even if some earlier content is no longer retained or is lost
+    #[arg(long)]
     pub(crate) force: bool,
     /// Require this current version or CID
     #[arg(long, value_name = "V", requires = "chosen_version", conflicts_with_all = ["recursive", "at", "dry_run"])]

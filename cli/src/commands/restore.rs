@@ -10,6 +10,7 @@ mod model_test;
 mod procedure;
 mod selection;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cli_base::failure::Failure;
@@ -49,14 +50,17 @@ struct Summary {
 pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Result<(), Failure> {
     let target = &args.target;
     let mut summary = Summary { dry_run: args.dry_run, ..Summary::default() };
+    let report = Report::new(true);
     let changes = match args.at {
-        Some(at) => plan_for_time(endpoints, args, at, &mut summary).await?,
-        None => Changes::from_trash(Box::pin(selection::from_trash(endpoints, args)).await?),
+        Some(at) => Box::pin(plan_for_time(endpoints, args, at, &mut summary, &report)).await?,
+        None => {
+            Changes::from_trash(Box::pin(selection::from_trash(endpoints, args, &report)).await?)
+        }
     };
     let totals = (!json && !args.dry_run && !output::shows_ids())
         .then(|| [Totals::of("Restored"), Totals::of("Deleted")]);
     let has_totals = totals.is_some();
-    let mut runner = Runner { endpoints, args, json, report: Report::new(true), totals };
+    let mut runner = Runner { endpoints, args, json, report, totals };
     let mode = RestoreMode { dry_run: args.dry_run, force: args.force };
     summary.result = procedure::restore(&runner, changes, mode).await?;
     drop(runner.totals.take());
@@ -87,10 +91,12 @@ pub(super) async fn run(endpoints: &Endpoints, args: &Restore, json: bool) -> Re
 /// Returns the changes, and notes the times in `summary`.
 async fn plan_for_time(
     endpoints: &Endpoints,
-    Restore { target, recursive, .. }: &Restore,
+    args: &Restore,
     at: Moment,
     summary: &mut Summary,
+    report: &Report,
 ) -> Result<Changes, Fault> {
+    let Restore { target, recursive, .. } = args;
     trash::check_target(target, *recursive).map_err(|reason| {
         Fault::new(Kind::Invalid, format!("cannot restore {target}: {reason}"))
     })?;
@@ -114,6 +120,14 @@ async fn plan_for_time(
         output::warning(&format!(
             "nothing in {target} has changed since then, or it does not exist"
         ));
+    }
+    if *recursive && !args.force && !steps.is_empty() {
+        let deleted = trash::entries(endpoints, target, true).await?.into_iter();
+        let withheld: BTreeSet<_> =
+            deleted.filter(|it| selection::is_withheld(args, it)).map(|it| it.key).collect();
+        for step in steps.extract_if(.., |step| withheld.contains(&step.key)) {
+            report.fail(selection::withheld_fault(target, &step.key));
+        }
     }
     Ok(Changes::to_time(steps, &at.utc()))
 }

@@ -37,6 +37,9 @@ pub struct TrashEntry {
     pub deleted_by: String,
     /// Milliseconds for which it is still kept; null if there is no limit.
     pub left_ms: Option<u64>,
+    /// True if its name was linked, shared or published after the deletion; otherwise omitted.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub gains_readers: bool,
 }
 
 /// A page of the changes that return objects to an earlier time. Response to

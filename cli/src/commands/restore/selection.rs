@@ -8,7 +8,8 @@ use cli_client::endpoint::Endpoints;
 use cli_client::metadata::read_bucket;
 use cli_client::request::ApiRequest;
 use cli_transfer::remote::Folder;
-use protocol_api::Versions;
+use cli_transfer::report::Report;
+use protocol_api::{TrashEntry, Versions};
 use protocol_base::{Fault, Kind};
 
 use crate::args::Restore;
@@ -18,13 +19,16 @@ use crate::commands::{suggest, trash};
 const NOT_IN_TRASH: &str = "the trash holds nothing there; in a bucket that keeps versions, --at \
                             TIME also undoes renames and overwrites";
 
-/// Returns the version to bring back for each key.
+/// Returns the version to bring back for each key. It reports and leaves out those files of a folder
+/// that would gain readers.
 ///
 /// Without `-r`, a folder is restored only if all of it was deleted and it would stay private.
 pub(super) async fn from_trash(
     endpoints: &Endpoints,
-    Restore { target, recursive, .. }: &Restore,
+    args: &Restore,
+    report: &Report,
 ) -> Result<BTreeMap<String, String>, Fault> {
+    let Restore { target, recursive, .. } = args;
     let fault = |kind, reason: &str| Fault::new(kind, format!("cannot restore {target}: {reason}"));
     let needs_recursive = |reason: &str| {
         let command = suggest::recursive().unwrap_or_else(|| "shoal restore -r".to_owned());
@@ -46,6 +50,8 @@ pub(super) async fn from_trash(
             Place::Nothing => {}
         }
     }
+    let withheld: Vec<_> = entries.extract_if(.., |it| is_withheld(args, it)).collect();
+    withheld.iter().for_each(|entry| report.fail(withheld_fault(target, &entry.key)));
     let versions = entries.into_iter().filter_map(|entry| {
         if entry.version.is_none() {
             output::warning(&format!("{}/{} has no version left", target.bucket, entry.key));
@@ -53,7 +59,24 @@ pub(super) async fn from_trash(
         Some((entry.key, entry.version?))
     });
     let versions: BTreeMap<_, _> = versions.collect();
-    if versions.is_empty() { Err(fault(Kind::NotFound, NOT_IN_TRASH)) } else { Ok(versions) }
+    if versions.is_empty() && withheld.is_empty() {
+        Err(fault(Kind::NotFound, NOT_IN_TRASH))
+    } else {
+        Ok(versions)
+    }
+}
+
+pub(super) fn is_withheld(args: &Restore, entry: &TrashEntry) -> bool {
+    entry.gains_readers && !args.force && entry.key != args.target.prefix
+}
+
+pub(super) fn withheld_fault(target: &BucketPrefix, key: &str) -> Fault {
+    let detail = format!(
+        "{}/{key} stays deleted, because its folder was linked, shared or published since; restore it \
+         by name, or add --force",
+        target.bucket
+    );
+    Fault::new(Kind::Conflict, detail)
 }
 
 /// Returns whether the files of a folder are known not to be published when they return.

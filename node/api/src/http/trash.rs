@@ -12,6 +12,7 @@ use protocol_api::{self as api, TrashRequest};
 use protocol_base::{Fault, WallTime};
 use protocol_metadata::metadata::path_grant::history::SharedHistory;
 use protocol_metadata::metadata::policy::{Action, Operation, Rights};
+use protocol_metadata::metadata::trash::late_edit::restore_gains_readers;
 use protocol_metadata::metadata::trash::{self, Deleted, RevertStep, Scope, TrashOp, TrashRefusal};
 use protocol_metadata::metadata::{
     BucketName, ObjectKey, Op, Outcome, Precondition, Refusal, Source, Tag,
@@ -77,17 +78,23 @@ async fn list(
             return if is_on_the_way { Ok(page) } else { Err(denied) };
         }
         let page = trash::list(state, &rights.bucket().name, &scope, delimiter, now)?;
-        let objects = page.rows.into_iter().map(entry).collect();
+        let mut objects = Vec::new();
+        for (key, deleted) in page.rows {
+            let (bucket, marker) = (&rights.bucket().name, &deleted.marker);
+            let gains_readers = restore_gains_readers(state, bucket, &key, marker, now)?;
+            objects.push(entry(key, &deleted, gains_readers));
+        }
         let page = api::TrashList { objects, prefixes: page.prefixes, next: page.next };
         Ok(conceal_cursor(page, rights, &scope, delimiter))
     };
     access::in_bucket(&api, &caller, &bucket, GUARDED, read).await.map(Json)
 }
 
-fn entry((key, deleted): (ObjectKey, Deleted)) -> api::TrashEntry {
+fn entry(key: ObjectKey, deleted: &Deleted, gains_readers: bool) -> api::TrashEntry {
     let content = deleted.content.as_ref().and_then(|version| version.content.as_ref());
     api::TrashEntry {
         key: key.into(),
+        gains_readers,
         version: deleted.content.as_ref().map(|version| version.version.to_string()),
         size: content.map_or(0, |content| content.size),
         content_type: content.map(|content| content.content_type.to_string()).unwrap_or_default(),

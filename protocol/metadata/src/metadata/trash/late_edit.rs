@@ -20,6 +20,7 @@ use crate::metadata::path_grant::rows::SharedPath;
 use crate::metadata::path_grant::{self, PathGrant, Recipient};
 use crate::metadata::policy::{Action, Operation, Rights};
 use crate::metadata::source::{Source, SourceError};
+use crate::metadata::value::ObjectVersion;
 use crate::metadata::{accounts, query, share, table};
 
 /// The links above one file that are examined. Any more count as new readers.
@@ -119,6 +120,20 @@ pub(in crate::metadata) fn judge_commit(
     Ok(Verdict { key, gains_readers })
 }
 
+/// Returns whether restoring a deleted file would show it to a share, link or publication that did not
+/// reach it when `marker` deleted it.
+pub fn restore_gains_readers(
+    source: &dyn Source,
+    bucket: &BucketName,
+    key: &ObjectKey,
+    marker: &ObjectVersion,
+    now: WallTime,
+) -> Result<bool, SourceError> {
+    let departure = (marker.modified, marker.version);
+    let readers = EarlierReaders { source, bucket, key, departure, is_move: false };
+    Ok(!readers.include_recipients_of(key, &marker.owner, now)?)
+}
+
 fn folder_of(key: &ObjectKey) -> &str {
     key.as_str().trim_end_matches(|it| it != '/')
 }
@@ -148,6 +163,16 @@ impl EarlierReaders<'_> {
                 return Ok(false);
             }
         }
+        self.include_recipients_of(target, author, now)
+    }
+
+    /// Like [`Self::include_those_of`], for the readers who have only a share, link or publication.
+    fn include_recipients_of(
+        &self,
+        target: &ObjectKey,
+        author: &UserName,
+        now: WallTime,
+    ) -> Result<bool, SourceError> {
         let grants = self.grants_above(target)?;
         let mut earlier = BTreeSet::from([Recipient::User(author.clone())]);
         for grant in grants.iter().chain(&self.grants_above(self.key)?) {
