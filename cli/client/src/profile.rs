@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use cli_base::failure::io_fault;
 use cli_base::platform::{self, FileFacts};
@@ -74,13 +75,16 @@ pub struct Profiles {
 }
 
 impl Profiles {
-    /// Reads the file, and warns if other users can read it too.
+    /// Reads the file, and warns once if other users can read it too.
     pub fn load() -> Result<Self, Fault> {
+        static WARNING: Once = Once::new();
         let Some(path) = path() else { return Ok(Self::default()) };
         let mode = fs::metadata(&path).ok().and_then(|file| FileFacts::of(&file).mode);
         if mode.is_some_and(|mode| mode & 0o077 != 0) {
-            let path = path.display();
-            output::warning(&format!("other users can access your tokens; run `chmod 600 {path}`"));
+            let advice = format!("run `chmod 600 {}`", path.display());
+            WARNING.call_once(|| {
+                output::warning(&format!("other users can access your tokens; {advice}"))
+            });
         }
         Self::read(path)
     }

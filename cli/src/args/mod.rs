@@ -140,9 +140,9 @@ pub(crate) enum LocalCommand {
         #[arg(long)]
         no_discover: bool,
     },
-    /// Delete a saved profile
+    /// End a password login, and delete its saved profile
     #[command(after_help = "Example: shoal logout --profile lab\n\n\
-                      The token stays valid until you revoke it with `shoal key revoke`.")]
+                      Keys that you made with the login stay valid. So does a token that you gave to `shoal login`.")]
     Logout,
     /// List saved profiles
     #[command(after_help = "Example: shoal profiles")]

@@ -1,22 +1,26 @@
 //! `shoal login`, `shoal logout` and `shoal profiles`: save, delete and list login profiles.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cli_base::failure::{Failure, io_fault};
 use cli_base::{address, output, platform};
 use cli_client::discovery::{base_text, discover};
 use cli_client::endpoint::{Endpoints, linked_root};
-use cli_client::profile::{self, Profile, Profiles};
+use cli_client::profile::{self, ConnectionOptions, Profile, Profiles};
 use cli_client::request::ApiRequest;
 use cli_client::token::Token;
 use cli_client::trust::{Trust, link_fingerprint};
 use protocol_api::{Login, Secret, SecretText, User};
-use protocol_base::Fault;
+use protocol_base::{Fault, Kind};
 use reqwest::Method;
 use serde_json::json;
 
 use super::secret;
 use crate::args::Common;
+
+/// How long a peer may take to end a login.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Verifies a token, or creates one with the password of `user`, and saves it. A failed login leaves
 /// the saved profiles unchanged.
@@ -32,6 +36,7 @@ pub(crate) async fn login(
     let mut trust = Trust { ca_cert: options.ca_cert.clone().map(PathBuf::from), cluster_ca: None };
     let mut learned = Vec::new();
     let mut previous_user = None;
+    let mut held = Token::None;
     if let Some(previous) = profiles.by_name.get(name) {
         if options.endpoints.is_empty() {
             urls = address::parse_all(&previous.endpoints)?;
@@ -41,7 +46,12 @@ pub(crate) async fn login(
             }
         }
         let saved = address::parse_all(&previous.all_endpoints());
-        let is_known = saved.is_ok_and(|saved| urls.iter().any(|url| saved.contains(url)));
+        let saved = saved.unwrap_or_default();
+        let is_known = urls.iter().any(|url| saved.contains(url));
+        // The cluster returns a valid login instead of a new one, so that running programs go on.
+        if urls.iter().all(|url| saved.contains(url)) {
+            held = Token::given(&previous.token).unwrap_or(Token::None);
+        }
         previous_user = previous.user.as_deref().filter(|_| is_known);
         if is_known && fingerprint.is_none() && trust.ca_cert.is_none() {
             trust = profiles.trust(previous);
@@ -69,11 +79,11 @@ pub(crate) async fn login(
     if user.is_some() && options.token.is_some() {
         output::warning("--user logs in with a password, so --token and SHOAL_TOKEN are not used");
     }
-    let anonymous = Endpoints::open(&urls, &learned, &Token::None, &trust)?;
+    let unverified = Endpoints::open(&urls, &learned, &held, &trust)?;
     let token = match (user, &options.token, previous_user) {
         (Some(user), ..) => {
             let password = secret::read(&format!("Password of {user}")).await?;
-            exchange_password(&anonymous, user, password).await?
+            exchange_password(&unverified, &held, user, password).await?
         }
         (None, Some(token), _) => token.clone(),
         (None, None, Some(user)) => {
@@ -83,7 +93,7 @@ pub(crate) async fn login(
                 whoami(&endpoints).await
             };
             if may_be_password(&given) {
-                match exchange_password(&anonymous, user, given.clone()).await {
+                match exchange_password(&unverified, &held, user, given.clone()).await {
                     // An operator can choose an admin token of any form.
                     Err(_) if Box::pin(try_as_token()).await.is_ok() => given.clone(),
                     exchanged => exchanged?,
@@ -116,10 +126,15 @@ pub(crate) async fn login(
         Box::pin(learn_endpoints(&endpoints, &mut saved)).await;
     }
     let urls = saved.all_endpoints();
+    let replaced = profiles.by_name.get(name).filter(|previous| previous.token != saved.token);
+    let replaced = replaced.map(|_| profile::endpoints(&ConnectionOptions::of_profile(name)));
     let path = Profiles::update(|profiles| {
         profiles.by_name.insert(name.to_owned(), saved);
         Ok(())
     })?;
+    if let Some(replaced) = replaced {
+        Box::pin(end_login(replaced)).await;
+    }
     if options.json {
         return output::json(&json!({ "profile": name, "endpoints": urls, "user": user.name }));
     }
@@ -166,9 +181,10 @@ fn may_be_password(secret: &str) -> bool {
     !is_token && !digits.is_empty()
 }
 
-/// Returns a new token for this machine.
+/// Returns a login for this machine. `held` is the token that `endpoints` sends.
 async fn exchange_password(
     endpoints: &Endpoints,
+    held: &Token,
     user: &str,
     password: String,
 ) -> Result<String, Fault> {
@@ -178,24 +194,47 @@ async fn exchange_password(
     let request = ApiRequest::write(Method::POST, "login", "log in").header("x-shoal-csrf", "1");
     let created: Result<Secret, Fault> = request.with_password().json(&body).send(endpoints).await;
     // The client's usual advice after a 401 response is about tokens.
-    let advice = format!("; {}", Token::None.rejection(&endpoints.last_used().url_of("")));
+    let advice = format!("; {}", held.rejection(&endpoints.last_used().url_of("")));
     created
         .map(|created| created.token)
         .map_err(|fault| Fault { detail: fault.detail.replace(&advice, ""), ..fault })
 }
 
-/// Deletes the selected profile.
-pub(crate) fn logout(options: &Common) -> Result<(), Failure> {
+/// Ends a saved token if it is a password login, and returns whether it has ended. A cluster that
+/// cannot be reached must not keep a user from leaving it, so a failure is only a warning.
+async fn end_login(endpoints: Result<Endpoints, Fault>) -> bool {
+    let request =
+        ApiRequest::write(Method::POST, "logout", "end the login").timeout(LOGOUT_TIMEOUT);
+    let result = async { request.execute(&endpoints?).await }.await;
+    match result {
+        Ok(()) => true,
+        // The cluster refuses the token, as after a reset.
+        Err(fault) if fault.kind == Kind::Denied => true,
+        // The token is of another kind, or the cluster has no record of logins.
+        Err(fault) if matches!(fault.kind, Kind::Conflict | Kind::NotFound) => false,
+        Err(fault) => {
+            output::warning(&fault.detail);
+            false
+        }
+    }
+}
+
+/// Ends the selected profile's login, and deletes the profile.
+pub(crate) async fn logout(options: &Common) -> Result<(), Failure> {
     let name = options.profile.as_deref().unwrap_or(profile::DEFAULT);
+    Profiles::load()?.require(name)?;
+    let has_ended = end_login(profile::endpoints(&ConnectionOptions::of_profile(name))).await;
     Profiles::update(|profiles| {
-        profiles.require(name)?;
         profiles.by_name.remove(name);
         Ok(())
     })?;
     if options.json {
-        return output::json(&json!({ "profile": name }));
+        return output::json(&json!({ "profile": name, "ended": has_ended }));
     }
-    output::line(&format!("removed profile {name:?}; its token is valid until `shoal key revoke`"))
+    output::line(&match has_ended {
+        true => format!("logged out, and removed profile {name:?}"),
+        false => format!("removed profile {name:?}; only `shoal key revoke` ends its token"),
+    })
 }
 
 /// Lists the profiles without their tokens.

@@ -130,7 +130,7 @@ async fn dispatch(cli: &mut Cli) -> Result<(), Failure> {
         Action::Local(LocalCommand::Login { user, no_discover, .. }) => {
             Box::pin(login::login(options, user.as_deref(), !*no_discover)).await
         }
-        Action::Local(LocalCommand::Logout) => login::logout(options),
+        Action::Local(LocalCommand::Logout) => Box::pin(login::logout(options)).await,
         Action::Local(LocalCommand::Profiles) => login::list(options),
         Action::Local(LocalCommand::Completions { shell }) => {
             // Buffered because the generator panics on a closed pipe.
