@@ -8,14 +8,13 @@ rule_files:
 
 scrape_configs:
   - job_name: shoal
-    # If the peers serve HTTPS:
-    # scheme: https
-    # tls_config:
-    #   ca_file: /etc/prometheus/shoal-ca.pem
-    #
-    # If the peers run with `--private-metrics true`:
-    # authorization:
-    #   credentials_file: /etc/prometheus/shoal-token
+    # Remove these three lines if the peers serve plain HTTP. `shoal cluster ca` prints the certificate.
+    scheme: https
+    tls_config:
+      ca_file: shoal-ca.pem
+    authorization:
+      # `shoal key create --metrics` prints the token.
+      credentials_file: shoal-token
     static_configs:
       # List the HTTP address of every peer, in one group per cluster.
       - targets: ["127.0.0.1:4780"]

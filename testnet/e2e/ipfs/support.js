@@ -50,7 +50,9 @@ export class Cluster {
   /** Returns how many blocks each peer stores. */
   blockCounts() {
     const count = async (/** @type {string} */ url) => {
-      const metrics = await (await fetch(`${url}/metrics`)).text();
+      const metrics = await (
+        await fetch(`${url}/metrics`, { headers: { authorization: `Bearer ${this.token}` } })
+      ).text();
       return Number(/^shoal_store_blocks (\d+)/m.exec(metrics)?.[1]);
     };
     return Promise.all(this.urls.map(count));

@@ -13,7 +13,6 @@ use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::state::NodeState;
-use super::tokens;
 
 /// Far longer than recovery takes with test-sized data.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -171,15 +170,10 @@ pub(super) async fn wait_until_serving(
     wait_until(node, "answer", || probe(client, node, "healthz")).await
 }
 
-/// Returns whether a health route responds with success. Sends the admin token, which `--private-metrics` requires.
+/// Returns whether a health route responds with success.
 async fn probe(client: &reqwest::Client, node: &NodeState, route: &str) -> bool {
-    let url = format!("{}/{route}", node.http);
-    // Until a cluster's first node is ready, the token is only in that node's data directory.
-    let request = match std::fs::read_to_string(node.data_dir.join("admin-token")) {
-        Ok(token) => client.get(&url).bearer_auth(token.trim()),
-        Err(_) => tokens::authorised(client.get(&url), &url),
-    };
-    request.send().await.is_ok_and(|response| response.status().is_success())
+    let response = client.get(format!("{}/{route}", node.http)).send().await;
+    response.is_ok_and(|response| response.status().is_success())
 }
 
 /// Polls `condition`. Fails with the tail of the log if the node exits or the timeout passes.

@@ -332,7 +332,7 @@ impl Settings {
             bootstrap: reader.take("bootstrap", addresses).unwrap_or_default(),
             mdns: reader.take("mdns", value::boolean).unwrap_or(!loopback_only),
             http: reader.take("http", socket_address).unwrap_or(default_http),
-            private_metrics: reader.take("private-metrics", value::boolean).unwrap_or(false),
+            private_metrics: reader.take("private-metrics", value::boolean).unwrap_or(true),
             log: reader.take("log", log_filter::parse).unwrap_or_else(|| "info".to_owned()),
             log_json: reader.take("log-format", log_format).unwrap_or(false),
             listen,

@@ -157,7 +157,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "private-metrics",
         value_name: "BOOL",
-        help: "Require a token for /metrics, /healthz and /readyz. Default: false.",
+        help: "Require a token for /metrics, such as one from `shoal key create --metrics`. /healthz and /readyz never need one. Default: true.",
     },
     SettingInfo {
         name: "log",

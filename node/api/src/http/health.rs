@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use node_runtime::env::Env;
 use node_services::meta::Freshness;
@@ -12,8 +12,10 @@ use prometheus_client::encoding::text::{encode, encode_registry};
 use protocol_api::clock_error;
 use protocol_base::topology::Topology;
 use protocol_base::{Fault, Kind};
-use protocol_metadata::metadata::{Source, query};
+use protocol_metadata::metadata::accounts::credential::{self, Scope};
+use protocol_metadata::metadata::{Actor, FeatureLevel, Source, query};
 
+use crate::common::auth::{Credential, unauthorized};
 use crate::common::problem::Failure;
 use crate::common::{Api, Services};
 use crate::monitor::removal_reason;
@@ -64,11 +66,42 @@ pub async fn is_ready(api: &Arc<Api>) -> bool {
     readyz(State(Arc::clone(api))).await.is_ok()
 }
 
+const NEEDS_TOKEN: &str = "metrics need a token from `shoal key create --metrics`, or an \
+    administrator's; send Authorization: Bearer TOKEN";
+
+/// Checks the credential in this peer's own metadata, because metrics matter most without a quorum.
+async fn may_scrape(api: &Api, services: &Services, headers: &HeaderMap) -> Result<bool, Fault> {
+    let Some(given) = Credential::of(services, &Method::GET, headers)? else { return Ok(false) };
+    let meta = api.node.meta();
+    if let Some(caller) = given.local_caller(api, services).await? {
+        // Below that level, a restricted user's token is the narrowest that a scraper can have.
+        let level = meta.read(Freshness::Local, query::level);
+        return Ok(caller.is_admin() || level.await? < FeatureLevel::PRIVATE_DEFAULTS);
+    }
+    let (Credential::Token(hash), now) = (given, api.node.env().wall()) else { return Ok(false) };
+    let read = move |state: &dyn Source| {
+        let Some((user, token)) = query::user_of_token(state, &hash)? else { return Ok(false) };
+        Ok(credential::scope(state, token)? == Some(Scope::Metrics)
+            && query::token_expiry(state, token)?.is_none_or(|expires| now < expires)
+            && query::is_valid(state, &Actor::Bearer { user: user.name, token })?)
+    };
+    meta.read(Freshness::Local, read).await
+}
+
 /// `GET /metrics`: in the OpenMetrics text format.
 pub(super) async fn metrics(
     State(api): State<Arc<Api>>,
     Extension(services): Extension<Arc<Services>>,
+    socket: Option<Extension<Credential>>,
+    headers: HeaderMap,
 ) -> Response {
+    if api.private_metrics && socket.is_none() {
+        match may_scrape(&api, &services, &headers).await {
+            Ok(true) => {}
+            Ok(false) => return unauthorized(NEEDS_TOKEN),
+            Err(fault) => return Failure(fault).into_response(),
+        }
+    }
     let measured = services.monitor.scrape().await;
     let mut text = String::new();
     if encode_registry(&mut text, &api.registry)

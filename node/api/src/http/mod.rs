@@ -289,7 +289,6 @@ fn native_routes(api: Arc<Api>, services: Arc<Services>, listeners: Listeners) -
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
         .route("/metrics", get(health::metrics));
-    let watched = if api.private_metrics { watched.route_layer(local.clone()) } else { watched };
     let described: Router<Arc<Api>> =
         Router::new().route("/openapi.json", get(described)).route_layer(local);
     routes

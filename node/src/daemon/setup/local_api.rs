@@ -73,9 +73,7 @@ impl LocalApi {
 
     pub(super) fn check_ready(&self) -> anyhow::Result<()> {
         let request = self.client.get(format!("{}/readyz", self.base_url));
-        let response = self.send(request.timeout(PROBE_TIMEOUT))?;
-        // `private-metrics` hides the answer, but only a member serves HTTP at all.
-        if response.status == StatusCode::UNAUTHORIZED { Ok(()) } else { response.check() }
+        self.send(request.timeout(PROBE_TIMEOUT))?.check()
     }
 
     /// Returns the fingerprint of the cluster's root certificate. This needs no token.
@@ -87,9 +85,10 @@ impl LocalApi {
         Ok(certificate_fingerprint(&root.context("the peer's root certificate is invalid")?))
     }
 
-    /// Returns how many zones store data, unless `private-metrics` hides that.
+    /// Returns how many zones store data, if this peer has the admin token.
     pub(super) fn zone_count(&self) -> Option<u64> {
         let request = self.client.get(format!("{}/metrics", self.base_url));
+        let request = request.bearer_auth(self.token.as_ref()?);
         let response = self.send(request.timeout(REQUEST_TIMEOUT)).ok()?;
         let mut lines = std::str::from_utf8(&response.body).ok()?.lines();
         lines.find_map(|line| line.strip_prefix("shoal_cluster_zones ")?.parse().ok())

@@ -46,7 +46,7 @@ pub(in crate::harness) async fn start(
     Service::start(command, config, port, "/-/ready", client).await
 }
 
-/// Each cluster has its own job because it has its own token, which `--private-metrics` requires.
+/// Each cluster has its own job because it has its own token.
 fn scrape_job(net_dir: &Path, cluster: &ClusterState) -> Value {
     let mut job = json!({
         "job_name": format!("shoal-{}", cluster.name),
