@@ -22,9 +22,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long startup waits for the reset, so that a ready peer normally has the new token.
 const STARTUP_WAIT: Duration = Duration::from_secs(15);
 
-/// Resets the token if asked to, and then keeps it bound if `binds`. Without a quorum, the reset
+/// Resets the token if asked to, and then keeps it bound. Without a quorum, the reset
 /// continues in the background.
-pub(crate) async fn start(node: &Node<RealEnv>, dir: &Path, resets: bool, binds: bool) {
+pub(crate) async fn start(node: &Node<RealEnv>, dir: &Path, resets: bool) {
     let (node, dir) = (node.clone(), dir.to_owned());
     let (resetting, reset) = tokio::sync::oneshot::channel::<()>();
     tokio::spawn(async move {
@@ -32,9 +32,7 @@ pub(crate) async fn start(node: &Node<RealEnv>, dir: &Path, resets: bool, binds:
             retry(&node, &dir).await;
         }
         drop(resetting);
-        if binds {
-            keep_bound(&node, &dir).await;
-        }
+        keep_bound(&node, &dir).await;
     });
     if tokio::time::timeout(STARTUP_WAIT, reset).await.is_err() {
         warn!("the admin token will be reset once the cluster has a quorum");

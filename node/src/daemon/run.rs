@@ -105,9 +105,7 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     startup::start_maintenance(&node, &config, blocks_dir);
     let mut rescue_copies = RescueCopies::start(&node, &config, &key)?;
     rescue_copies.until_compared().await;
-    // Scripts may depend on the token of a peer that was started by hand, so that one stays unbound.
-    let is_from_setup = config_file.is_some_and(super::setup::has_written);
-    admin_token::start(&node, data_dir.path(), config.reset_admin_token, is_from_setup).await;
+    admin_token::start(&node, data_dir.path(), config.reset_admin_token).await;
 
     let certificate = https::start(&node, &config.https, certificate, http).await?;
     let api = servers::new_api(&node, &net, &disk, &config);
@@ -232,13 +230,17 @@ fn describe_failure(reason: &Fault) -> String {
 
 /// Tells the operator of a new cluster where the admin token is, and optionally prints it.
 fn announce_admin_token(data_dir: &DataDir, prints: bool) -> anyhow::Result<()> {
-    info!(path = %data_dir.path().join(ADMIN_TOKEN).display(), "admin token saved");
-    if prints {
-        let token = data_dir.admin_token()?;
-        let heading = "Created a new cluster. Admin token (also saved in the file admin-token):";
-        if let Err(error) = writeln!(std::io::stdout(), "{heading}\n{token}") {
-            warn!(err = %error, "cannot print the admin token");
-        }
+    let path = data_dir.path().join(ADMIN_TOKEN);
+    info!(path = %path.display(), "admin token saved");
+    let text = match prints {
+        true => format!(
+            "Admin token (also saved in the file admin-token):\n{}",
+            data_dir.admin_token()?
+        ),
+        false => format!("Its admin token is in {}", path.display()),
+    };
+    if let Err(error) = writeln!(std::io::stdout(), "Created a new cluster. {text}") {
+        warn!(err = %error, "cannot announce the admin token");
     }
     Ok(())
 }

@@ -43,9 +43,12 @@ fn a_lone_peer_is_recovered_from_its_disk_with_or_without_a_backup() {
         let dir = dir.path();
         let daemon = Daemon::start(dir, "true", &flags);
         put_objects(&daemon, "box");
+        daemon.use_lasting_token();
         let laptop = Laptop::new();
         laptop.log_in(&daemon, &address(&daemon), 1);
-        laptop.retry(&daemon, &format!("cluster backup {}", dir.join("backup").display()));
+        if key.is_empty() {
+            laptop.retry(&daemon, &format!("cluster backup {}", dir.join("backup").display()));
+        }
         stop(daemon);
         lose_data_dir(dir);
 
@@ -109,6 +112,7 @@ fn a_plain_disk_has_no_secrets_and_a_recovery_issues_new_ones() {
     let dir = dir.path();
     let daemon = start_appending(dir, ON_HDD);
     put_objects(&daemon, "box");
+    daemon.use_lasting_token();
     let s3_secret = post(&daemon, "s3-keys", r#"{"user": "admin"}"#, "secret_key");
     let revoked = post(&daemon, "s3-keys", r#"{"user": "admin"}"#, "id");
     daemon.retry(&format!("DELETE /api/v1/tokens/{revoked}"), "");
@@ -196,6 +200,7 @@ fn a_recovery_takes_the_newest_intact_names_and_warns_of_an_older_backup() {
     let dir = dir.path();
     let daemon = Daemon::start(dir, "true", &both);
     daemon.retry("PUT /api/v1/objects/box/early", "early");
+    daemon.use_lasting_token();
     stop(daemon);
     let daemon = Daemon::start(dir, "mv hdd away", &both);
     put_objects(&daemon, "box");

@@ -18,6 +18,7 @@ pub(super) fn peer_with_objects(flags: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let daemon = Daemon::start(dir.path(), "mkdir -p hdd/lost+found empty", flags);
     put_objects(&daemon, "box");
+    daemon.use_lasting_token();
     stop(daemon);
     dir
 }

@@ -34,6 +34,7 @@ impl Household {
     fn start(replicas: u8) -> Self {
         let dirs = [(); 4].map(|()| tempfile::tempdir().unwrap());
         let old = Daemon::start(dirs[0].path(), "true", &["--name", "attic", "--zone", "attic"]);
+        old.use_lasting_token();
         let mut house = Self { laptop: Laptop::new(), old, others: Vec::new(), dirs };
         let url = address(&house.old);
         house.laptop.log_in(&house.old, &url, 1);

@@ -152,6 +152,7 @@ fn assert_ended(daemons: &[Daemon]) {
 fn three_peers() -> ([Machine; 3], [Daemon; 3]) {
     let machines = ["a", "b", "c"].map(|name| Machine::new(name, ON_HDD));
     let a = machines[0].start(&[]);
+    a.use_lasting_token();
     let [b, c] = [1, 2].map(|index| machines[index].join("--join", &a));
     a.retry("PATCH /api/v1/cluster/settings", r#"{"replicas": 3}"#);
     a.wait_until("three voters", || {
@@ -175,6 +176,7 @@ fn wait_for_copies(daemons: &[Daemon]) {
 fn rolled_back_peer(flags: &[&str]) -> Machine {
     let machine = Machine::new("a", &[ON_HDD, flags].concat());
     let daemon = machine.start(&[]);
+    daemon.use_lasting_token();
     daemon.retry("PUT /api/v1/objects/old/file", "older");
     stop(daemon);
     machine.take_image();

@@ -9,7 +9,7 @@ use super::process::{Daemon, shoald};
 #[test]
 fn tokens_and_tickets_never_reach_logs_or_errors() {
     let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let flags = ["--print-admin-token", "false", "--log", "trace,openraft=debug"];
+    let flags = ["--log", "trace,openraft=debug"];
     let founder = Daemon::start(first.path(), "true", &flags);
     let response = founder.retry("POST /api/v1/cluster/invites", "{}");
     let Invited { ticket, .. } =
@@ -45,9 +45,9 @@ fn tokens_and_tickets_never_reach_logs_or_errors() {
 }
 
 #[test]
-fn the_token_is_printed_by_default_and_exposed_files_draw_a_warning() {
+fn the_token_is_printed_only_on_request_and_exposed_files_draw_a_warning() {
     let dir = tempfile::tempdir().unwrap();
-    let daemon = Daemon::start(dir.path(), "true", &[]);
+    let daemon = Daemon::start(dir.path(), "true", &["--print-admin-token=true"]);
     daemon.wait_for(&format!("\n{}\n", daemon.token()));
     assert!(!daemon.output().contains("accessible to other users"));
     drop(daemon);

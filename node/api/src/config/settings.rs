@@ -232,7 +232,7 @@ impl Config {
         let upnp = reader.take("upnp", value::boolean).unwrap_or(false);
         let relays = reader.take("relay", super::relays::addresses).unwrap_or_default();
         let relay_for = reader.take("relay-for", super::relays::clients).unwrap_or_default();
-        let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(true);
+        let print_admin_token = reader.take("print-admin-token", value::boolean).unwrap_or(false);
         let timeouts = reader.take("timeouts", timeout_preset).unwrap_or_default();
         let stale_reads = reader.take("stale-reads", value::boolean).unwrap_or(false);
         let change_feed_bytes =

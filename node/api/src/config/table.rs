@@ -182,7 +182,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "print-admin-token",
         value_name: "BOOL",
-        help: "Print the admin token to standard output when creating a cluster. Set this to false under a service manager, which logs the output. The token is always saved as `admin-token` in the data directory. Default: true.",
+        help: "Print the admin token to standard output when creating a cluster. The token is always saved as `admin-token` in the data directory. Default: false.",
     },
     SettingInfo {
         name: "timeouts",

@@ -39,11 +39,6 @@ pub(super) fn read(machine: &Machine) -> anyhow::Result<Option<Table>> {
     Ok(is_edited.then_some(settings))
 }
 
-/// Returns whether setup created this configuration file. Every release has written the same header.
-pub(crate) fn has_written(path: &Path) -> bool {
-    fs::read_to_string(path).is_ok_and(|text| text.contains(HEADER.trim_end()))
-}
-
 /// Returns the active settings of the package's template.
 pub(super) fn template(machine: &Machine) -> Table {
     Table::from_iter([

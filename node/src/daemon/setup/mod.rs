@@ -36,7 +36,7 @@ use rustix::fs::Mode;
 use super::print_line;
 use machine::Machine;
 
-pub(crate) use config_file::{InvalidSettings, has_written};
+pub(crate) use config_file::InvalidSettings;
 pub(crate) use request::{SetupRequest, command};
 
 /// Runs the command.

@@ -70,10 +70,8 @@ fn a_witness_resets_the_password_and_diagnoses_a_lost_quorum() {
 }
 
 #[test]
-fn removing_the_first_machine_revokes_its_token_unless_it_was_configured_by_hand() {
-    for (is_by_hand, notice, status) in
-        [(false, "revoked the admin-token", 5), (true, "still works", 0)]
-    {
+fn removing_the_first_machine_revokes_its_token_even_if_it_was_configured_by_hand() {
+    for is_by_hand in [false, true] {
         let [first, second] = [Home::new(), Home::new()];
         if is_by_hand {
             let listeners =
@@ -92,10 +90,10 @@ fn removing_the_first_machine_revokes_its_token_unless_it_was_configured_by_hand
         expect(script.env("SHOAL_CA_CERT", second.path("ca.pem")), 0, "");
 
         expect(&mut second.shoal("cluster drain attic"), 0, "drained");
-        let said = expect(&mut second.shoal("cluster remove attic"), 0, notice);
+        let said = expect(&mut second.shoal("cluster remove attic"), 0, "revoked the admin-token");
         assert!(said.contains("shoal cluster ca --replace"), "{said}");
-        expect(&mut script, status, "");
-        assert_eq!(expect(&mut second.shoal("doctor"), 0, "").contains("admin-token"), is_by_hand);
+        expect(&mut script, 5, "");
+        assert!(!expect(&mut second.shoal("doctor"), 0, "").contains("admin-token"));
         expect(&mut second.shoal("user invite admin"), 0, "invitation");
     }
 }

@@ -18,6 +18,9 @@ pub(in crate::chaos) async fn convert_and_restore(ctx: &Ctx) -> anyhow::Result<(
     }
     let key = site.files().join("peer.key").to_string_lossy().into_owned();
     site.common_flags = vec!["--encryption-key-file".to_owned(), key];
+    // The founder's token ends with its machine.
+    let lasting = site.client.run(&[0], &["key", "create"]).await?.expect(0)?.out;
+    site.use_token(lasting.trim());
     for peer in 0..3 {
         replace(ctx, &mut site, peer).await.with_context(|| format!("cannot replace p{peer}"))?;
     }

@@ -14,7 +14,7 @@ use crate::chaos::context::Ctx;
 use crate::chaos::peer::Peer;
 use crate::chaos::wait::{TIMEOUT, eventually, until};
 use crate::content::Content;
-use crate::harness::program;
+use crate::harness::{program, tokens};
 use crate::http::Http;
 
 /// Peers named `p0`, `p1` and so on. Dropping the site kills them.
@@ -159,8 +159,13 @@ impl Site {
     /// Uses the token in a peer's `admin-token` file from now on.
     pub(super) fn read_token(&mut self, peer: usize) -> anyhow::Result<()> {
         let token = fs::read_to_string(self.data_dir(peer).join("admin-token"))?;
-        token.trim().clone_into(&mut self.client.token);
+        self.use_token(token.trim());
         Ok(())
+    }
+
+    pub(super) fn use_token(&mut self, token: &str) {
+        token.clone_into(&mut self.client.token);
+        self.client.urls.iter().for_each(|url| tokens::register(url.clone(), token));
     }
 
     /// Starts a daemon without waiting for it.
