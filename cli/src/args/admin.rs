@@ -486,7 +486,7 @@ pub(crate) enum ClusterCommand {
     /// Save a snapshot of the cluster's metadata to a file
     #[command(after_help = "Example: shoal cluster backup metadata.backup\n\n\
                       The file holds names, versions, users and secrets, but no content. It is encrypted only \
-                      with --encryption-key-file. Restore it with `shoald recover --from FILE`.")]
+                      with --encryption-key-file, which a cluster that requires encryption needs. Restore it with `shoald recover --from FILE`.")]
     Backup {
         /// File to write
         #[arg(value_name = "FILE")]

@@ -33,6 +33,13 @@ pub(crate) async fn run(
     json: bool,
 ) -> Result<(), Failure> {
     let secret = key_file.map(|key_file| read_secret(key_file, path)).transpose()?;
+    if secret.is_none() && super::settings::encryption(endpoints, None).await?.required {
+        let detail = format!(
+            "cannot {OPERATION} unencrypted, because this cluster requires encryption; add \
+             --encryption-key-file FILE"
+        );
+        return Err(Fault::new(Kind::Invalid, detail).into());
+    }
     match existing(path)? {
         Some(found) if !found.is_file() => {
             let detail = format!("cannot write {}: it is not a regular file", path.display());

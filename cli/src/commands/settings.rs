@@ -86,7 +86,7 @@ async fn options(
 }
 
 /// Sets whether encryption is required, if `required` is given.
-async fn encryption(
+pub(super) async fn encryption(
     endpoints: &Endpoints,
     required: Option<bool>,
 ) -> Result<ClusterEncryption, Fault> {

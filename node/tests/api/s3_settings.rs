@@ -31,6 +31,9 @@ async fn aes256_is_accepted_only_while_every_peer_must_encrypt() {
     let encrypting = ["--encryption-key-file", KEY_FILE];
     let (daemon, s3) = start(&encrypting).await;
     let set_default = |name| s3.request("PUT /box?encryption=").body(default_encryption(name));
+    let lift =
+        || daemon.admin("PUT /api/v1/cluster/encryption").json(&json!({ "required": false }));
+    lift().expect(200).await;
     assert_eq!(s3.put("box/a", "a").await.header(AES256.0), "");
     for (request, _) in encrypted_writes(&s3).into_iter().chain([(set_default("AES256"), 200)]) {
         assert!(request.expect(400).await.body.contains("--require-encryption true"));
@@ -61,8 +64,6 @@ async fn aes256_is_accepted_only_while_every_peer_must_encrypt() {
     assert_eq!(peers["members"].as_array().unwrap().len(), 2);
     S3::new(&peer, "admin").await.with("PUT /box/d", &[AES256]).expect(200).await;
 
-    let lift =
-        || daemon.admin("PUT /api/v1/cluster/encryption").json(&json!({ "required": false }));
     lift().expect(409).await;
     s3.request("DELETE /box?encryption=").expect(204).await;
     lift().expect(200).await;

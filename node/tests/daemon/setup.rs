@@ -134,7 +134,9 @@ fn an_unencrypted_machine_does_not_join_an_encrypted_cluster_unnoticed() {
         machine.write("key", &"0123456789abcdef".repeat(4));
     }
     let key = "--encryption-key-file=key";
-    assert!(founder.set_up(&["--cluster=home", key]).contains("--require-encryption true"));
+    founder.set_up(&["--cluster=home", key]);
+    let mut lift = founder.shoal("cluster config --require-encryption false");
+    administration::expect(&mut lift, 0, "");
     let ticket = founder.ticket();
     assert!(!home.set_up(&["--join", &ticket, key, "--dry-run"]).contains("unencrypted"));
     let output = home.set_up(&["--join", &ticket, "--name=shed"]);

@@ -202,6 +202,12 @@ pub(crate) async fn ensure_member<E: Env>(
             if meta.supported_level() >= list_people.required_level() {
                 meta.propose(list_people, Actor::System, SETUP_TIMEOUT).await?;
             }
+            // Whoever founds a cluster with a key expects no readable copy on any later peer.
+            if env.is_encrypted() {
+                for op in [SettingOp::Encrypts { raft_id }, SettingOp::RequireEncryption(true)] {
+                    meta.propose(Op::Setting(op), Actor::System, SETUP_TIMEOUT).await?;
+                }
+            }
             if is_part_time {
                 let op = Op::Setting(SettingOp::PartTime { peer, is_part_time });
                 meta.propose(op, Actor::System, SETUP_TIMEOUT).await?;

@@ -8,18 +8,15 @@ use crate::daemon::live_members;
 const UNENCRYPTED_JOIN: &str = "other machines of this cluster encrypt their data, but this one \
                                 will store its copies unencrypted; to encrypt them, set it up with \
                                 --encryption-key-file FILE";
-const ENCRYPTED_FOUNDER: &str = "the key encrypts only this machine; to refuse machines that have \
-                                 no key, run `shoal cluster config --require-encryption true`";
 
-/// Adds the note for a new peer. On a terminal, an unencrypted join also needs consent.
+/// Adds the note for a new peer. On a terminal, an unencrypted join also needs consent. A cluster
+/// that was founded with a key refuses it anyway.
 pub(super) fn add(plan: &mut Plan, is_interactive: bool) -> anyhow::Result<()> {
-    match (&plan.config.settings.join, plan.config.encryption_key_file.is_some()) {
-        (None, true) => plan.notes.push(ENCRYPTED_FOUNDER.into()),
-        (Some(ticket), false) if block_on(live_members::has_encryption(ticket))?? => {
-            plan.notes.push(UNENCRYPTED_JOIN.into());
-            plan.confirmation = is_interactive.then_some(Confirmation::JoinUnencrypted);
-        }
-        (Some(_) | None, _) => {}
+    if let (Some(ticket), None) = (&plan.config.settings.join, &plan.config.encryption_key_file)
+        && block_on(live_members::has_encryption(ticket))??
+    {
+        plan.notes.push(UNENCRYPTED_JOIN.into());
+        plan.confirmation = is_interactive.then_some(Confirmation::JoinUnencrypted);
     }
     Ok(())
 }

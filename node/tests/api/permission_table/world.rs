@@ -72,9 +72,6 @@ impl World {
         // The routes for the root certificate need a CA.
         let flags: &[&str] = if mode.is_some() { &encrypting } else { &["--tls=auto"] };
         let daemon = Daemon::start(flags).await;
-        if mode.is_some() {
-            daemon.require_encryption().await;
-        }
         let mut users = BTreeMap::new();
         for user in ACTORS.iter().filter(|actor| !GUESTS.contains(actor)) {
             let token = match *user {
