@@ -26,7 +26,7 @@ const CLUSTER_ID: &str = "cluster-id";
 /// How long to wait before retrying a failed update.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-fn read(dir: &Path, name: &str) -> anyhow::Result<Option<String>> {
+pub(super) fn read(dir: &Path, name: &str) -> anyhow::Result<Option<String>> {
     let path = dir.join(name);
     match fs::read(&path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())),

@@ -51,6 +51,7 @@ async fn report(
         let endpoint = own_endpoint(&settings, http, certificate.is_some());
         node.peers().stats().update_details(|details| {
             details.endpoint = endpoint;
+            details.is_plain_by_default = settings.is_unchosen && certificate.is_none();
             if let Some(status) = certificate.as_ref().and_then(ServerCertificate::file_status) {
                 details.certificates = vec![status];
             }

@@ -32,6 +32,7 @@ mod rescue;
 pub(crate) mod restart;
 pub(crate) mod rotate_key;
 pub(crate) mod run;
+mod scheme;
 mod segment_copy;
 mod servers;
 pub(crate) mod setup;

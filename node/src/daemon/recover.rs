@@ -249,6 +249,7 @@ async fn from_backup(
         adoption.commit(&data_dir, None)?;
     }
     let (cipher, key) = encryption.unlock(&data_dir)?;
+    super::scheme::begin(dir, false)?;
     // If the restore is interrupted, this keeps the next start from founding a new cluster.
     format::record(dir, header.cluster, FeatureLevel::LATEST)?;
     let blocks_dir = BlocksDir::take(&data_dir, config)?;

@@ -29,7 +29,7 @@ use super::file_budget::FileBudget;
 use super::rescue::{self, task::RescueCopies};
 use super::servers::{self, Listeners};
 use super::{
-    admin_token, adoption, extraction, file_system, format, https, ports, rejoin, startup,
+    admin_token, adoption, extraction, file_system, format, https, ports, rejoin, scheme, startup,
 };
 
 /// The log target of start-up and shutdown, which operators may name in their filters.
@@ -94,6 +94,9 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     let mode = startup::choose_mode(&config, &data_dir, &env).await?;
     let is_member = matches!(mode, StartMode::Stay);
     let founds = matches!(mode, StartMode::Found(_));
+    if !is_member {
+        scheme::begin(data_dir.path(), founds)?;
+    }
     let node =
         Box::pin(startup::start_node(&config, &disk, capacity_bytes, set_aside, env, mode)).await?;
     adoption::complete(data_dir.path())?;
@@ -107,6 +110,8 @@ pub(crate) async fn run(config: Config, config_file: Option<&Path>) -> anyhow::R
     rescue_copies.until_compared().await;
     admin_token::start(&node, data_dir.path(), config.reset_admin_token).await;
 
+    scheme::finish(&node, &config).await?;
+    let config = scheme::apply(&config)?;
     let certificate = https::start(&node, &config.https, certificate, http).await?;
     let api = servers::new_api(&node, &net, &disk, &config);
     // The handlers come before the servers, so a daemon that has reported readiness stops gracefully.

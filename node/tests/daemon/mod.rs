@@ -7,6 +7,7 @@ mod blocks_dir;
 mod container;
 mod content_search;
 mod damage;
+mod defaults;
 mod disks;
 mod encryption;
 mod encryption_keys;

@@ -37,8 +37,10 @@ class Peer:
         """Starts the daemon without waiting for it. The flags apply only to this start."""
         self.has_tls = any(flag.startswith(("--tls=auto", "--acme-domain")) for flag in flags)
         self.url = f"{'https' if self.has_tls else 'http'}://{self.address}:{self.port}"
+        # On a network, a new peer would otherwise choose HTTPS.
+        scheme = [] if any(flag.startswith(("--tls", "--acme-domain")) for flag in flags) else ["--tls=manual"]
         with self.on_machine():
-            self.daemon = self.scope.start(self.name, program, *self.flags, *flags)
+            self.daemon = self.scope.start(self.name, program, *self.flags, *scheme, *flags)
 
     def start(self, *flags: str, program: str = "shoald") -> None:
         self.launch(*flags, program=program)

@@ -74,6 +74,8 @@ pub(super) fn start(node: &NodeState, flags: &[String]) -> anyhow::Result<u32> {
     clear_settings(&mut command);
     // Version 0.5 would print the token to the log, and failing tests print the log.
     command.env("SHOAL_PRINT_ADMIN_TOKEN", "false");
+    // A virtual link is not loopback, so its node would otherwise choose automatic HTTPS.
+    command.envs(node.cable.map(|_| ("SHOAL_TLS", "manual")));
     let s3 = node.s3.as_deref().and_then(|url| url.split_once("://"));
     command.env("SHOAL_S3", s3.map_or("off", |(_, address)| address));
     let child = command.spawn().context("cannot start shoald")?;

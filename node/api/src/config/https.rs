@@ -26,6 +26,10 @@ const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 pub struct HttpsSettings {
     /// Whether `tls` is `auto`.
     pub is_automatic: bool,
+    /// Whether the peer listens on a network, and no setting says whether it uses HTTPS there.
+    pub is_unchosen: bool,
+    /// What `serves_local_name` is with automatic HTTPS.
+    wants_local_name: bool,
     /// `tls-name`, in lower case.
     pub names: Vec<String>,
     /// `s3-domain` and `website-domain`, whose subdomains name buckets.
@@ -59,6 +63,9 @@ impl HttpsSettings {
     pub(super) fn parse(reader: &mut Reader, settings: &Settings) -> Self {
         let acme = AcmeSettings::parse(reader);
         let is_automatic = reader.take("tls", mode).unwrap_or(acme.is_some());
+        let is_reachable = !settings.http.ip().is_loopback();
+        let choices = ["tls", "tls-cert", "acme-domain", "trusted-proxy"];
+        let is_unchosen = is_reachable && choices.iter().all(|name| reader.source(name).is_none());
         if acme.is_some() && !is_automatic {
             reader.errors.push("acme-domain needs tls = auto".into());
         }
@@ -66,18 +73,19 @@ impl HttpsSettings {
             reader.errors.push("tls-cert cannot be combined with tls = auto or acme-domain".into());
         }
         let names = reader.take("tls-name", names).unwrap_or_default();
-        if !is_automatic {
+        if !is_automatic && !is_unchosen {
             for name in ["tls-name", "tls-lifetime"] {
                 reader.warn(name, "has no effect without tls = auto");
             }
         }
-        let is_reachable = !settings.http.ip().is_loopback();
         let local_name = reader.take("local-name", value::boolean);
         if local_name == Some(true) && !is_reachable {
             reader.warn("local-name", "has no effect while http is a loopback address");
         }
         Self {
             is_automatic,
+            is_unchosen,
+            wants_local_name: local_name.unwrap_or(settings.mdns),
             names,
             bucket_domains: Vec::new(),
             has_proxy: false,
@@ -88,11 +96,17 @@ impl HttpsSettings {
         }
     }
 
+    /// Turns on automatic HTTPS, where no setting has chosen.
+    pub fn choose_automatic(&mut self) {
+        (self.is_automatic, self.serves_local_name) = (true, self.wants_local_name);
+    }
+
     /// Returns the value of one of these settings.
     pub(super) fn value_of(&self, name: &str) -> Option<Value> {
         let path = |path: &Path| Value::from(path.to_string_lossy().into_owned());
         let acme = self.acme.as_ref();
         match name {
+            "tls" | "local-name" if self.is_unchosen => None,
             "tls" => Some(if self.is_automatic { "auto" } else { "manual" }.into()),
             "tls-name" => Some(self.names.clone().into()),
             "tls-lifetime" => Some(duration::format(self.lifetime).into()),

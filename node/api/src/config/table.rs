@@ -267,7 +267,7 @@ pub const SETTINGS: &[SettingInfo] = &[
     SettingInfo {
         name: "tls",
         value_name: "MODE",
-        help: "Source of the HTTPS certificate, `auto` or `manual`. With `auto`, the peer gets and renews one from the cluster's own CA. With `manual`, it uses `tls-cert` if that is set. Default: manual, or auto with `acme-domain`.",
+        help: "Source of the HTTPS certificate, `auto` or `manual`. With `auto`, the peer gets and renews one from the cluster's own CA. With `manual`, it uses `tls-cert` if that is set. Unless `http` is a loopback address or `trusted-proxy` is set, a founder uses `auto`, and a joining peer does so if its cluster has a CA; the data directory records that choice. Default: chosen in that way, or auto with `acme-domain`.",
     },
     SettingInfo {
         name: "tls-name",

@@ -60,7 +60,9 @@ pub(super) fn parse(
     // The system service's own default would not be `default_data_dir`, so its file must name one.
     let data_home = (!machine.is_system).then(|| machine.default_data_dir.clone());
     let layers = vec![layer(file, Source::File), layer(flags, Source::Flag)];
-    Config::read(layers, &host, data_home).map_err(InvalidSettings)
+    let config = Config::read(layers, &host, data_home).map_err(InvalidSettings)?;
+    crate::daemon::scheme::apply(&config)
+        .map_err(|error| InvalidSettings(vec![format!("{error:#}")]))
 }
 
 pub(super) fn path_value(path: &Path) -> Value {

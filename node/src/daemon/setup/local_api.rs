@@ -64,7 +64,11 @@ impl LocalApi {
             .build()?;
         Ok(Self {
             client,
-            base_url: format!("{}://{}", scheme(config), SocketAddr::new(ip, listener.port())),
+            base_url: format!(
+                "{}://{}",
+                scheme(&crate::daemon::scheme::apply(config)?),
+                SocketAddr::new(ip, listener.port())
+            ),
             listener,
             daemon_uid: machine.account()?.uid,
             token: read_token(&config.settings.data_dir).ok(),
