@@ -56,7 +56,11 @@ parts_eslint() { echo browser e2e/ipfs e2e/s3/javascript; }
 step_eslint() { npm --prefix "testnet/$1" run --silent check; }
 
 step_alerts() {
-    promtool check config node/deploy/{prometheus,docker}/prometheus.yml
+    # The configurations name a token and a certificate, which an operator puts beside them.
+    cp -r node/deploy/{prometheus,docker} "$logs"
+    mkdir "$logs/docker/metrics"
+    touch "$logs"/{prometheus/shoal-{token,ca.pem},docker/metrics/token}
+    promtool check config "$logs"/{prometheus,docker}/prometheus.yml
     promtool test rules node/deploy/prometheus/alerts_test.yml
 }
 

@@ -20,15 +20,15 @@ RUN apt-get update \
         poppler-data poppler-utils $THUMBNAIL_PACKAGES $OCR_PACKAGES \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --uid 10001 --user-group --home-dir /var/lib/shoal --no-log-init shoal \
-    && install -d -m 700 -o shoal -g shoal /var/lib/shoal /tickets
+    && install -d -m 700 -o shoal -g shoal /var/lib/shoal /tickets \
+    && install -d -m 755 -o shoal -g shoal /metrics
 COPY --from=build /out/ /usr/local/bin/
 COPY --chmod=755 node/deploy/docker/entrypoint /usr/local/bin/entrypoint
 USER 10001:10001
 ENV SHOAL_DATA_DIR=/var/lib/shoal \
     SHOAL_HTTP=0.0.0.0:4780 \
     SHOAL_S3=0.0.0.0:4781 \
-    SHOAL_HEALTH_SOCKET=/dev/shm/shoal-health.sock \
-    SHOAL_PRINT_ADMIN_TOKEN=false
+    SHOAL_HEALTH_SOCKET=/dev/shm/shoal-health.sock
 VOLUME /var/lib/shoal
 EXPOSE 4779/tcp 4779/udp 4780/tcp 4781/tcp
 HEALTHCHECK --start-period=2m CMD ["entrypoint", "health"]

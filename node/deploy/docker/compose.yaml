@@ -1,5 +1,8 @@
 # Three peers on one host, with Prometheus and Grafana. Peer a creates the cluster, and b and c join
 # with tickets from the one-shot service `invite`. All ports are published on loopback only.
+# The peers serve plain HTTP, because only these containers share their network, and the cluster's
+# certificates do not cover container names. Before you publish a port elsewhere, remove SHOAL_TLS
+# from a new cluster, or add a TLS proxy.
 name: shoal
 
 x-shoal: &shoal
@@ -27,6 +30,7 @@ services:
     environment:
       SHOAL_CLUSTER: compose
       SHOAL_NAME: a
+      SHOAL_TLS: manual
       # A container's address changes when it is recreated, but its name does not.
       SHOAL_ANNOUNCE: /dns4/a/tcp/4779
     ports: ["127.0.0.1:4780:4780", "127.0.0.1:4781:4781"]
@@ -39,15 +43,17 @@ services:
     environment:
       SHOAL_ENDPOINT: http://a:4780
       ADMIN_TOKEN_FILE: /var/lib/shoal/admin-token
+      METRICS_TOKEN_FILE: /metrics/token
     healthcheck:
       disable: true
-    volumes: ["a:/var/lib/shoal:ro", "tickets:/tickets"]
+    volumes: ["a:/var/lib/shoal:ro", "tickets:/tickets", "metrics:/metrics"]
 
   b:
     <<: *peer
     depends_on: [invite]
     environment:
       SHOAL_NAME: b
+      SHOAL_TLS: manual
       SHOAL_ANNOUNCE: /dns4/b/tcp/4779
       JOIN_TICKET_FILE: /tickets/b
     ports: ["127.0.0.1:4782:4780", "127.0.0.1:4783:4781"]
@@ -58,6 +64,7 @@ services:
     depends_on: [invite]
     environment:
       SHOAL_NAME: c
+      SHOAL_TLS: manual
       SHOAL_ANNOUNCE: /dns4/c/tcp/4779
       JOIN_TICKET_FILE: /tickets/c
     ports: ["127.0.0.1:4784:4780", "127.0.0.1:4785:4781"]
@@ -65,11 +72,13 @@ services:
 
   prometheus:
     image: prom/prometheus:v3.5.0
+    depends_on: [invite]
     restart: unless-stopped
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../prometheus/alerts.yml:/etc/prometheus/shoal/alerts.yml:ro
+      - metrics:/etc/prometheus/metrics:ro
       - prometheus:/prometheus
 
   grafana:
@@ -94,4 +103,5 @@ volumes:
   b:
   c:
   tickets:
+  metrics:
   prometheus:

@@ -8,7 +8,10 @@ rule_files:
 
 scrape_configs:
   - job_name: shoal
-    # For peers with TLS or private metrics, add the settings from ../prometheus/prometheus.yml.
+    # For peers with HTTPS, add the settings from ../prometheus/prometheus.yml.
+    authorization:
+      # The service `invite` writes this file.
+      credentials_file: metrics/token
     static_configs:
       - targets: ["a:4780", "b:4780", "c:4780"]
         labels:

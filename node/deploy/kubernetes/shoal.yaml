@@ -93,6 +93,9 @@ spec:
             # A pod's address changes when it is recreated, but its name does not.
             - name: SHOAL_ANNOUNCE
               value: /dns4/$(SHOAL_NAME).shoal-peers.$(POD_NAMESPACE).svc.cluster.local/tcp/4779
+            # A new cluster serves HTTPS. Its certificates cover only the names that its founder lists.
+            - name: SHOAL_TLS_NAME
+              value: shoal.$(POD_NAMESPACE).svc.cluster.local,shoal-s3.$(POD_NAMESPACE).svc.cluster.local
             # The volume's root belongs to root and may hold lost+found.
             - {name: SHOAL_DATA_DIR, value: /var/lib/shoal/data}
             - {name: SHOAL_CLUSTER, value: kubernetes}
