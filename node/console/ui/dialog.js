@@ -2,23 +2,39 @@
 
 import { asSentence, errorText } from "../lib/format.js";
 import { html, nothing } from "../lib/lit.js";
-import { mount, redraw } from "../lib/view.js";
+import { mount, redraw, redrawNow } from "../lib/view.js";
 import { button, notice } from "./elements.js";
 import { copyField, submitted } from "./forms.js";
 import { toastError } from "./toast.js";
 
+const DISCARD_QUESTION = "Discard what you entered? To do so, choose Cancel or press Escape again.";
+
 /**
  * @param {string} title
  * @param {(close: () => void) => unknown} view
+ * @param {() => boolean} [hasDraft] Whether closing would discard input. Escape then asks first.
  * @returns {Promise<void>} Resolves when the dialog closes.
  */
-function open(title, view) {
+function open(title, view, hasDraft) {
   const dialog = document.body.appendChild(document.createElement("dialog"));
   dialog.ariaLabel = title;
+  let isAsking = false;
+  dialog.addEventListener("cancel", (event) => {
+    if (isAsking || !hasDraft?.()) return;
+    event.preventDefault();
+    isAsking = true;
+    redrawNow();
+    dialog.scrollTop = 0;
+  });
+  dialog.addEventListener("input", () => {
+    if (isAsking) redraw();
+    isAsking = false;
+  });
   mount(
     dialog,
     () =>
       html`<h2>${title}</h2>
+        ${isAsking && hasDraft?.() ? notice("warn", DISCARD_QUESTION) : nothing}
         ${view(() => dialog.close())}`,
   );
   dialog.showModal();
@@ -62,7 +78,15 @@ export async function formDialog({ title, body, action, danger, isLoading, submi
   let pending = Promise.resolve();
   let busy = false;
   let completed = false;
+  let isEdited = false;
   let failure = "";
+
+  function onInput() {
+    isEdited = true;
+    // The error was about the earlier input.
+    if (failure) redraw();
+    failure = "";
+  }
 
   /**
    * @param {(name: string) => string} value
@@ -84,13 +108,14 @@ export async function formDialog({ title, body, action, danger, isLoading, submi
     redraw();
   }
 
-  await open(title, (close) => {
+  /** @param {() => void} close */
+  function view(close) {
     /** @param {Event} event */
     const onSubmit = (event) => {
       const value = submitted(event);
       if (!busy) pending = run(value, close);
     };
-    return html`<form class="stack" @submit=${onSubmit}>
+    return html`<form class="stack" @submit=${onSubmit} @input=${onInput}>
       ${body()} ${failure && notice("bad", failure)}
       <footer class="actions">
         ${button("Cancel", close)}
@@ -103,7 +128,9 @@ export async function formDialog({ title, body, action, danger, isLoading, submi
         </button>
       </footer>
     </form>`;
-  });
+  }
+
+  await open(title, view, () => isEdited && !busy);
   closed.abort();
   await pending;
   return completed;
@@ -150,17 +177,33 @@ export function infoDialog(title, content) {
 }
 
 /**
+ * Input that the user has entered but not yet applied.
+ * @typedef {object} Draft
+ * @property {() => boolean} hasDraft
+ * @property {() => Promise<boolean>} finish Applies it, and returns whether the dialog may close.
+ */
+
+/**
  * Like `infoDialog`, for content that changes while the dialog is open.
  * @param {string} title
  * @param {() => unknown} view
- * @param {() => Promise<boolean>} [finish] Runs on Done, and returns whether the dialog may close.
+ * @param {Draft[]} drafts Done applies them in order, and Cancel discards them.
  */
-export function liveDialog(title, view, finish) {
-  return open(title, (close) => {
-    const done = async () => (!finish || (await finish())) && close();
+export function liveDialog(title, view, drafts = []) {
+  const hasDraft = () => drafts.some(({ hasDraft }) => hasDraft());
+  /** @param {() => void} close */
+  function content(close) {
+    async function done() {
+      for (const { finish } of drafts) if (!(await finish())) return;
+      close();
+    }
     return html`<div class="stack">
       ${view()}
-      <footer class="actions">${button("Done", done, { style: "primary" })}</footer>
+      <footer class="actions">
+        ${hasDraft() ? button("Cancel", close) : nothing}
+        ${button("Done", done, { style: "primary" })}
+      </footer>
     </div>`;
-  });
+  }
+  return open(title, content, hasDraft);
 }

@@ -21,7 +21,10 @@ test("a class is described before it is confirmed, and its conversion is followe
   await expect(ui.dialog.getByRole("alert")).toContainText("needs 6 peers");
   expect((await cluster.api("GET", "buckets")).buckets).toEqual([]);
 
+  await ui.page.keyboard.press("Escape");
+  await expect(ui.dialog).toContainText("Discard what you entered?");
   await choose(ui, "2+1");
+  await expect(ui.dialog.getByRole("alert")).toHaveCount(0);
   await expect(ui.dialog).toContainText("1.5 times their size and tolerates the loss of 1 peer");
   await expect(ui.dialog).toContainText("3 times the size and tolerate the loss of 2 peers");
   await ui.capture("new-bucket");

@@ -2,6 +2,7 @@
 
 import { expect, test } from "../support/fixtures.js";
 import { seededBytes, svg } from "../support/samples.js";
+import { createLink } from "../support/sharing.js";
 import { expectArchive } from "../support/zip.js";
 
 async function share(cluster, document) {
@@ -47,6 +48,36 @@ test("a file is shared, opened through another peer and revoked", async ({
   await page.goto(url);
   await expect(page.getByRole("heading")).toHaveText("This link is not available");
   await ui.inspect("visitor-gone");
+});
+
+test("Done applies a link's options, and Escape asks", async ({ ui, page, cluster }) => {
+  await cluster.put("payslips", "may.txt", "1,000");
+  const links = async () => (await cluster.api("GET", "shares?bucket=payslips")).shares;
+  const replace = ui.dialog.getByLabel("Replace the previous link");
+  await ui.signIn("folder", { bucket: "payslips" });
+  await ui.act("Share", "may.txt");
+  const openUrl = await createLink(page);
+  await ui.click("Link options");
+  await expect(replace).toBeChecked();
+  await ui.dialog.getByLabel("Expires").selectOption("In 1 day");
+  await ui.dialog.getByLabel("Password").fill("for the accountant");
+  await page.keyboard.press("Escape");
+  await expect(ui.dialog.getByRole("alert").first()).toContainText("Discard what you entered?");
+  await ui.screenshot("link-draft");
+  await ui.submit("Done");
+  await expect(ui.region("Links").getByRole("listitem")).toHaveText([/and its password/]);
+  await ui.screenshot("link-replaced");
+  await ui.complete("Done");
+  const [link] = await links();
+  expect(Date.parse(link.expires) - Date.parse(link.created)).toBe(86_400_000);
+  expect((await fetch(openUrl)).status).toBe(404);
+
+  // An earlier link may have been sent to someone.
+  await ui.act("Share", "may.txt");
+  await ui.click("Link options");
+  await expect(replace).not.toBeChecked();
+  await ui.complete("Cancel", { Label: "never made" });
+  expect(await links()).toEqual([link]);
 });
 
 test("a fixed link keeps the file as it was", async ({ ui, page, cluster }) => {

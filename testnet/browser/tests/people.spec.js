@@ -104,6 +104,8 @@ test("Done shares with a full match, and otherwise stays open and says why", asy
   await ui.act("Share", "Post/");
   await ui.dialog.getByLabel("Person or group").fill("quentin");
   await ui.page.keyboard.press("Escape");
+  await expect(ui.dialog.getByRole("alert")).toContainText("Discard what you entered?");
+  await ui.page.keyboard.press("Escape");
   await expect(ui.dialog).toBeHidden();
   expect(await given()).toEqual([]);
 
@@ -119,6 +121,41 @@ test("Done shares with a full match, and otherwise stays open and says why", asy
   await ui.complete("Done");
   expect(await given()).toEqual(["Oda read", "benedikt read", "penpals read", "quentin write"]);
   expect((await cluster.api("GET", "grants?bucket=letters")).grants).toEqual([]);
+});
+
+test("a click picks a person or a group, and a second click drops them", async ({
+  ui,
+  cluster,
+}) => {
+  await cluster.put("picks", "Plans/a.txt", "a");
+  for (const name of ["ulla", "ulrik", "ulva", "zeno"]) await createUser(cluster, name);
+  await cluster.api("POST", "groups", { name: "ulysses" });
+  const given = async () =>
+    (await cluster.api("GET", "file-grants?bucket=picks")).grants.map((it) => it.user ?? it.group);
+  const choices = ui.dialog.getByRole("group", { name: "Suggestions" });
+  async function pick(prefix, ...names) {
+    await ui.dialog.getByLabel("Person or group").fill(prefix);
+    await expect(choices.getByRole("button", { pressed: false })).toHaveText(
+      prefix === "ul" ? [/ulysses/, /ulla/, /ulrik/, /ulva/] : [/zeno/],
+    );
+    for (const name of names) await ui.click(name, choices);
+  }
+  await ui.signIn("folder", { bucket: "picks" });
+  await ui.act("Share", "Plans/");
+  await pick("ul", "ulla", "ulla");
+  await ui.complete("Done");
+  await ui.act("Share", "Plans/");
+  await pick("ul", "ulla");
+  await ui.complete("Cancel");
+  expect(await given()).toEqual([]);
+
+  await ui.act("Share", "Plans/");
+  await pick("ul", "ulla", "ulrik", "ulysses (group)");
+  await pick("zen", "zeno");
+  await expect(choices.getByRole("button", { pressed: true })).toHaveCount(4);
+  await ui.screenshot("picked");
+  await ui.complete("Done");
+  expect(await given()).toEqual(["ulla", "ulrik", "ulysses", "zeno"]);
 });
 
 test("a setting decides whether users can pick each other", async ({ ui, visitor, cluster }) => {

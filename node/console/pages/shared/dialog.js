@@ -20,8 +20,7 @@ export async function shareDialog(bucket, key) {
   const target = { bucket, key };
   const kind = isFolder(target) ? "folder" : "file";
   const closed = new AbortController();
-  const people = peopleSection(target, closed.signal);
-  const sections = [people, linksSection(target, closed.signal)];
+  const sections = [peopleSection(target, closed.signal), linksSection(target, closed.signal)];
   const publishing = isFolder(target) ? publishSection(target, closed.signal) : undefined;
   await liveDialog(
     `Share ${kind}`,
@@ -29,7 +28,7 @@ export async function shareDialog(bucket, key) {
       <p class="entry share-target">${icon(kind)}<b>${userText(targetName(target))}</b></p>
       ${sections.map(({ view }) => view())} ${publishing?.()}
     `,
-    people.finish,
+    sections,
   );
   closed.abort();
   for (const { changes } of sections.filter(({ changes }) => changes.pending)) {

@@ -8,7 +8,7 @@ import { Resource } from "../../lib/resource.js";
 import { redraw } from "../../lib/view.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
 import { button, iconButton, loaded, userText } from "../../ui/elements.js";
-import { copyField, field, select, submitted } from "../../ui/forms.js";
+import { checkbox, copyField, field, select, submitted } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { linkReach } from "../../ui/reach.js";
 import { ChangeQueue, isFolder, stateBadge, targetName } from "./common.js";
@@ -60,15 +60,43 @@ export function linksSection(target, signal) {
   const links = new Resource(signal, (signal) => linksTo(target, signal));
   const changes = new ChangeQueue(links.reload);
   let hasOptions = false;
+  let isEdited = false;
   let isDropBox = false;
   /** The link whose address is shown. */
   let shownId = "";
+  /** The link that this dialog made without options. Options that follow are usually meant for it. */
+  let plainId = "";
+
+  /** The user's newest link of the chosen kind. A link cannot be changed, only replaced. */
+  const previousLink = () =>
+    links.value?.find(
+      ({ path, key, state, upload }) =>
+        path && key === target.key && state === "active" && Boolean(upload) === isDropBox,
+    );
 
   /** @param {boolean} isOpen */
   function showOptions(isOpen) {
     hasOptions = isOpen;
+    isEdited = false;
     isDropBox = false;
     redraw();
+  }
+
+  function onInput() {
+    isEdited = true;
+    changes.failure = "";
+    redraw();
+  }
+
+  /** Creates the link that the options describe. The dialog then stays open to show its address. */
+  async function finish() {
+    if (!isEdited) return true;
+    /** @type {HTMLFormElement | null} */
+    const form = document.querySelector("dialog[open] .link-form");
+    form?.requestSubmit();
+    await changes.settled;
+    form?.scrollIntoView({ block: "nearest" });
+    return false;
   }
 
   /** @param {Event} event */
@@ -82,6 +110,7 @@ export function linksSection(target, signal) {
     const value = submitted(event);
     if (changes.pending) return;
     const max_bytes = Math.round(Number(value("gib")) * GIB);
+    const replaced = value("replace") ? previousLink() : undefined;
     changes.add(async () => {
       const link = await createShare({
         ...target,
@@ -93,7 +122,9 @@ export function linksSection(target, signal) {
       });
       await refreshAddresses();
       shownId = link.id;
+      plainId = hasOptions ? "" : link.id;
       showOptions(false);
+      if (replaced) await revokeShare(replaced.id);
     });
   }
 
@@ -141,13 +172,20 @@ export function linksSection(target, signal) {
     select("Expires", "days", LIFETIMES, DEFAULT_DAYS),
     passwordField(),
     field("Label", "label", { optional: true, hint: "Who it is for. Visitors do not see it." }),
+    previousLink()
+      ? checkbox(
+          "Replace the previous link, which stops working",
+          "replace",
+          previousLink()?.id === plainId,
+        )
+      : nothing,
   ];
 
   const view = () =>
     html`<section class="share-section" aria-label="Links">
       <h3>Links</h3>
       ${loaded(links, "links", list)}
-      <form class="stack" @submit=${create}>
+      <form class="stack link-form" @submit=${create} @input=${onInput}>
         ${hasOptions ? options() : nothing} ${changes.view()}
         <div class="actions">
           <button aria-disabled=${changes.pending > 0}>${icon("link")}Create link</button>
@@ -157,7 +195,7 @@ export function linksSection(target, signal) {
         </div>
       </form>
     </section>`;
-  return { view, changes };
+  return { view, changes, hasDraft: () => isEdited, finish };
 }
 
 function passwordField() {

@@ -63,15 +63,20 @@ async function shareWith(target, text, access) {
  */
 export function peopleSection(target, signal) {
   let typed = "";
+  /** @type {Set<string>} The suggestions that are switched on. */
+  const picked = new Set();
   let access = "read";
+  const hasDraft = () => picked.size > 0 || Boolean(typed.trim());
   const shares = new Resource(signal, async (signal) =>
     target.key ? listGiven(target, signal) : [],
   );
   const suggestions = new Resource(signal, async (signal) => {
-    const found = await suggestPeople(typed.trim().replace(/^@/, "").split(" ")[0] ?? "", signal);
-    const names = [...found.users, ...found.groups.map((group) => group + GROUP_SUFFIX)];
+    const prefix = typed.trim().replace(/^@/, "").split(" ")[0] ?? "";
+    const found = await suggestPeople(prefix, signal);
+    // Groups come first, because a few users already fill the visible part of the list.
+    const names = [...found.groups.map((group) => group + GROUP_SUFFIX), ...found.users];
     const choices = names.map((name) => ({ name, label: personName(name, found) }));
-    return { choices, more: found.more };
+    return { choices, prefix, more: found.more };
   });
   const suggest = debounce(SUGGESTION_DELAY_MS, signal, suggestions.reload);
   const changes = new ChangeQueue(shares.reload);
@@ -83,9 +88,13 @@ export function peopleSection(target, signal) {
   });
 
   function add() {
-    const [text, level] = [typed, access];
+    const [names, text, level] = [[...picked], typed, access];
     changes.add(async () => {
-      await shareWith(target, text.trim(), level);
+      for (const name of names) {
+        await shareWith(target, name, level);
+        picked.delete(name);
+      }
+      if (text.trim()) await shareWith(target, text.trim(), level);
       if (typed === text) typed = "";
       suggest();
     });
@@ -94,18 +103,18 @@ export function peopleSection(target, signal) {
   /** @param {Event} event */
   function onSubmit(event) {
     event.preventDefault();
-    if (typed.trim()) add();
+    if (hasDraft()) add();
   }
 
-  /** Shares with the name in the field, if there is one. Returns whether the dialog may close. */
+  /** Shares with the picked and typed names. Returns whether the dialog may close. */
   async function finish() {
     // The user may have pressed Share just before.
-    if (typed.trim()) await changes.settled;
-    if (!typed.trim()) return true;
+    if (hasDraft()) await changes.settled;
+    if (!hasDraft()) return true;
     add();
     await changes.settled;
     // Sharing empties the field. `changes.failure` is no guide, because typing a correction clears it.
-    if (!typed.trim()) return true;
+    if (!hasDraft()) return true;
     // On a phone, the reason may be out of sight.
     document.querySelector("dialog[open] .share-add")?.scrollIntoView({ block: "center" });
     return false;
@@ -114,27 +123,30 @@ export function peopleSection(target, signal) {
   /** @param {{ name: string, label: string }} choice */
   function choiceButton({ name, label }) {
     function choose() {
-      typed = name;
+      if (!picked.delete(name)) picked.add(name);
+      // The text only served to find this name. The list stays, so a second click hits the same one.
+      typed = "";
       changes.failure = "";
       redraw();
     }
-    return html`<button type="button" aria-pressed=${typed === name} @click=${choose}>
+    return html`<button type="button" aria-pressed=${picked.has(name)} @click=${choose}>
       ${icon(name.endsWith(GROUP_SUFFIX) ? "group" : "user")}${userText(label)}
     </button>`;
   }
 
   function choiceList() {
     const { value, error } = suggestions;
-    if (error) return html`<small>Cannot load the list. Type a full user name.</small>`;
-    if (!value) return nothing;
+    if (!value && !error) return nothing;
     const given = shares.value?.filter(({ key }) => key === target.key) ?? [];
     const names = new Set(given.map(({ user, group }) => user ?? group + GROUP_SUFFIX));
-    const choices = value.choices.filter(({ name }) => !names.has(name));
-    if (!choices.length) return html`<small>To add someone, type their full user name.</small>`;
-    return [
-      choices.map(choiceButton),
-      value.more ? html`<small>Type to find more.</small>` : nothing,
-    ];
+    const choices = value?.choices.filter(({ name }) => !names.has(name)) ?? [];
+    // A picked name stays in sight while the user looks for another.
+    const unlisted = [...picked].filter((name) => !choices.some((it) => it.name === name));
+    choices.unshift(...unlisted.map((name) => ({ name, label: name })));
+    let hint = value?.more || (value?.prefix && !typed) ? "Type to find more." : "";
+    if (!choices.length) hint = "To add someone, type their full user name, or a group's name.";
+    if (error) hint = "Cannot load the list. Type a full user name.";
+    return [choices.map(choiceButton), hint && html`<small>${hint}</small>`];
   }
 
   /** @param {GivenShare} share */
@@ -185,7 +197,7 @@ export function peopleSection(target, signal) {
       <input
         aria-label="Person or group"
         placeholder="Person or group"
-        required
+        ?required=${!picked.size}
         autocomplete="off"
         autocapitalize="off"
         spellcheck="false"
@@ -212,5 +224,5 @@ export function peopleSection(target, signal) {
             </p>`
       }
     </section>`;
-  return { view, changes, finish };
+  return { view, changes, hasDraft, finish };
 }
