@@ -9,7 +9,7 @@ import {
   isTechnical,
   sessionEvents,
 } from "./api/session.js";
-import { html, keyed } from "./lib/lit.js";
+import { html, keyed, nothing } from "./lib/lit.js";
 import { currentRoute } from "./lib/routes.js";
 import { finishStartup } from "./lib/startup.js";
 import { restoreTheme } from "./lib/theme.js";
@@ -51,7 +51,7 @@ import { closeDialogs } from "./ui/dialog.js";
 import { emptyState, pageHeader, spinner } from "./ui/elements.js";
 import { closeMenus } from "./ui/menu.js";
 import { toastError, toastView } from "./ui/toast.js";
-import { unfinishedUploads } from "./uploads/queue.js";
+import { clearUploads, unfinishedUploads } from "./uploads/queue.js";
 import { refuseStrayDrops } from "./uploads/sources.js";
 
 /** @typedef {{ section: string, page: import("./lib/routes.js").Page, adminOnly?: boolean }} Route */
@@ -94,6 +94,10 @@ const ROUTES = new Map([
 
 const root = document.body.appendChild(document.createElement("div"));
 let pageLifetime = new AbortController();
+/** The first user who signed in. All that this document holds in memory is theirs. */
+let owner = "";
+/** The address at which the owner's session ended, while nobody is signed in. */
+let leftAddress = "";
 
 /**
  * @param {string} section
@@ -128,6 +132,15 @@ function findRoute(name, params) {
     : route;
 }
 
+/** Loads a new document, so that the next user finds nothing of the owner's. */
+function restartForOtherUser() {
+  clearUploads();
+  mount(root, spinner);
+  const isOwnersAddress = !leftAddress || leftAddress === location.hash;
+  if (isOwnersAddress) history.replaceState(null, "", "#/files");
+  location.reload();
+}
+
 function openPage() {
   closeDialogs();
   closeMenus();
@@ -135,6 +148,9 @@ function openPage() {
   pageLifetime = new AbortController();
 
   const session = currentSession();
+  owner ||= session?.user.name ?? "";
+  if (session && session.user.name !== owner) return restartForOtherUser();
+  leftAddress = session ? "" : leftAddress || location.hash || "#/files";
   const { name, params } = currentRoute();
   const { section, page } = findRoute(name, params);
   setPlainErrors(isInMenu(section) && !isTechnical());
@@ -148,7 +164,7 @@ function openPage() {
       session && page !== invitationPage && page !== callbackPage
         ? shell(session, isInShare() ? "Shared" : section, content)
         : [connectionNotice(), content],
-      toastView(),
+      session || !owner ? toastView() : nothing,
     ];
   });
 

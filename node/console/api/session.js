@@ -26,6 +26,10 @@ apiEvents.addEventListener("unauthorized", expire);
 // reports the refusal, so a failure of this check needs no message of its own.
 apiEvents.addEventListener("denied", () => session && checkSession().catch(() => {}));
 
+/** All tabs share the cookie, so each tells the others when it changes. */
+const otherTabs = new BroadcastChannel("shoal-session");
+otherTabs.onmessage = () => session && checkSession().catch(() => {});
+
 export function currentSession() {
   return session;
 }
@@ -73,6 +77,7 @@ export function canWrite(bucket) {
 /** @param {Session | undefined} next */
 function setSession(next) {
   session = next;
+  otherTabs.postMessage("change");
   sessionEvents.dispatchEvent(new Event("change"));
 }
 

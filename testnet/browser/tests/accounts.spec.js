@@ -1,6 +1,7 @@
 // Invitations, passwords, sessions and groups.
 
 import { expect, test, testWithOwnCluster } from "../support/fixtures.js";
+import { createMember } from "../support/members.js";
 import { acceptInvitation, inviteNewUser, readInvitation } from "../support/invitations.js";
 
 const PASSWORD = "correct horse";
@@ -189,6 +190,32 @@ test("a revocation signs the user out in plain words", async ({
     );
     await expect(page.locator("body")).not.toContainText(/revoked|Bearer/);
   }
+});
+
+test("the next user of a tab finds nothing of the last", async ({
+  ui,
+  page,
+  cluster,
+  context,
+  expectedErrors,
+}) => {
+  expectedErrors.push(/status of 401/);
+  const [bo, cy] = [await createMember(cluster, "bo"), await createMember(cluster, "cy")];
+  await bo.put(bo.home, "Diary/secret.txt", "old");
+  await ui.signIn("folder", { bucket: bo.home, prefix: "Diary/" }, bo.token);
+  await ui.upload("secret.txt", "new");
+  await expect(ui.uploads).toContainText("would be overwritten");
+  await cluster.api("DELETE", "sessions?user=bo");
+  await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+  await ui.enterToken(cy.token);
+  await expect(page.getByText("This folder is empty")).toBeVisible();
+  await expect(page.getByRole("banner")).toContainText("cy");
+  expect(page.url() + (await page.content())).not.toMatch(/secret\.txt|Diary/);
+
+  const otherTab = await context.newPage();
+  await otherTab.goto(cluster.url);
+  await ui.click("Sign out", otherTab);
+  await expect(ui.button("Sign in")).toBeVisible();
 });
 
 test("one grant serves a group", async ({ ui, page, cluster }) => {

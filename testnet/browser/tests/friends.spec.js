@@ -59,6 +59,7 @@ testWithHomes(
     await test.step("an ordinary user can only open a friend", async () => {
       await ui.click("Sign out");
       await ui.enterToken(reader.token);
+      await openFriends(ui);
       await expect(friendRow(ui, "lake")).toBeVisible();
       await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
       await ui.link("lake").click();
