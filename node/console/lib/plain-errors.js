@@ -1,16 +1,14 @@
 // Rewords the peer's errors for people who know folders and files, but not buckets or the CLI.
 // A message is replaced as a whole, because replacing single words would also change file names.
 
+import { count, exactBytes } from "./format.js";
+
 const GONE = "It may have been moved or deleted, or is no longer shared with you.";
 
 /** @type {[pattern: RegExp, message: string][]} */
 const MESSAGES = [
   [/^bucket \S+ does not exist/, `This folder does not exist. ${GONE}`],
   [/^object .* does not exist$/s, `This file does not exist. ${GONE}`],
-  [
-    /^(bucket|user) \S+ would exceed (its|their) quota/,
-    "The storage limit is reached. Delete files and empty the trash, choose “Thin history” in the settings if it is off, or ask an administrator for more space.",
-  ],
   [
     /^files, old versions and the trash together/,
     "Old versions and deleted files take too much space. The owner can empty the trash.",
@@ -50,6 +48,7 @@ const MESSAGES = [
   ],
 ];
 
+const QUOTA = /^(?:bucket|user) \S+ would exceed (?:its|their) quota of (\d+) (bytes|objects)/;
 const STORAGE_TERMS = /\b(buckets?|CIDs?|replicas?|class|blocks?|quorum)\b/;
 
 /**
@@ -57,6 +56,13 @@ const STORAGE_TERMS = /\b(buckets?|CIDs?|replicas?|class|blocks?|quorum)\b/;
  * @param {string} detail The peer's message, which is returned if it needs no rewording.
  */
 export function plainError(status, detail) {
+  const [, limit, unit] = QUOTA.exec(detail) ?? [];
+  if (unit === "objects") {
+    return `The limit of ${count(Number(limit), "file")} is reached. Delete files, or ask an administrator to raise it.`;
+  }
+  if (unit === "bytes") {
+    return `The storage limit of ${exactBytes(Number(limit))} is too small for this. Delete files and empty the trash, choose “Thin history” in the settings if it is off, or ask an administrator for more space.`;
+  }
   const known = MESSAGES.find(([pattern]) => pattern.test(detail));
   if (known) return known[1];
   if (!STORAGE_TERMS.test(detail)) return detail;

@@ -193,7 +193,7 @@ function describe(upload) {
         ],
       ];
     case "failed":
-      return [upload.error, control("Retry", [upload], retry)];
+      return [`${bytes(file.size)} · ${upload.error}`, control("Retry", [upload], retry)];
     case "cancelled":
       return ["Cancelled", control("Retry", [upload], retry)];
     case "skipped":
