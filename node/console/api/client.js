@@ -194,6 +194,25 @@ export async function request(method, url, options) {
 }
 
 /**
+ * Reads every page of a listing, and returns the rows in `field`.
+ * @template {string} Field
+ * @template {{ next: string | null } & Record<Field, unknown[]>} Page
+ * @param {Field} field
+ * @param {(after: string | undefined, signal: AbortSignal) => Promise<Page>} list
+ * @param {AbortSignal} signal
+ * @returns {Promise<Page[Field]>}
+ */
+export async function allPages(field, list, signal) {
+  let page = await list(undefined, signal);
+  const rows = page[field];
+  while (page.next) {
+    page = await list(page.next, signal);
+    rows.push(...page[field]);
+  }
+  return rows;
+}
+
+/**
  * @typedef {object} UploadOptions
  * @property {Record<string, string>} headers
  * @property {AbortSignal} signal

@@ -1,7 +1,8 @@
 // Files and folders that are shared with users and groups.
 
 import { personName } from "../lib/format.js";
-import { apiUrl, request } from "./client.js";
+import { allPages, apiUrl, request } from "./client.js";
+import { listBuckets } from "./objects.js";
 
 /** @import { DisplayNames } from "./types.js" */
 /** @typedef {{ user: string | null, group: string | null }} Recipient */
@@ -65,6 +66,19 @@ export async function listGiven(filter, signal) {
     after = page.next;
   } while (after);
   return shares;
+}
+
+/**
+ * Lists what anyone has shared with a group. An administrator sees others' shares only by bucket.
+ * @param {string} group
+ * @param {AbortSignal} signal
+ */
+export async function listGivenToGroup(group, signal) {
+  const shares = [];
+  for (const { name } of await allPages("buckets", listBuckets, signal)) {
+    shares.push(...(await listGiven({ bucket: name }, signal)));
+  }
+  return shares.filter((share) => share.group === group);
 }
 
 /**

@@ -1,6 +1,6 @@
 // Share links.
 
-import { PAGE_ROWS, apiUrl, request } from "./client.js";
+import { PAGE_ROWS, allPages, apiUrl, request } from "./client.js";
 
 /**
  * @typedef {object} Share
@@ -33,16 +33,8 @@ export function listShares(filter, signal) {
  * @param {{ bucket: string, key?: string }} filter
  * @param {AbortSignal} signal
  */
-export async function listAllShares(filter, signal) {
-  const links = [];
-  /** @type {string | undefined} */
-  let after;
-  do {
-    const page = await listShares({ ...filter, after }, signal);
-    links.push(...page.shares);
-    after = page.next ?? undefined;
-  } while (after);
-  return links;
+export function listAllShares(filter, signal) {
+  return allPages("shares", (after) => listShares({ ...filter, after }, signal), signal);
 }
 
 /**

@@ -142,6 +142,21 @@ export function card(title, content, actions) {
   </section>`;
 }
 
+/**
+ * Lists what a dialog's action affects, if anything.
+ * @param {string} title
+ * @param {string[]} items
+ */
+export function titledList(title, items) {
+  if (!items.length) return nothing;
+  return html`<div>
+    <strong>${title}</strong>
+    <ul class="failures" tabindex="0" aria-label=${title}>
+      ${items.map((item) => html`<li>${userText(item)}</li>`)}
+    </ul>
+  </div>`;
+}
+
 /** @param {Record<string, unknown>} entries */
 export function facts(entries) {
   const rows = Object.entries(entries).map(

@@ -1,4 +1,4 @@
-// The list of groups, and the members of one group.
+// The list of groups, and the members and shares of one group.
 
 import {
   GROUP_PREFIX,
@@ -6,24 +6,55 @@ import {
   createGroup,
   deleteGroup,
   getGroup,
+  listGrants,
   listGroups,
   removeMember,
 } from "../../api/access.js";
+import { listGivenToGroup } from "../../api/people.js";
 import { date, number, personName } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { grantsLink, withQuery } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
-import { button, emptyState, iconButton, loaded, pageHeader, userText } from "../../ui/elements.js";
+import {
+  button,
+  card,
+  emptyState,
+  iconButton,
+  loaded,
+  pageHeader,
+  titledList,
+  userText,
+} from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { table } from "../../ui/table.js";
+import { ACCESS_LABELS } from "../shared/people.js";
 
 /** @import { Group } from "../../api/accounts.js" */
 
 /** @param {string} name */
 function openGrants(name) {
   location.assign(grantsLink({ user: GROUP_PREFIX + name }));
+}
+
+/**
+ * Describes each grant and share that a group has.
+ * @param {string} name
+ * @param {AbortSignal} pageSignal
+ */
+function loadAccess(name, pageSignal) {
+  return new Resource(pageSignal, async (signal) => {
+    const { grants } = await listGrants({ bucket: "", user: GROUP_PREFIX + name }, signal);
+    const shares = await listGivenToGroup(name, signal);
+    return [
+      ...grants.map(({ bucket, access }) => `${ACCESS_LABELS[access]} all of ${bucket}`),
+      ...shares.map(
+        ({ bucket, key, access, creator }) =>
+          `${ACCESS_LABELS[access]} ${bucket}/${key}, shared by ${creator}`,
+      ),
+    ];
+  });
 }
 
 /** @type {import("../../lib/routes.js").Page} */
@@ -72,6 +103,7 @@ export function groupsPage(_params, signal) {
 export function groupPage(params, signal) {
   const name = params.get("name") ?? "";
   const group = new Resource(signal, (signal) => getGroup(name, signal));
+  const access = loadAccess(name, signal);
   const actions = [
     button("Grants", () => openGrants(name)),
     button("Add member", () => addDialog(name).then(group.reload), {
@@ -106,9 +138,16 @@ export function groupPage(params, signal) {
       ? table(members, (user) => user, columns)
       : emptyState("user", "No members", "Add the users who should have this group's access.");
 
+  /** @param {string[]} lines */
+  const accessList = (lines) =>
+    lines.length
+      ? table(lines, (line) => line, [{ title: "Access", kind: "name", cell: userText }])
+      : emptyState("folder", "Nothing is shared with this group", "Choose Share on a folder.");
+
   return () => html`
-    ${pageHeader(userText(`Group ${name}`), "Members have the group's grants in addition to their own.", actions)}
+    ${pageHeader(userText(`Group ${name}`), "Members have the group's grants and shares in addition to their own.", actions)}
     <div class="card">${loaded(group, "the group", content)}</div>
+    ${card("Shares and grants", loaded(access, "the group's shares", accessList))}
   `;
 }
 
@@ -123,15 +162,21 @@ function newGroupDialog() {
 }
 
 /** @param {string} name */
-function deleteDialog(name) {
-  return formDialog({
+async function deleteDialog(name) {
+  const closed = new AbortController();
+  const access = loadAccess(name, closed.signal);
+  await formDialog({
     title: "Delete group",
     action: "Delete",
     danger: true,
-    body: () =>
-      html`<p>Delete <b>${name}</b> and revoke its grants? Its members remain as users.</p>`,
+    isLoading: () => !access.value,
+    body: () => [
+      html`<p>Delete <b>${name}</b>? Its members remain as users.</p>`,
+      loaded(access, "the group's shares", (lines) => titledList("This access ends", lines)),
+    ],
     submit: () => deleteGroup(name),
   });
+  closed.abort();
 }
 
 /** @param {string} group */

@@ -1,5 +1,6 @@
 // Published folders: the section of the share dialog, and their list under "Shared by me".
 
+import { allPages } from "../../api/client.js";
 import { listFriends } from "../../api/friends.js";
 import {
   folderEvents,
@@ -131,15 +132,7 @@ export function publishSection(target, signal) {
  * @param {AbortSignal} signal
  */
 export async function listPublished(signal) {
-  /** @type {ShareTarget[]} */
-  const folders = [];
-  let after = "";
-  do {
-    const { buckets, next } = await listBuckets(after, signal);
-    for (const bucket of buckets.filter(({ access }) => access === "manage")) {
-      folders.push(...publishedFolders(bucket).map((key) => ({ bucket: bucket.name, key })));
-    }
-    after = next ?? "";
-  } while (after);
-  return folders;
+  return (await allPages("buckets", listBuckets, signal))
+    .filter(({ access }) => access === "manage")
+    .flatMap((bucket) => publishedFolders(bucket).map((key) => ({ bucket: bucket.name, key })));
 }
