@@ -115,7 +115,11 @@ export async function signIn(credentials) {
  * @param {string} password
  */
 export async function acceptInvitation(secret, password) {
-  await request("POST", apiUrl(["invitation", "accept"]), { body: { secret, password } });
+  const body = { secret, password };
+  /** @type {User} */
+  const { role } = await request("POST", apiUrl(["invitation", "accept"]), { body });
+  // The peer makes a home only for other users. After a failure, Files offers "Set up My files".
+  if (role === "admin") await requestHome("POST", undefined).catch(() => {});
   // The link is used up, so it leaves the history.
   history.replaceState(null, "", "#/files");
   session = undefined;

@@ -39,6 +39,7 @@ export interface Token {
   expired: boolean;
   access_key?: string;
   device?: boolean;
+  login?: boolean;
   made_by?: string;
 }
 

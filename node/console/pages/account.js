@@ -61,9 +61,11 @@ export function accountPage(params, signal) {
     const invite = password_changed
       ? action("Reset password", () => resetPasswordDialog(name))
       : action("Invite", () => inviteAgainDialog(name));
+    const link = password_changed ? "Reset link" : "Invitation";
+    const withdraw = `Revoke ${link.toLowerCase()}`;
     const administration = [
       sso.isLinked() || account.disabled_by ? nothing : invite,
-      invitation_expires ? action("Revoke invitation", () => withdrawDialog(name)) : nothing,
+      invitation_expires ? action(withdraw, () => withdrawDialog(withdraw, name)) : nothing,
       password_changed ? action("Remove password", () => removePasswordDialog(name)) : nothing,
     ];
     return html`${facts({
@@ -71,7 +73,7 @@ export function accountPage(params, signal) {
         "Display name": userText(account.display_name ?? "None"),
         ...(account.disabled_by && { State: badge(`Disabled by ${account.disabled_by}`, "bad") }),
         Password: password_changed ? `Set on ${date(password_changed)}` : "None",
-        ...(invitation_expires && { Invitation: `Open until ${date(invitation_expires)}` }),
+        ...(invitation_expires && { [link]: `Open until ${date(invitation_expires)}` }),
         Groups: groups.join(", ") || "None",
         ...(isTechnical() && {
           Access: html`<a href=${grantsLink({ user: name })}>Show grants</a>`,
@@ -204,10 +206,13 @@ function removePasswordDialog(name) {
   });
 }
 
-/** @param {string} name */
-function withdrawDialog(name) {
+/**
+ * @param {string} title
+ * @param {string} name
+ */
+function withdrawDialog(title, name) {
   return formDialog({
-    title: "Revoke invitation",
+    title,
     action: "Revoke",
     danger: true,
     body: () => html`<p>The link that was created for <b>${name}</b> stops working.</p>`,

@@ -1,25 +1,49 @@
 // Ready settings for a synced folder, a network drive and a phone's camera upload.
 // A device password is an API token whose label is the device's name.
 
-import { createToken } from "../api/access.js";
+import { createToken, listTokens } from "../api/access.js";
 import { linkOrigin, loginLink, rootFingerprint, trustUrl } from "../api/addresses.js";
+import { allPages } from "../api/client.js";
 import { homeBucket } from "../api/places.js";
 import { currentSession } from "../api/session.js";
 import { commandLine } from "../lib/command.js";
 import { date } from "../lib/format.js";
 import { html, keyed, nothing } from "../lib/lit.js";
-import { redraw } from "../lib/view.js";
+import { Resource } from "../lib/resource.js";
 import { formDialog } from "../ui/dialog.js";
-import { button, card, notice, pageHeader } from "../ui/elements.js";
+import { button, card, loaded, notice, pageHeader, userText } from "../ui/elements.js";
 import { copyField, field } from "../ui/forms.js";
 import { linkReach } from "../ui/reach.js";
+import { table } from "../ui/table.js";
+import { revokeDialog } from "./admin/tokens.js";
+
+/** @import { Token } from "../api/types.js" */
 
 /** @type {import("../lib/routes.js").Page} */
-export function devicesPage() {
+export function devicesPage(_params, signal) {
   const user = currentSession()?.user.name ?? "";
-  const syncPassword = devicePassword(user, "My computer");
-  const drivePassword = devicePassword(user, "My network drive");
-  const cameraPassword = devicePassword(user, "My phone");
+  const devices = new Resource(signal, async (signal) =>
+    (await allPages("tokens", listTokens, signal)).filter(
+      (token) => token.user === user && (token.device || token.login),
+    ),
+  );
+  const syncPassword = devicePassword(user, "My computer", devices.reload);
+  const drivePassword = devicePassword(user, "My network drive", devices.reload);
+  const cameraPassword = devicePassword(user, "My phone", devices.reload);
+
+  /** @param {Token} token */
+  const revoke = (token) =>
+    button("Revoke", () => revokeDialog(token).then(devices.reload), { style: "small" });
+
+  /** @param {Token[]} tokens */
+  const deviceTable = (tokens) =>
+    tokens.length
+      ? table(tokens, ({ id }) => id, [
+          { title: "Device", kind: "name", cell: ({ label }) => userText(label || "(no name)") },
+          { title: "Connected", cell: ({ created }) => date(created) },
+          { title: "Actions", kind: "controls", cell: revoke },
+        ])
+      : html`<p class="padded muted">No devices are connected.</p>`;
 
   function syncedFolder() {
     const remote = `shoal://${homeBucket() || "BUCKET"}`;
@@ -68,10 +92,11 @@ export function devicesPage() {
     );
 
   return () => html`
-    ${pageHeader("Connect a device", html`<p>Give each device its own password. If you lose one, <a href="#/tokens">revoke its password</a>.</p>`)}
+    ${pageHeader("Connect a device", "Give each device its own password. If you lose one, revoke it under Your devices.")}
     ${linkReach({ explainsTrust: true })}
     ${linkOrigin().startsWith("https:") ? trustStep() : notice("warn", "Without HTTPS, passwords and files are sent unencrypted.")}
     <div class="halves">${syncedFolder()} ${networkDrive()} ${cameraUpload()} ${homeScreen()}</div>
+    ${card("Your devices", loaded(devices, "your devices", deviceTable))}
   `;
 }
 
@@ -112,8 +137,9 @@ function setting(label, value) {
  * Returns a view that offers to create a password, and then shows it until the page closes.
  * @param {string} user
  * @param {string} suggestedName
+ * @param {() => unknown} reload
  */
-function devicePassword(user, suggestedName) {
+function devicePassword(user, suggestedName, reload) {
   let password = "";
   let lifetime = "";
   const create = () =>
@@ -131,7 +157,7 @@ function devicePassword(user, suggestedName) {
           ? `It works until ${date(expires)}. Each sign-in here extends that.`
           : "";
       },
-    }).then(redraw);
+    }).then(reload);
   return () => [
     password
       ? [

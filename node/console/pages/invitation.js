@@ -14,6 +14,7 @@ import { chosenPassword, newPasswordFields } from "../ui/passwords.js";
 /** @type {import("../lib/routes.js").Page} */
 export function invitationPage(params, signal) {
   const secret = params.get("secret") ?? "";
+  const isReset = params.has("reset");
   const invitation = new Resource(signal, (signal) =>
     checkInvitation(secret, signal).catch(ifDenied(null)),
   );
@@ -46,8 +47,9 @@ export function invitationPage(params, signal) {
   /** @param {import("../api/accounts.js").Invitation} invitation */
   const fields = ({ user, expires }) =>
     html`<div class="stack">
-      <h1>Welcome to Shoal</h1>
+      <h1>${isReset ? "Reset your password" : "Welcome to Shoal"}</h1>
       <p>Choose a password. From now on, sign in with it and the user name <b>${user}</b>.</p>
+      ${isReset ? html`<p>Devices that you set up with the old password must be connected again.</p>` : nothing}
       ${newPasswordFields(user)} ${failure && notice("bad", failure)}
       <button class="primary" aria-disabled=${busy}>
         ${busy ? html`<span class="spinner"></span>` : nothing}Set password

@@ -19,7 +19,7 @@ const PERSONAL = [
     label: "Connect a device",
     route: "devices",
     icon: "phone",
-    hint: "Synced folder, network drive, camera upload",
+    hint: "Set up a phone or computer, or revoke a lost one",
   },
 ];
 

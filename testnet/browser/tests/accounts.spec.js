@@ -106,6 +106,13 @@ test("an invitation lasts 7 days, or as long as chosen", async ({ ui, cluster })
   expect(await invite("imre", "In 1 day")).toBe(1);
 });
 
+test("an invited administrator starts in My files", async ({ ui, cluster }) => {
+  await cluster.api("POST", "users", { name: "deputy", admin: true });
+  const { path } = await cluster.api("POST", "users/deputy/invitation", {});
+  await acceptInvitation(ui, cluster.url + path, PASSWORD);
+  await expect(ui.page.getByRole("banner")).toContainText("Administrator");
+});
+
 test("an administrator resets a forgotten password", async ({ ui, visitor, cluster, request }) => {
   await createUser(cluster, "isak");
   async function signInStatus(password) {
@@ -115,9 +122,14 @@ test("an administrator resets a forgotten password", async ({ ui, visitor, clust
   await ui.signIn("users");
   await ui.link("isak").click();
   await ui.click("Reset password");
-  const { link } = await readInvitation(ui);
+  const link = await ui.dialog.getByLabel("Link", { exact: true }).inputValue();
+  await expect(ui.dialog.getByLabel("Message", { exact: true })).toHaveValue(/^You can reset your/);
   await ui.capture("reset-password");
+  await ui.complete("Done");
+  await expect(ui.button("Revoke reset link")).toBeVisible();
   expect(await signInStatus(PASSWORD)).toBe(200);
+  await visitor.page.goto(link);
+  await expect(visitor.page.getByRole("heading")).toHaveText("Reset your password");
   await acceptInvitation(visitor, link, "battery staple");
   expect(await signInStatus(PASSWORD)).toBe(401);
 });
@@ -255,6 +267,29 @@ test("one grant serves a group", async ({ ui, page, cluster }) => {
   await ui.link("Settings").click();
   await expect(ui.tool("Account")).toBeVisible();
   await expect(ui.tool("Groups")).toBeHidden();
+});
+
+test("a group's page and its deletion list what it can open", async ({ ui, cluster }) => {
+  const conductor = await createMember(cluster, "conductor");
+  await conductor.put(conductor.home, "Scores/a.txt", "la");
+  await cluster.api("POST", "groups", { name: "band" });
+  await cluster.api("PUT", "buckets/rehearsals");
+  await cluster.api("PUT", "grants/rehearsals/@band", { access: "read" });
+  const share = { bucket: conductor.home, key: "Scores/", group: "band", access: "write" };
+  await conductor.api("POST", "file-grants", share);
+  const access = [
+    "Can view all of rehearsals",
+    "Can edit home-conductor/Scores/, shared by conductor",
+  ];
+  await ui.signIn("group", { name: "band" });
+  await expect(ui.region("Shares and grants").getByRole("cell")).toHaveText(access);
+  await ui.screenshot("group-shares");
+  await ui.open("groups");
+  await ui.click("Delete band");
+  await expect(ui.dialog.getByRole("listitem")).toHaveText(access);
+  await ui.screenshot("delete-group");
+  await ui.complete("Delete");
+  await expect(ui.link("band")).toBeHidden();
 });
 
 testWithOwnCluster(3)(

@@ -110,6 +110,14 @@ test("a user works in My files without meeting a storage term", async ({
       data: "snap",
     });
     expect(await nora.text(nora.home, "snap.txt")).toBe("snap");
+
+    const devices = ui.region("Your devices");
+    await expect(devices.getByRole("row")).toHaveText([/Device/, /My phone/]);
+    await ui.screenshot("devices", true);
+    await ui.click("Revoke", devices);
+    await ui.complete("Revoke");
+    await check("No devices");
+    expect((await nora.api("GET", "tokens")).tokens).toMatchObject([{ label: "Laptop" }]);
   });
 
   await test.step("errors and banners", async () => {
@@ -117,7 +125,11 @@ test("a user works in My files without meeting a storage term", async ({
     await cluster.api("PATCH", `buckets/${nora.home}`, { quota_objects: 1 });
     await ui.link("Files").click();
     await ui.upload("extra.txt", "too much");
-    await check("The storage limit is reached");
+    await check("8 B · The limit of 1 file is reached");
+    await cluster.api("PATCH", `buckets/${nora.home}`, { quota_objects: 0, quota_bytes: 1000 });
+    await ui.closeUploads();
+    await ui.upload("extra.txt", "x".repeat(2048));
+    await check("2 KiB · The storage limit of 1 kB is too small");
     await ui.open("folder", { bucket: "missing" });
     await check("This folder does not exist");
 
@@ -279,7 +291,7 @@ test("New folder at the top level creates the folder in My files, and says so", 
   await ui.signIn();
   await ui.click("New folder");
   await expect(ui.button("New bucket")).toBeHidden();
-  await expect(ui.dialog).toContainText(/created in My files.*no longer see your pins/s);
+  await expect(ui.dialog).toContainText("created in My files");
   await ui.inspect("new-home-folder");
   await ui.submit("Create", { Name: ".." });
   await expect(ui.dialog.getByRole("alert")).toContainText("cannot be named");

@@ -46,7 +46,7 @@ test("a cluster in use gets a home only on request", async ({ ui, page, cluster 
   await ui.signIn();
   await expectNoHome();
   await ui.click("Set up My files");
-  await expect(ui.dialog).toContainText("no longer see your pins");
+  await expect(ui.dialog).toContainText("only you and the administrators");
   await ui.inspect("new-home-dialog");
   await ui.complete("Set up");
   await expect(page.getByText("0 B used")).toBeVisible();
@@ -101,8 +101,10 @@ test("a person is named, disabled, enabled, signed out and deleted", async ({ ui
   await ui.open("users");
   await ui.act("Delete", "ann");
   await expect(ui.dialog).toContainText("home-ann/Plans/, shared with bob");
+  await ui.complete("Cancel");
+  await ui.act("Hand over", "ann");
   await ui.capture("handover");
-  await ui.submit("Delete", { "Hand over to": "admin" });
+  await ui.submit("Hand over and delete", { "Hand over to": "admin" });
   await expect(ui.dialog).toContainText("Handed over");
   await ui.complete("Done");
   await expect(ui.link("ann")).toBeHidden();

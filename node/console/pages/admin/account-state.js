@@ -1,27 +1,13 @@
-// The dialogs that disable, enable and delete a user.
+// The dialogs that disable, enable, hand over and delete a user.
 
 import { changeState, deleteUser, handOver, listSharesOf } from "../../api/access.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { formDialog, infoDialog } from "../../ui/dialog.js";
-import { loaded, notice, userText } from "../../ui/elements.js";
+import { loaded, notice, titledList } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 
 /** @import { Given } from "../../api/accounts.js" */
-
-/**
- * @param {string} title
- * @param {string[]} items
- */
-function titledList(title, items) {
-  if (!items.length) return nothing;
-  return html`<div>
-    <strong>${title}</strong>
-    <ul class="failures" tabindex="0" aria-label=${title}>
-      ${items.map((item) => html`<li>${userText(item)}</li>`)}
-    </ul>
-  </div>`;
-}
 
 /** @param {Given} given */
 function describe({ kind, bucket, key, recipient }) {
@@ -73,53 +59,54 @@ export function enableDialog(name) {
 }
 
 /** @param {string} name */
+export async function handOverDialog(name) {
+  let report;
+  await formDialog({
+    title: "Hand over",
+    action: "Hand over and delete",
+    danger: true,
+    body: () => [
+      html`<p>
+        Give the files, shares and links of <b>${name}</b> to another user, and delete the account?
+        This cannot be undone.
+      </p>`,
+      field("Hand over to", "to", { hint: "The user name of the new owner." }),
+    ],
+    async submit(value) {
+      const to = value("to").trim();
+      const { buckets, passed, ended, was_disabled } = await handOver(name, to);
+      const resumed = `${name} was disabled. Their links stay off, but their follows work again.`;
+      report = [
+        html`<p>What ${name} owned now belongs to <b>${to}</b>, under Other folders or Pins.</p>`,
+        was_disabled ? notice("warn", resumed) : nothing,
+        titledList("Handed over", [
+          ...buckets,
+          ...passed.map((it) => `${describe(it)}, now managed by ${it.giver}`),
+        ]),
+        titledList("Ended", ended.map(describe)),
+      ];
+    },
+  });
+  if (report) await infoDialog("User deleted", report);
+}
+
+/** @param {string} name */
 export async function deleteUserDialog(name) {
   const closed = new AbortController();
   const given = new Resource(closed.signal, (signal) => listSharesOf(name, signal));
-  let report;
   await formDialog({
     title: "Delete user",
     action: "Delete",
     danger: true,
+    isLoading: () => !given.value,
     body: () => [
       html`<p>
         Delete <b>${name}</b> and revoke their password, tokens and grants? This cannot be undone.
+        If they have files, choose <b>Hand over</b> instead.
       </p>`,
-      field("Hand over to", "to", {
-        optional: true,
-        hint: "The user who gets their files, shares and links. Required if they have files.",
-      }),
-      loaded(given, "their shares", ({ shares }) =>
-        titledList("Without a handover, these end", shares.map(describe)),
-      ),
+      loaded(given, "their shares", ({ shares }) => titledList("These end", shares.map(describe))),
     ],
-    async submit(value) {
-      const to = value("to").trim();
-      if (to) {
-        const { buckets, passed, ended, was_disabled } = await handOver(name, to);
-        report = [
-          html`<p>What ${name} owned now belongs to <b>${to}</b>, under Other folders or Pins.</p>`,
-          was_disabled
-            ? notice(
-                "warn",
-                `${name} was disabled, but the links and follows that were handed over work again.`,
-              )
-            : nothing,
-          titledList("Handed over", [
-            ...buckets,
-            ...passed.map((it) => `${describe(it)}, now managed by ${it.giver}`),
-          ]),
-          titledList("Ended", ended.map(describe)),
-        ];
-        return;
-      }
-      if (!given.value && (await listSharesOf(name, closed.signal)).shares.length) {
-        await given.reload();
-        throw new Error("Check the shares that would end, then try again.");
-      }
-      await deleteUser(name);
-    },
+    submit: () => deleteUser(name),
   });
   closed.abort();
-  if (report) await infoDialog("User deleted", report);
 }

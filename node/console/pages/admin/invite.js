@@ -80,8 +80,11 @@ export async function inviteAgainDialog(name) {
  */
 export async function resetPasswordDialog(name) {
   try {
-    const invitation = await invite(name, DEFAULT_LIFETIME_DAYS);
-    const note = html`<p>The old password works until ${name} chooses a new one.</p>`;
+    const invitation = await invite(name, DEFAULT_LIFETIME_DAYS, true);
+    const note = html`<p>
+      The old password works until ${name} chooses a new one. That also ends the logins, device
+      passwords and keys that were made with it.
+    </p>`;
     await infoDialog("Reset password", [note, invitation]);
   } catch (error) {
     toastError(`Cannot create a link for ${name}`, error);
@@ -96,30 +99,35 @@ function lifetimeField() {
  * Creates an invitation, and returns the view from which it is copied.
  * @param {string} user
  * @param {number} lifetimeDays
+ * @param {boolean} isReset Changes only the wording, of the message and of the link's page.
  */
-async function invite(user, lifetimeDays) {
+async function invite(user, lifetimeDays, isReset = false) {
   const { path, expires } = await createInvitation(user, lifetimeDays * DAY_MS);
   await refreshAddresses();
-  const link = linkOrigin() + path;
+  const link = linkOrigin() + path + (isReset ? "&reset=true" : "");
   return [
     html`<p>
       Send this message to ${user}. The first person to open its link gets the account. Copy it now:
       it is shown only once.
     </p>`,
-    copyMessage("Invitation", invitationMessage(user, link, expires)),
+    copyMessage(
+      isReset ? "Message" : "Invitation",
+      invitationMessage(user, link, expires, isReset),
+    ),
     copyField("Link", link, "Copy link"),
     linkReach({ explainsTrust: true }),
   ];
 }
 
 /**
- * `shoal user invite` prints the same text. The trust page loads over plain HTTP, so its address
- * must not carry the invitation's secret.
+ * `shoal user invite` prints the same invitation. The trust page loads over plain HTTP, so its
+ * address must not carry the invitation's secret.
  * @param {string} user
  * @param {string} link
  * @param {string} expires
+ * @param {boolean} isReset
  */
-function invitationMessage(user, link, expires) {
+function invitationMessage(user, link, expires, isReset) {
   const trust = trustUrl();
   const trustStep = [
     "First, open this page on your device and install the certificate:",
@@ -129,10 +137,10 @@ function invitationMessage(user, link, expires) {
     "",
   ];
   return [
-    `You are invited to Shoal. Your user name is ${user}.`,
+    `${isReset ? "You can reset your Shoal password" : "You are invited to Shoal"}. Your user name is ${user}.`,
     "",
     ...(trust ? trustStep : []),
-    `${trust ? "Then open" : "Open"} this link and choose your password:`,
+    `${trust ? "Then open" : "Open"} this link and choose your ${isReset ? "new " : ""}password:`,
     link,
     `The link works once, until ${date(expires)}. Keep it private.`,
   ].join("\n");

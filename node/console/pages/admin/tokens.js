@@ -150,7 +150,7 @@ export async function newTokenDialog(user) {
 }
 
 /** @param {Token} token */
-function revokeDialog(token) {
+export function revokeDialog(token) {
   return formDialog({
     title: token.access_key ? "Revoke S3 key" : "Revoke token",
     action: "Revoke",

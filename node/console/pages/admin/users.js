@@ -10,7 +10,7 @@ import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.j
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
 import { pager, table } from "../../ui/table.js";
-import { deleteUserDialog, disableDialog, enableDialog } from "./account-state.js";
+import { deleteUserDialog, disableDialog, enableDialog, handOverDialog } from "./account-state.js";
 import { inviteDialog } from "./invite.js";
 import { newTokenDialog } from "./tokens.js";
 
@@ -68,6 +68,7 @@ export function usersPage(_params, signal) {
             icon: "signOut",
             run: () => disableDialog(name).then(pages.reload),
           },
+          { label: "Hand over", icon: "share", run: () => handOverDialog(name).then(pages.reload) },
           {
             label: "Delete",
             icon: "trash",
@@ -95,7 +96,7 @@ function roleBadge({ role, restricted }) {
 
 /** @param {Account} user */
 function passwordState({ password_changed, invitation_expires }) {
-  if (invitation_expires) return badge("Invited", "info");
+  if (invitation_expires) return badge(password_changed ? "Reset offered" : "Invited", "info");
   return password_changed ? "Set" : "None";
 }
 

@@ -1,21 +1,15 @@
-// Creates a missing home, and folders in the home. A home changes what other users see, so creating
-// one needs a confirmation unless the cluster is unused.
+// Creates a missing home, and folders in the home.
 
 import { listAudit, listUsers } from "../../api/access.js";
 import { NameCheck, checkPath } from "../../api/names.js";
 import { homeBucket } from "../../api/places.js";
 import { createHome, isAdmin } from "../../api/session.js";
-import { html, nothing } from "../../lib/lit.js";
+import { html } from "../../lib/lit.js";
 import { folderLink } from "../../lib/routes.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 import { asPrefix, openNewFolder } from "./dialogs.js";
-
-export const HOME_EFFECT = html`<p>
-  Once you have My files, unrestricted users no longer see your pins, or the details of failed
-  background jobs. Access to existing buckets stays the same.
-</p>`;
 
 /**
  * Opens a new home for an administrator who is the only user and has never removed a bucket.
@@ -40,11 +34,10 @@ async function requireHome() {
  */
 export function newHomeFolderDialog(use = openNewFolder) {
   const hint = "The folder is created in My files. It is private until you share it.";
-  const effect = homeBucket() ? nothing : HOME_EFFECT;
   return formDialog({
     title: "New folder",
     action: "Create",
-    body: () => [field("Name", "name", { hint }), effect],
+    body: () => field("Name", "name", { hint }),
     async submit(value, signal) {
       const prefix = asPrefix(value("name"));
       // A refused name must not leave a new home behind.
@@ -62,10 +55,9 @@ export function newHomeDialog() {
     action: "Set up",
     body: () =>
       html`<p>
-          My files is a new folder that only you and the administrators can open. It keeps deleted
-          files for 30 days.
-        </p>
-        ${HOME_EFFECT}`,
+        My files is a new folder that only you and the administrators can open. It keeps deleted
+        files for 30 days.
+      </p>`,
     async submit() {
       location.assign(folderLink(await requireHome()));
     },

@@ -19,7 +19,6 @@ import { isFriendsOnly } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { loaded, userText } from "../../ui/elements.js";
 import { checkbox, field, sizeField } from "../../ui/forms.js";
-import { HOME_EFFECT } from "../files/new-home.js";
 import { originName } from "./location.js";
 
 /** @import { Follow, NamedOrigin } from "../../api/types.js" */
@@ -72,7 +71,7 @@ export async function followDialog(origin, from) {
     return html`<div class="stack">
       <p>It has ${isWhole ? nothing : "at least"} ${count(files, "file")} (${bytes(size)}).</p>
       ${field("New folder in My files", "folder", { value: suggestedName })}
-      ${homeBucket() ? nothing : HOME_EFFECT} ${sizeField("Size limit", limit)} ${LIMIT_HINT}
+      ${sizeField("Size limit", limit)} ${LIMIT_HINT}
       ${checkbox(`Publish my copy to ${isFriendsOnly() ? "my friends" : "everyone"}`, "publish", false)}
       ${checkbox("Start from files that are already in that folder", "adopt", false)}
     </div>`;
