@@ -3,7 +3,7 @@
 import { PAGE_ROWS, apiUrl, request } from "./client.js";
 
 /** @import { Account, BrowserSession, Given, Group, Invitation } from "./accounts.js" */
-/** @import { AuditRecord, DisplayNames, Grant, PageOf, Quota, Token, User } from "./types.js" */
+/** @import { AuditRecord, DisplayNames, Grant, NewToken, PageOf, Quota, Token, User } from "./types.js" */
 
 /** Precedes a group's name wherever a grant names a user. */
 export const GROUP_PREFIX = "@";
@@ -213,7 +213,7 @@ export function listTokens(after, signal) {
 }
 
 /**
- * @param {{ user: string, label: string, expires_in_ms?: number }} body
+ * @param {NewToken} body
  * @param {{ device?: boolean }} [query] What a device password creates ends with it.
  * @returns {Promise<{ token: string, expires?: string | null }>}
  */
@@ -222,11 +222,21 @@ export function createToken(body, query) {
 }
 
 /**
- * @param {{ user: string, label: string, expires_in_ms?: number }} body
+ * @param {NewToken} body
  * @returns {Promise<{ access_key: string, secret_key: string }>}
  */
 export function createS3Key(body) {
   return request("POST", apiUrl(["s3-keys"]), { body });
+}
+
+/**
+ * Lists the tokens and other things that a revocation also ends, and the keys that stay.
+ * @param {string} id
+ * @param {AbortSignal} signal
+ * @returns {Promise<{ tokens: Token[], others: string[], staying: Token[] }>}
+ */
+export function listDependents(id, signal) {
+  return request("GET", apiUrl(["tokens", id, "dependents"]), { signal });
 }
 
 /** @param {string} id */

@@ -40,7 +40,18 @@ export interface Token {
   access_key?: string;
   device?: boolean;
   login?: boolean;
+  /** `own-files`, `bucket:NAME`, `metrics` or `admin`. */
+  scope?: string;
   made_by?: string;
+}
+
+export interface NewToken {
+  user: string;
+  label: string;
+  expires_in_ms?: number;
+  admin?: boolean;
+  bucket?: string;
+  metrics?: boolean;
 }
 
 export interface Grant {
@@ -67,6 +78,7 @@ export interface BucketSettings {
   class?: string;
   index_contents?: boolean;
   thin_history?: boolean;
+  private?: boolean;
 }
 
 export interface ClassPreview {
@@ -100,6 +112,9 @@ export interface Bucket {
   website: boolean;
   index_contents?: boolean;
   thin_history?: boolean;
+  /** Unless this is true, unrestricted users can read the bucket. */
+  private?: boolean;
+  home?: boolean;
   counted_bytes?: number;
   scanning: boolean;
   /** Empty if the bucket's policy hides it. */
@@ -421,6 +436,7 @@ export interface ClusterOptions {
   wait_for_zones: boolean;
   list_people?: boolean;
   audience: Audience;
+  audience_pending?: boolean;
 }
 
 export interface FsckPage extends PageOf<"problems", { state: string }> {

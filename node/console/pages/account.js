@@ -135,15 +135,21 @@ function clientOf({ client }) {
 /** @param {Account} account */
 function passwordDialog({ name, password_changed }) {
   const needsCurrent = password_changed && !isAdmin();
+  const isOwn = name === currentSession()?.user.name;
+  const reset = "The logins, device passwords and keys that were made with the old password end.";
+  const change = html`Your other uses of <code>shoal login</code> end too.
+    ${isAdmin() ? "If you signed in here with a token, so does all that was made with the old password." : nothing}`;
   return formDialog({
     title: password_changed ? "Change password" : "Set password",
     action: "Save",
     body: () => [
       needsCurrent ? passwordField("Current password", "current") : nothing,
       newPasswordFields(name),
-      name === currentSession()?.user.name
-        ? html`<p>This signs you out of all other browsers.</p>`
-        : html`<p>This signs <b>${name}</b> out of every browser.</p>`,
+      html`<p>
+        This signs
+        ${isOwn ? "you out of all other browsers" : html`<b>${name}</b> out of every browser`}.
+        ${password_changed && (isOwn ? change : reset)}
+      </p>`,
       checkbox("Also sign out devices, and revoke tokens and S3 keys", "devices", false),
     ],
     async submit(value) {
@@ -199,8 +205,8 @@ function removePasswordDialog(name) {
     danger: true,
     body: () =>
       html`<p>
-        Remove the password of <b>${name}</b> and end their sessions? They then need a token or an
-        invitation to sign in.
+        Remove the password of <b>${name}</b> and end their sessions? The logins, device passwords
+        and keys that were made with it end too. They then need a token or an invitation to sign in.
       </p>`,
     submit: () => removePassword(name),
   });

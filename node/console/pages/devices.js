@@ -5,14 +5,14 @@ import { createToken, listTokens } from "../api/access.js";
 import { linkOrigin, loginLink, rootFingerprint, trustUrl } from "../api/addresses.js";
 import { allPages } from "../api/client.js";
 import { homeBucket } from "../api/places.js";
-import { currentSession } from "../api/session.js";
+import { currentSession, isAdmin } from "../api/session.js";
 import { commandLine } from "../lib/command.js";
 import { date } from "../lib/format.js";
 import { html, keyed, nothing } from "../lib/lit.js";
 import { Resource } from "../lib/resource.js";
 import { formDialog } from "../ui/dialog.js";
 import { button, card, loaded, notice, pageHeader, userText } from "../ui/elements.js";
-import { copyField, field } from "../ui/forms.js";
+import { checkbox, copyField, field } from "../ui/forms.js";
 import { linkReach } from "../ui/reach.js";
 import { table } from "../ui/table.js";
 import { revokeDialog } from "./admin/tokens.js";
@@ -146,10 +146,15 @@ function devicePassword(user, suggestedName, reload) {
     formDialog({
       title: "New device password",
       action: "Create",
-      body: () => field("Device name", "label", { value: suggestedName }),
+      body: () => [
+        field("Device name", "label", { value: suggestedName }),
+        isAdmin()
+          ? checkbox("Let it administer Shoal and open everyone's files", "admin", false)
+          : nothing,
+      ],
       async submit(value) {
         const { token, expires } = await createToken(
-          { user, label: value("label") },
+          { user, label: value("label"), admin: Boolean(value("admin")) },
           { device: true },
         );
         password = token;

@@ -204,6 +204,25 @@ test("a revocation signs the user out in plain words", async ({
   }
 });
 
+test("revoking a login first lists what was made with it", async ({ ui, cluster, request }) => {
+  await createUser(cluster, "jutta");
+  const data = { user: "jutta", password: PASSWORD, label: "Lost laptop" };
+  const options = { headers: { "X-Shoal-CSRF": "1" }, data };
+  const { token } = await (await request.post(`${cluster.url}/api/v1/login`, options)).json();
+  const laptop = Object.assign(Object.create(cluster), { token });
+  await laptop.api("POST", "s3-keys", { label: "Laptop backup" });
+  await ui.open("devices");
+  await enterPassword(ui, "jutta", PASSWORD);
+  await ui.click("Revoke", ui.row("Lost laptop"));
+  await expect(ui.dialog.getByRole("list", { name: /end too/ })).toHaveText(
+    "Laptop backup, of jutta",
+  );
+  await ui.inspect("revoke-login");
+  await ui.complete("Revoke");
+  const { tokens } = await cluster.api("GET", "tokens?limit=1000");
+  expect(tokens.filter(({ user }) => user === "jutta")).toEqual([]);
+});
+
 test("the next user of a tab finds nothing of the last", async ({
   ui,
   page,

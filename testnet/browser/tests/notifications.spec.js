@@ -5,7 +5,7 @@ import { expect, testWithOwnCluster } from "../support/fixtures.js";
 const own = testWithOwnCluster(1);
 
 // The bucket stays empty, so nothing is sent to the URL.
-own("a webhook is created, chosen for a bucket and deleted", async ({ ui }) => {
+own("a webhook is created, chosen for a bucket and deleted", async ({ ui, expectedErrors }) => {
   const stored = () => ui.cluster.api("GET", "buckets/scans/notification");
   await ui.cluster.api("PUT", "buckets/scans");
   await ui.signIn("webhooks");
@@ -35,6 +35,11 @@ own("a webhook is created, chosen for a bucket and deleted", async ({ ui }) => {
   await ui.dialog.getByRole("textbox", { name: "Authorization header" }).fill("Bearer t");
   await ui.complete("Save");
   expect((await saving).postDataJSON().authorization).toBe("Bearer t");
+  expectedErrors.push(/status of 400.*webhooks/);
+  await ui.click("Edit indexer");
+  await ui.submit("Save", { URL: "https://other.invalid/events" });
+  await expect(ui.dialog.getByRole("alert")).toContainText("for another server");
+  await ui.complete("Save", { "Authorization header": "Bearer u" });
   await ui.click("Delete indexer");
   await expect(ui.dialog).toContainText("1 bucket rule");
   await ui.complete("Delete");

@@ -20,14 +20,15 @@ test("an administrator sets up a provider, a new user signs in and another links
   await expect(ui.page.getByLabel("Redirect URI")).toHaveValue(`${cluster.url}/`);
   await ui.click("Set up");
   await ui.expectAccessible();
-  await ui.complete("Save", {
+  await ui.submit("Save", {
     Name: "Acme",
     "Issuer URL": provider.issuer,
     "Client ID": "shoal",
     "Client secret": "walrus",
-    "Required group": "Staff",
     "Quota of new users": "5 GiB",
   });
+  await expect(ui.dialog.getByRole("alert")).toContainText("Either enter a required group");
+  await ui.complete("Save", { "Required group": "Staff" });
   const settings = await cluster.api("GET", "oidc/provider");
   expect(settings.provider.scopes).toBe("openid profile email groups offline_access");
   await cluster.api("PATCH", "oidc/provider", { scopes: "openid profile email" });
@@ -87,6 +88,11 @@ test("an administrator sets up a provider, a new user signs in and another links
   await expect(visitor.region("Single sign-on")).toContainText(provider.issuer);
   await expect(visitor.button("Set password")).toBeHidden();
   await page.goto("about:blank");
+
+  await ui.click("Edit");
+  await ui.dialog.getByLabel("Admit everyone").check();
+  await ui.complete("Save", { "Required group": "" });
+  await expect(ui.region("Provider")).toContainText("Everyone with an account");
 
   await ui.open("account", { user: "bob" });
   await ui.click("Unlink");

@@ -59,6 +59,29 @@ test("a cluster in use gets a home only on request", async ({ ui, page, cluster 
   await expectNoHome();
 });
 
+test("an administrator's keys have only the powers that were asked for", async ({
+  ui,
+  cluster,
+}) => {
+  await ui.signIn("devices");
+  for (const name of ["Synced folder", "Camera upload"]) {
+    await ui.click("Create device password", ui.region(name));
+    if (name === "Synced folder") await ui.dialog.getByLabel("Let it administer").check();
+    await ui.complete("Create");
+  }
+  await ui.open("tokens");
+  await ui.click("New token");
+  await ui.dialog.getByLabel("Only for reading metrics").check();
+  await ui.submit("Create", { Label: "Prometheus" });
+  await ui.complete("Done");
+  await expect(ui.row("Prometheus")).toContainText("Only metrics");
+  expect((await cluster.api("GET", "tokens")).tokens.slice(-3)).toMatchObject([
+    { label: "My computer", scope: "admin" },
+    { label: "My phone", scope: "own-files" },
+    { label: "Prometheus", scope: "metrics" },
+  ]);
+});
+
 test("a new password signs out devices only on request", async ({ ui, cluster }) => {
   const ann = await createMember(cluster, "ann");
   const password = { "New password": "correct horse", "Repeat it": "correct horse" };

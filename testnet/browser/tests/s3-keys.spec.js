@@ -12,9 +12,12 @@ async function listBuckets(endpoint, accessKey, secretKey) {
 }
 
 test("an S3 key is shown once and works until it is revoked", async ({ ui, page, cluster }) => {
+  for (const name of ["nightly", "not-nightly"]) await cluster.api("PUT", `buckets/${name}`);
   await ui.signIn("tokens");
   await ui.click("New S3 key");
-  await ui.submit("Create", { Label: "nightly backup" });
+  await expect(ui.dialog.getByLabel("Bucket", { exact: true })).toHaveAttribute("required");
+  await ui.inspect("new-s3-key");
+  await ui.submit("Create", { Label: "nightly backup", Bucket: "nightly" });
   const accessKey = await page.getByLabel("Access key", { exact: true }).inputValue();
   const secretKey = await page.getByLabel("Secret key", { exact: true }).inputValue();
   const endpoint = cluster.nodes[0].s3;
@@ -29,6 +32,8 @@ test("an S3 key is shown once and works until it is revoked", async ({ ui, page,
   expect(await page.content()).not.toContain(secretKey);
   const list = () => listBuckets(cluster.nodes[1].s3, accessKey, secretKey);
   expect(await list()).toContain("ListAllMyBucketsResult");
+  expect(await list()).not.toContain("not-nightly");
+  await expect(ui.row("nightly backup")).toContainText("Only nightly");
 
   await ui.click("Revoke", ui.row("nightly backup"));
   await ui.complete("Revoke");
@@ -39,6 +44,7 @@ test("an S3 key is shown once and works until it is revoked", async ({ ui, page,
 testWithOwnCluster(1, ["--s3=off"])("the key dialog says that S3 is off", async ({ ui, page }) => {
   await ui.signIn("tokens");
   await ui.click("New S3 key");
+  await ui.dialog.getByLabel("Access", { exact: true }).selectOption("own-files");
   await ui.submit("Create");
   await expect(page.getByRole("alert")).toContainText("S3 is off on this peer");
   await expect(page.getByLabel("rclone configuration")).toBeHidden();

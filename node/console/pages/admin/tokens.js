@@ -1,19 +1,27 @@
 // API tokens and S3 keys. Administrators manage all of them, and other users their own.
 
-import { createS3Key, createToken, listTokens, revokeToken } from "../../api/access.js";
+import {
+  createS3Key,
+  createToken,
+  listDependents,
+  listTokens,
+  revokeToken,
+} from "../../api/access.js";
 import { getListeners } from "../../api/cluster.js";
+import { listBuckets } from "../../api/objects.js";
 import { currentSession, isAdmin } from "../../api/session.js";
 import { date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource, Resource } from "../../lib/resource.js";
+import { redraw } from "../../lib/view.js";
 import { formDialog, secretDialog } from "../../ui/dialog.js";
-import { badge, button, loaded, pageHeader, userText } from "../../ui/elements.js";
-import { copyField, field, select } from "../../ui/forms.js";
+import { badge, button, loaded, pageHeader, titledList, userText } from "../../ui/elements.js";
+import { checkbox, copyField, field, select } from "../../ui/forms.js";
 import { icon } from "../../ui/icons.js";
 import { pager, table } from "../../ui/table.js";
 import { clientSetup } from "./s3-setup.js";
 
-/** @import { Token } from "../../api/types.js" */
+/** @import { NewToken, Token } from "../../api/types.js" */
 
 const DAY_MS = 86_400_000;
 
@@ -26,6 +34,14 @@ const LIFETIMES = [
   [90, "In 90 days"],
   [365, "In 1 year"],
 ];
+
+/** @type {Record<string, string>} */
+const SCOPES = {
+  bucket: "One bucket",
+  "own-files": "All of the user's files",
+  admin: "Administrator's powers",
+  metrics: "Only metrics",
+};
 
 /** @type {import("../../lib/routes.js").Page} */
 export function tokensPage(_params, signal) {
@@ -44,7 +60,7 @@ export function tokensPage(_params, signal) {
     {
       title: "Label",
       kind: "name",
-      cell: (token) => html`<div class="entry">${icon("key")}${labelOf(token)}</div>`,
+      cell: (token) => html`<div class="entry">${icon("key")}${userText(labelOf(token))}</div>`,
     },
     { title: "ID", cell: (token) => token.id },
     {
@@ -52,7 +68,7 @@ export function tokensPage(_params, signal) {
       cell: ({ user, made_by }) =>
         made_by && made_by !== user ? `${user}, from ${made_by}` : user,
     },
-    { title: "Type", cell: typeOf },
+    { title: "Type", cell: (token) => [typeOf(token), scopeOf(token)] },
     { title: "Created", cell: (token) => date(token.created) },
     { title: "Expires", cell: expiryOf },
     {
@@ -74,13 +90,20 @@ export function tokensPage(_params, signal) {
 
 /** @param {Token} token */
 function labelOf({ label, id, access_key }) {
-  return userText(label || `${access_key ? "S3 key" : "Token"} ${id}`);
+  return label || `${access_key ? "S3 key" : "Token"} ${id}`;
 }
 
 /** @param {Token} token */
-function typeOf({ access_key, device }) {
+function typeOf({ access_key, device, login }) {
+  if (login) return "Login";
   if (device) return "Device password";
   return access_key ? html`S3 key <code>${access_key}</code>` : "Token";
+}
+
+/** @param {Token} token */
+function scopeOf({ scope }) {
+  if (!scope) return nothing;
+  return html`<div class="muted">${SCOPES[scope] ?? scope.replace("bucket:", "Only ")}</div>`;
 }
 
 /** @param {Token} token */
@@ -94,10 +117,11 @@ function expiryOf({ expires, expired }) {
  * @template T
  * @param {string} title
  * @param {string} user
- * @param {(body: { user: string, label: string, expires_in_ms?: number }) => Promise<T>} create
+ * @param {() => unknown} scopeFields
+ * @param {(body: NewToken, value: (name: string) => string) => Promise<T>} create
  * @returns {Promise<T | undefined>} Undefined if the user cancels.
  */
-async function createDialog(title, user, create) {
+async function createDialog(title, user, scopeFields, create) {
   let created;
   await formDialog({
     title,
@@ -108,12 +132,13 @@ async function createDialog(title, user, create) {
         hint: "Where it is used, such as a laptop or a backup job.",
       }),
       isAdmin() ? field("User", "user", { value: user }) : nothing,
+      scopeFields(),
       select("Expires", "days", LIFETIMES),
     ],
     async submit(value) {
       const owner = isAdmin() ? value("user").trim() : user;
       const expires_in_ms = Number(value("days")) * DAY_MS || undefined;
-      created = await create({ user: owner, label: value("label"), expires_in_ms });
+      created = await create({ user: owner, label: value("label"), expires_in_ms }, value);
     },
   });
   return created;
@@ -121,9 +146,29 @@ async function createDialog(title, user, create) {
 
 /** @param {string} user */
 async function newS3KeyDialog(user) {
-  const key = await createDialog("New S3 key", user, createS3Key);
+  const closed = new AbortController();
+  const buckets = new Resource(closed.signal, (signal) => listBuckets(undefined, signal));
+  const scopes = Object.entries(SCOPES).filter(
+    ([name]) => name !== "metrics" && (name !== "admin" || isAdmin()),
+  );
+  let scope = "bucket";
+  /** @param {Event} event */
+  function chooseScope(event) {
+    scope = /** @type {HTMLSelectElement} */ (event.target).value;
+    redraw();
+  }
+  const hint = "An existing bucket. The key can read and write only there.";
+  const fields = () =>
+    html`<div @change=${chooseScope}>${select("Access", "scope", scopes)}</div>
+      ${scope === "bucket" ? field("Bucket", "bucket", { list: "buckets", hint }) : nothing}
+      <datalist id="buckets">
+        ${buckets.value?.buckets.map(({ name }) => html`<option>${name}</option>`)}
+      </datalist>`;
+  const key = await createDialog("New S3 key", user, fields, (body, value) => {
+    const bucket = scope === "bucket" ? value("bucket").trim() : undefined;
+    return createS3Key({ ...body, bucket, admin: scope === "admin" });
+  });
   if (key) {
-    const closed = new AbortController();
     await secretDialog({
       title: "S3 key created",
       hint: "Treat the secret key like a password.",
@@ -132,35 +177,49 @@ async function newS3KeyDialog(user) {
       secret: key.secret_key,
       usage: clientSetup(key, new Resource(closed.signal, getListeners)),
     });
-    closed.abort();
   }
+  closed.abort();
 }
 
 /** @param {string} user */
 export async function newTokenDialog(user) {
-  const secret = (await createDialog("New token", user, createToken))?.token;
-  if (secret) {
+  const fields = () =>
+    isAdmin() ? checkbox("Only for reading metrics", "metrics", false) : nothing;
+  const created = await createDialog("New token", user, fields, (body, value) =>
+    createToken({ ...body, metrics: Boolean(value("metrics")) }),
+  );
+  if (created) {
     await secretDialog({
       title: "Token created",
       hint: "Treat this token like a password.",
       label: "Token",
-      secret,
+      secret: created.token,
     });
   }
 }
 
 /** @param {Token} token */
-export function revokeDialog(token) {
-  return formDialog({
-    title: token.access_key ? "Revoke S3 key" : "Revoke token",
+export async function revokeDialog(token) {
+  const closed = new AbortController();
+  const made = new Resource(closed.signal, (signal) => listDependents(token.id, signal));
+  /** @param {Token} token */
+  const describe = (token) => `${labelOf(token)}, of ${token.user}`;
+  await formDialog({
+    title: `Revoke ${token.access_key ? "S3 key" : token.device ? "device password" : "token"}`,
     action: "Revoke",
     danger: true,
-    body: () =>
+    isLoading: () => made.loading,
+    body: () => [
       html`<p>
-        Revoke <b>${labelOf(token)}</b>, which belongs to ${token.user}? Programs and console
-        sessions that use it lose access.
-        ${token.device ? "So do the keys that were created with it." : ""}
+        Revoke <b>${userText(labelOf(token))}</b>, which belongs to ${token.user}? Programs and
+        console sessions that use it lose access.
       </p>`,
+      loaded(made, "what was made with it", ({ tokens, others, staying }) => [
+        titledList("These were made with it, and end too", [...tokens.map(describe), ...others]),
+        titledList("These were made with it, and still work", staying.map(describe)),
+      ]),
+    ],
     submit: () => revokeToken(token.id),
   });
+  closed.abort();
 }

@@ -87,7 +87,9 @@ async function settingsDialog(old) {
       field("Authorization header", "authorization", {
         optional: true,
         placeholder: "Bearer TOKEN",
-        hint: old ? "Leave it empty to keep the current one." : "Only if the receiver needs one.",
+        hint: old
+          ? "Leave it empty to keep the current one. For a URL on another server, enter it again or remove it."
+          : "Only if the receiver needs one.",
       }),
       html`<div class="field">
         <label for="field-ca">CA certificate</label>

@@ -23,6 +23,7 @@ import { table } from "../../ui/table.js";
 /** @import { GroupMapping, OidcProvider, OidcSettings } from "../../api/oidc-types.js" */
 
 const DAY_MS = 86_400_000;
+const EVERYONE = "Admit everyone who has an account at the provider";
 
 /** @type {import("../../lib/routes.js").Page} */
 export function oidcPage(_params, signal) {
@@ -200,8 +201,9 @@ function providerDialog(old) {
       field("Required group", "required_group", {
         value: old?.required_group,
         optional: true,
-        hint: "A group at the provider. Without one, everyone with an account there may sign in.",
+        hint: "Only the members of this group at the provider may sign in.",
       }),
+      checkbox(EVERYONE, "everyone", Boolean(old && !old.required_group)),
       sizeField("Quota of new users", oldQuota, { optional: true, placeholder: "No limit" }),
       advancedFields(old),
     ],
@@ -212,12 +214,16 @@ function providerDialog(old) {
           "A public client has no secret. Remove it, or clear that option under Advanced.",
         );
       }
+      if (Boolean(text("required_group")) === Boolean(value("everyone"))) {
+        throw new Error(`Either enter a required group, or choose “${EVERYONE}”.`);
+      }
       if (old && (old.issuer !== text("issuer") || old.client_id !== text("client_id"))) {
         await confirmStep(
           "Change provider",
           "Change",
           html`With another issuer or client ID, people may get new, empty accounts when they sign
-            in. Carry their accounts over with <code>shoal oidc relink</code>.`,
+            in. Carry their accounts over with <code>shoal oidc relink</code>.
+            ${value("everyone") && "Everyone who has an account there may sign in."}`,
         );
       }
       return setProvider({
