@@ -89,8 +89,9 @@ test("a user sees only the controls they may use", async ({
   cluster,
   expectedErrors,
 }) => {
-  await cluster.api("POST", "users", { name: "analyst" });
+  await cluster.api("POST", "users", { name: "analyst", restricted: false });
   const { token, id } = await cluster.api("POST", "tokens", { user: "analyst" });
+  await cluster.api("PUT", "buckets/reference", { private: false });
   await cluster.put("reference", "guide.txt", "read me");
   await cluster.put("analysis", "runs/seed.txt", "by the administrator");
   await cluster.api("PATCH", "buckets/analysis", { owner: "analyst", quota_objects: 1 });
@@ -141,6 +142,24 @@ test("a user sees only the controls they may use", async ({
   await cluster.api("DELETE", `tokens/${id}`);
   await ui.open("tokens");
   await expect(page.getByRole("alert")).toContainText("Your session has ended");
+});
+
+test("a bucket is called private only while unrestricted users cannot read it", async ({
+  ui,
+  cluster,
+}) => {
+  await cluster.put("a-noticeboard", "note", "x");
+  await ui.signIn("buckets");
+  await expect(ui.row("a-noticeboard")).toContainText("Private");
+  await ui.click("Edit a-noticeboard");
+  await ui.dialog.getByLabel("Let unrestricted users read it").check();
+  await ui.complete("Save");
+  await expect(ui.row("a-noticeboard")).toContainText("Unrestricted users");
+  expect((await cluster.api("GET", "buckets/a-noticeboard")).private).toBeUndefined();
+  await ui.open("bucket", { name: "a-noticeboard" });
+  await expect(ui.region("Visibility")).toContainText("Unrestricted users can read it");
+  await ui.open("object", { bucket: "a-noticeboard", key: "note" });
+  await expect(ui.region("Sharing")).toContainText("every unrestricted user can read it");
 });
 
 test("a bucket is published and unpublished as a whole", async ({ ui, page, cluster }) => {

@@ -26,7 +26,7 @@ test("a new bucket keeps deleted files for 30 days, and the owner can change tha
 }) => {
   await ui.signIn("buckets");
   await ui.click("New bucket");
-  await expect(ui.dialog).toContainText(/kept for 30 days.*every\s+unrestricted user can read/s);
+  await expect(ui.dialog).toContainText(/kept for 30 days.*Only you and the administrators/s);
   await ui.complete("Create", { Name: "trash-period" });
   await ui.open("bucket", { name: "trash-period" });
   await expect(ui.region("Trash")).toContainText("Kept for 30 days.");

@@ -87,15 +87,16 @@ async function load(name, signal) {
  */
 function visibilityCard(bucket, reload) {
   const toggle = () => publishDialog(bucket).then(reload);
+  const closed = bucket.private ? "Private" : "Unrestricted users can read it. Otherwise private";
   return card(
     "Visibility",
     facts({
       Downloads: bucket.public
         ? `${isFriendsOnly(bucket) ? "Published. Your friends" : "Public. Anyone"} can download every file.`
-        : `Private, except for files that are public individually${bucket.public_folders ? " or in a published folder" : ""}${bucket.public_access ? " or by the policy" : ""}.`,
+        : `${closed}, except for files that are public individually${bucket.public_folders ? " or in a published folder" : ""}${bucket.public_access ? " or by the policy" : ""}.`,
       "S3 listing": bucket.public_read
         ? "Public. Anyone can list the files, because the bucket has the public-read ACL."
-        : `Private${bucket.public_access ? ", unless the policy or ACL allows it" : ""}.`,
+        : `${bucket.private ? "Private" : "Not public"}${bucket.public_access ? ", unless the policy or ACL allows it" : ""}.`,
       ...(bucket.public_access && {
         "S3 access": "Public. The policy or ACL gives access to anonymous clients or to all users.",
       }),

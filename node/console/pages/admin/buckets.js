@@ -54,7 +54,9 @@ export function bucketsPage(_params, signal) {
       cell: (bucket) =>
         isBucketPublic(bucket) || bucket.public_access
           ? html`<div class="tags">${bucketBadges(bucket)}</div>`
-          : "Private",
+          : bucket.private
+            ? "Private"
+            : "Unrestricted users",
     },
     {
       title: "Mode",
@@ -143,10 +145,13 @@ function settingsDialog(bucket) {
             hint: "When a file is next written, its versions beyond this number are deleted permanently.",
           }),
       storageClass(),
+      bucket.home ? nothing : checkbox("Let unrestricted users read it", "open", !bucket.private),
     ],
     submit(value) {
       /** @type {BucketSettings} */
       const settings = isUnversioned ? {} : { keep_versions: parseLimit(value("versions")) };
+      const isPrivate = !value("open");
+      if (isPrivate !== Boolean(bucket.private)) settings.private = isPrivate;
       if (isAdmin()) {
         settings.owner = value("owner").trim();
         settings.quota_bytes = parseLimit(value("size"), parseSize);

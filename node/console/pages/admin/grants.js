@@ -72,7 +72,7 @@ export function grantsPage(params, signal) {
     ? `Access to ${scope.bucket}`
     : `Grants for ${scope.user || "this user"}`;
   return () => html`
-    ${pageHeader(userText(title), "Owners and administrators have full access. Unrestricted users can read every bucket.", create)}
+    ${pageHeader(userText(title), "Owners and administrators have full access. Unrestricted users can read the buckets that are not private.", create)}
     <div class="card">${loaded(grants, "grants", content)}</div>
   `;
 }

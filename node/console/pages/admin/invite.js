@@ -21,7 +21,7 @@ const LIFETIMES = [
 
 const ROLES = {
   restricted: "Restricted: sees only their own and shared files",
-  user: "Unrestricted: reads every bucket except homes",
+  user: "Unrestricted: also reads buckets that are not private",
   admin: "Administrator",
 };
 

@@ -108,7 +108,7 @@ function restrictDialog(name, restricted) {
   const action = restricted ? "Restrict" : "Unrestrict";
   const effect = restricted
     ? "will see only the buckets that they own or were granted"
-    : "will be able to read every bucket except other users' homes";
+    : "will be able to read every bucket that is not private";
   return formDialog({
     title: `${action} user`,
     action,

@@ -80,8 +80,8 @@ export function noBuckets() {
 }
 
 const NEW_BUCKET_TERMS = html`<p>
-  Deleted files are kept for ${roundedDown(TRASH_PERIOD_MS)}. You, the administrators and every
-  unrestricted user can read this bucket. For private files, use a folder in My files.
+  Deleted files are kept for ${roundedDown(TRASH_PERIOD_MS)}. Only you and the administrators can
+  open this bucket, until you give others access.
 </p>`;
 
 /** @param {(name: string) => void} onCreated */

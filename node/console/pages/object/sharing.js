@@ -101,8 +101,13 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
   if (current) statements.push(...sharedAccess(sharesOf(current), name));
   if (!statements.length) {
     const exception = bucket.access === "manage" ? "" : ", unless another user has shared it";
-    const users = isInHome ? "you and administrators" : "signed-in users";
-    statements.push(note(`Private. Only ${users} can read it${exception}.`));
+    const users = isInHome
+      ? "you and administrators"
+      : "its owner, administrators and people who were given access";
+    const summary = bucket.private
+      ? `Private. Only ${users} can read it${exception}.`
+      : "Not public, but every unrestricted user can read it.";
+    statements.push(note(summary));
   }
   if (bucket.public_read) {
     statements.push(
