@@ -56,9 +56,9 @@ export function removeFriend({ name }) {
 }
 
 /**
- * Returns sentences that say what strangers can reach, whatever the audience is.
+ * Returns sentences that say what is published, and what strangers reach whatever the audience is.
  * @param {AbortSignal} signal
- * @returns {Promise<{ open: string[] }>}
+ * @returns {Promise<{ open: string[], published: string[] }>}
  */
 export function getExposure(signal) {
   return request("GET", apiUrl(["cluster", "exposure"]), { signal });

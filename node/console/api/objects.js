@@ -1,7 +1,7 @@
 // Buckets, objects and versions. Every change to an object carries a precondition.
 
 import { linkOrigin } from "./addresses.js";
-import { PAGE_ROWS, apiUrl, isAddressable, request, segment } from "./client.js";
+import { PAGE_ROWS, allPages, apiUrl, isAddressable, request, segment } from "./client.js";
 
 /** @import { Bucket, BucketSettings, ClassPreview, FileHolders, Hit, Listing, ObjectName, PageOf, RemoteCatalog, StoredObject, Tags } from "./types.js" */
 /** @import { Query } from "../lib/routes.js" */
@@ -58,6 +58,7 @@ export function updateBucket(name, body) {
  * @param {string} name
  * @param {boolean} isPublic
  * @param {string} [prefix] Limits the change to one folder.
+ * @returns {Promise<Bucket>}
  */
 export function setBucketPublic(name, isPublic, prefix) {
   return request(isPublic ? "PUT" : "DELETE", apiUrl(["buckets", name, "public"], { prefix }));
@@ -242,6 +243,35 @@ export function updateObject(object, fields) {
  */
 export function setObjectPublic(name, current, isPublic) {
   return change(name, current, { op: "set", public: isPublic });
+}
+
+/**
+ * Lists the files below a prefix that are public by themselves, or have an old version that is.
+ * @param {Bucket} bucket
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<ObjectName[]>}
+ */
+export async function listSinglyPublic({ name, versioning }, prefix, signal) {
+  const keys = new Set();
+  for await (const object of walkObjects(name, { prefix }, signal)) {
+    if (object.public || object.public_read) keys.add(object.key);
+  }
+  if (["enabled", "suspended"].includes(versioning)) {
+    /** @type {(after?: string) => Promise<PageOf<"versions", StoredObject>>} */
+    const list = (after) =>
+      request("GET", apiUrl(["public-versions", name], { prefix, after }), { signal });
+    for (const { key } of await allPages("versions", list, signal)) keys.add(key);
+  }
+  return [...keys].map((key) => ({ bucket: name, key }));
+}
+
+/**
+ * Unpublishes a file without a precondition, because none of its versions may stay public.
+ * @param {ObjectName} name
+ */
+export function withdrawObject(name) {
+  return request("POST", objectUrl(name), { body: { op: "set", public: false } });
 }
 
 /**

@@ -30,13 +30,11 @@ function open(title, view, hasDraft) {
     if (isAsking) redraw();
     isAsking = false;
   });
-  mount(
-    dialog,
-    () =>
-      html`<h2>${title}</h2>
-        ${isAsking && hasDraft?.() ? notice("warn", DISCARD_QUESTION) : nothing}
-        ${view(() => dialog.close())}`,
-  );
+  mount(dialog, () => {
+    isAsking &&= Boolean(hasDraft?.());
+    return html`<h2>${title}</h2>
+      ${isAsking ? notice("warn", DISCARD_QUESTION) : nothing} ${view(() => dialog.close())}`;
+  });
   dialog.showModal();
   /** @type {HTMLInputElement | HTMLTextAreaElement | null} */
   const input = dialog.querySelector("input, .message textarea");
@@ -60,7 +58,7 @@ export function closeDialogs() {
  * @typedef {object} FormDialog
  * @property {string} title
  * @property {() => unknown} body
- * @property {string} action Label of the submit button.
+ * @property {string | (() => string)} action Label of the submit button.
  * @property {boolean} [danger]
  * @property {() => boolean} [isLoading] While the body can still grow, the submit button stays hidden,
  *   so that it does not move under the pointer.
@@ -124,7 +122,7 @@ export async function formDialog({ title, body, action, danger, isLoading, submi
           class=${danger ? "danger" : "primary"}
           aria-disabled=${busy}
         >
-          ${busy ? html`<span class="spinner"></span>` : nothing}${action}
+          ${busy ? html`<span class="spinner"></span>` : nothing}${typeof action === "string" ? action : action()}
         </button>
       </footer>
     </form>`;

@@ -71,7 +71,15 @@ function otherBrowser(options) {
 
 export const test = base.extend({
   // Shared by all tests, which must use their own buckets and leave every peer running.
-  clusters: [({}, use) => withClusters([3, 1], 0, use), { scope: "worker" }],
+  // Their audience is chosen at once, so that no test depends on which one publishes first.
+  clusters: [
+    ({}, use) =>
+      withClusters([3, 1], 0, async (clusters) => {
+        for (const cluster of clusters) await cluster.openToEveryone();
+        await use(clusters);
+      }),
+    { scope: "worker" },
+  ],
   cluster: ({ clusters }, use) => use(clusters[0]),
   remote: ({ clusters }, use) => use(clusters[1]),
 

@@ -42,12 +42,20 @@ export async function addFriend(ui, ticket, name, warning) {
   await expect(friendRow(ui, name)).toBeVisible();
 }
 
-/** Publishes a subfolder of the open folder. Returns the text to which the user agreed. */
-export async function publish(ui, name) {
+/**
+ * Publishes a subfolder of the open folder. Returns the text to which the user agreed.
+ * `audience` is the answer if the dialog asks for one.
+ */
+export async function publish(ui, name, audience = "everyone") {
   await ui.act("Share", name);
   await ui.submit("Publish");
-  const text = await ui.page.getByRole("dialog", { name: "Publish folder" }).innerText();
-  await ui.dialog.getByRole("button", { name: /^Publish to/ }).click();
+  const dialog = ui.page.getByRole("dialog", { name: "Publish folder" });
+  const confirm = dialog.getByRole("button", { name: /^Publish/ });
+  await confirm.waitFor();
+  const choice = dialog.getByLabel("Audience", { exact: true });
+  if (await choice.isVisible()) await choice.selectOption(audience);
+  const text = await dialog.innerText();
+  await confirm.click();
   await expect(ui.region("Other homes")).toContainText("Published to");
   await ui.complete("Done");
   return text;

@@ -46,7 +46,14 @@ class Cluster {
     return JSON.parse(body.toString() || "null");
   }
 
-  put(bucket, key, body, { type = "text/plain", tags = [], publish = false } = {}) {
+  /** Makes the choice that the first publication needs, unless someone has made it. */
+  async openToEveryone() {
+    const { audience_pending } = await this.api("GET", "cluster/options");
+    if (audience_pending) await this.api("PATCH", "cluster/options", { audience: "everyone" });
+  }
+
+  async put(bucket, key, body, { type = "text/plain", tags = [], publish = false } = {}) {
+    if (publish) await this.openToEveryone();
     const query = new URLSearchParams([["public", publish], ...tags.map((tag) => ["tag", tag])]);
     return this.send("PUT", `objects/${bucket}/${encodeURIComponent(key)}?${query}`, body, type);
   }

@@ -166,6 +166,7 @@ test("a bucket is published and unpublished as a whole", async ({ ui, page, clus
   await cluster.api("PUT", "buckets/gallery");
   const headers = { Authorization: `Bearer ${cluster.token}` };
   await fetch(`${cluster.url}/api/v1/objects/gallery/note`, { method: "PUT", headers, body: "x" });
+  await cluster.put("gallery", "single", "y", { publish: true });
   const linkStatus = async () => (await fetch(`${cluster.url}/public/gallery/note`)).status;
   await ui.signIn("buckets");
   await ui.click("Publish gallery");
@@ -183,4 +184,5 @@ test("a bucket is published and unpublished as a whole", async ({ ui, page, clus
   await ui.complete("Unpublish");
   await expect(ui.row("gallery")).toContainText("Private");
   expect(await linkStatus()).toBe(404);
+  expect((await fetch(`${cluster.url}/public/gallery/single`)).status).toBe(404);
 });

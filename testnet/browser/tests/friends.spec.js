@@ -28,6 +28,7 @@ testWithHomes(
   "two homes link, and one follows the other's folder",
   async ({ ui, page, cluster, remote, visitor: owner, expectedErrors }) => {
     owner.cluster = remote;
+    await Promise.all([cluster.openToEveryone(), remote.openToEveryone()]);
     const { bucket } = await remote.api("POST", "home");
     await remote.put(bucket, "Recipes/soup.txt", "Simmer with lovage");
     await remote.put(bucket, `Recipes/${MARKUP} #1?/lake.svg`, svg(), { type: "image/svg+xml" });
@@ -158,6 +159,75 @@ testWithHomes(
     });
   },
 );
+
+testWithHomes(
+  "the first publication chooses the audience, and widening it lists what is published",
+  async ({ ui, visitor, cluster, remote }) => {
+    const options = () => cluster.api("GET", "cluster/options");
+    const member = await createMember(cluster, "nils");
+    await member.put(member.home, "Poems/a.txt", "a");
+    await visitor.signIn("files", {}, member.token);
+    await visitor.act("Share", "Poems/");
+    await visitor.submit("Publish");
+    await expect(visitor.dialog.getByRole("alert")).toContainText("Ask an administrator");
+
+    await cluster.put("zines", "Spring/a.txt", "a");
+    const { cid } = JSON.parse(await cluster.send("POST", "content", "a pin"));
+    await remote.put("poetry", "Odes/a.txt", "a", { publish: true });
+    await expect.poll(() => cluster.hitCount("odes")).toBeGreaterThan(0);
+    const origin = (await remote.api("GET", "cluster")).id;
+    const audience = ui.dialog.getByLabel("Audience", { exact: true });
+    await ui.signIn("friends");
+    await expect(ui.region("What you publish")).toContainText("until an administrator chooses");
+    for (const [route, query, start] of [
+      ["object", { bucket: "zines", key: "Spring/a.txt" }, () => ui.click("Publish")],
+      ["buckets", {}, () => ui.click("Publish zines")],
+      ["pins", {}, () => ui.click("Publish", ui.row(cid))],
+      ["remote", { origin, bucket: "poetry", prefix: "Odes/" }, () => ui.click("Follow")],
+    ]) {
+      await ui.open(route, query);
+      await start();
+      if (route === "remote") await ui.dialog.getByLabel("Publish my copy").check();
+      await expect(audience, route).toHaveValue("");
+      await ui.submit(route === "remote" ? "Follow" : "Publish");
+      await expect(audience, route).toBeFocused();
+      await ui.complete("Cancel");
+    }
+    expect(await options()).toMatchObject({ audience_pending: true });
+
+    await ui.open("folder", { bucket: "zines" });
+    await publish(ui, "Spring/", "friends");
+    expect(await options()).toMatchObject({ audience: "friends" });
+    await openFriends(ui);
+    await ui.click("Open to everyone");
+    await expect(ui.dialog.getByRole("list")).toContainText("zines/Spring/");
+    await ui.inspect("widen-audience");
+    await ui.complete("Open to everyone");
+    await expect(ui.region("What you publish")).toContainText("Everyone can find");
+  },
+);
+
+test("unpublishing a folder withdraws its single files, or says that it failed", async ({
+  ui,
+  page,
+  cluster,
+  expectedErrors,
+}) => {
+  const status = async (key) => (await fetch(`${cluster.url}/public/withdrawn/${key}`)).status;
+  for (const key of ["Menus/a", "Menus 2/a"]) {
+    await cluster.put("withdrawn", key, key, { publish: true });
+  }
+  await cluster.api("PUT", "buckets/withdrawn/public?prefix=Menus/");
+  await ui.signIn("shared", { by: "me", bucket: "withdrawn" });
+  await ui.click("Unpublish Menus");
+  expectedErrors.push(/status of 503.*withdrawn/);
+  const fail = (route) => route.fulfill({ status: 503, json: { detail: "no quorum" } });
+  await page.route("**/objects/withdrawn/Menus*", fail, { times: 1 });
+  await ui.submit("Unpublish");
+  await expect(ui.dialog.getByRole("alert")).toContainText("may still be public");
+  await ui.complete("Unpublish");
+  expect([await status("Menus/a"), await status("Menus%202/a")]).toEqual([404, 200]);
+});
 
 test("a published folder that is renamed or deleted leaves no public name behind", async ({
   ui,

@@ -177,6 +177,19 @@ test("a folder becomes a drop box", async ({ ui, cluster }) => {
   await ui.inspect("links-folder");
 });
 
+test("a published folder gets no drop box", async ({ ui, cluster, expectedErrors }) => {
+  expectedErrors.push(/status of 400.*shares/);
+  await cluster.put("bulletins", "news/a.txt", "a");
+  await cluster.api("PUT", "buckets/bulletins/public?prefix=news/");
+  await ui.signIn("folder", { bucket: "bulletins" });
+  await ui.act("Share", "news/");
+  await ui.click("Link options");
+  await ui.dialog.getByLabel("Visitors can").selectOption("upload");
+  await expect(ui.dialog.getByLabel("File limit")).toBeVisible();
+  await ui.submit("Done");
+  await expect(ui.region("Links").getByRole("alert")).toContainText("would be public");
+});
+
 test("a password and a drop box work without JavaScript", async ({ browser, cluster }) => {
   await cluster.api("PUT", "buckets/plain-forms");
   const document = { bucket: "plain-forms", key: "", password: "no scripts here", upload: {} };

@@ -31,10 +31,19 @@ test("the first sign-in opens My files with a checklist", async ({ ui, page, clu
   await expect(ui.row("Trip").locator(".badge")).toHaveText(["Shared", "Shared by link"]);
   await ui.capture("my-files");
 
+  await ui.click("Share this folder");
+  await expect(ui.region("Links")).toContainText("choose a file or folder inside");
+  await expect(ui.region("Other homes")).toContainText("choose a folder inside");
+  await expect(ui.dialog.getByRole("button")).toHaveText(["Done"]);
+  await ui.complete("Done");
+
   await ui.click("Hide the checklist");
   await expect(steps).toHaveCount(0);
   await ui.link("Trip").click();
   await expect(page.locator(".page-header")).toContainText("Shared by link");
+  await ui.open("buckets");
+  await expect(ui.button("Edit home-ann")).toBeVisible();
+  await expect(ui.button("Publish home-ann")).toBeHidden();
 });
 
 test("a cluster in use gets a home only on request", async ({ ui, page, cluster }) => {

@@ -7,7 +7,7 @@ import { getSetting } from "../../api/settings.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { folderLink } from "../../lib/routes.js";
-import { isFriendsOnly, readers } from "../../ui/audience.js";
+import { isFriendsOnly, publishingDialog, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card, facts, loaded, pageHeader, userText } from "../../ui/elements.js";
 import { isBucketPublic } from "../files/badges.js";
@@ -21,7 +21,9 @@ import { policyCard } from "../settings/policy.js";
 import { versionsCard } from "../settings/versions.js";
 import { websiteCard } from "../settings/website.js";
 import { givenLink } from "../shared/common.js";
+import { withdrawAll } from "../shared/publish.js";
 import { historyCard, trashCard } from "../trash/period.js";
+import { Progress } from "../trash/progress.js";
 import { classCard, followConversions } from "./class.js";
 
 /** @import { Bucket, Documents } from "../../api/types.js" */
@@ -101,10 +103,18 @@ function visibilityCard(bucket, reload) {
         "S3 access": "Public. The policy or ACL gives access to anonymous clients or to all users.",
       }),
     }),
-    bucket.access === "manage"
+    canChangePublication(bucket)
       ? button(publishAction(bucket), toggle, { style: "small" })
       : nothing,
   );
+}
+
+/**
+ * A home is published only folder by folder.
+ * @param {Bucket} bucket
+ */
+export function canChangePublication(bucket) {
+  return bucket.access === "manage" && (!bucket.home || isBucketPublic(bucket));
 }
 
 /** @param {Bucket} bucket */
@@ -121,15 +131,20 @@ export function publishDialog(bucket) {
           bucket.public ? "Its public links will stop working. " : "",
           bucket.public_read ? "Anonymous S3 clients will no longer be able to list it. " : "",
           bucket.public_access && bucket.policy ? "Whatever its policy allows stays allowed. " : "",
-          bucket.public_folders ? "Its published folders will be unpublished too. " : "",
-          "Files that are public individually stay public, and copies that others have made are not affected.",
+          "Its published folders and files will be unpublished too. Copies that others have made are not affected.",
         ]
       : `${readers(bucket)} will be able to download every file in it, including later uploads. ${isFriendsOnly() ? "They" : "Other clusters"} will see their names and tags${bucket.index_contents ? ", and can search their text" : ""}.`;
-  return formDialog({
+  const progress = new Progress();
+  return (isBucketPublic(bucket) ? formDialog : publishingDialog)({
     title: `${action} bucket`,
     action,
     danger: true,
-    body: () => html`<p>${action} <b>${bucket.name}</b>? ${effects()}</p>`,
-    submit: () => setBucketPublic(bucket.name, !isBucketPublic(bucket)),
+    body: () =>
+      html`<p>${action} <b>${bucket.name}</b>? ${effects()}</p>
+        ${progress.view()}`,
+    submit: () =>
+      isBucketPublic(bucket)
+        ? withdrawAll({ bucket: bucket.name, key: "" }, progress)
+        : setBucketPublic(bucket.name, true),
   });
 }

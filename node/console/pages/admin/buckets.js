@@ -16,7 +16,7 @@ import { pager, table } from "../../ui/table.js";
 import { bucketBadges, isBucketPublic, ruleBadges } from "../files/badges.js";
 import { newBucketButton, noBuckets } from "../files/buckets.js";
 import { Progress } from "../trash/progress.js";
-import { publishAction, publishDialog } from "./bucket.js";
+import { canChangePublication, publishAction, publishDialog } from "./bucket.js";
 import { classCell, classChange, classField, followConversions } from "./class.js";
 
 /** @import { Bucket, BucketSettings } from "../../api/types.js" */
@@ -29,13 +29,14 @@ export function bucketsPage(_params, signal) {
   /** @param {Bucket} bucket */
   function controls(bucket) {
     if (bucket.access !== "manage") return nothing;
+    const publish = () => publishDialog(bucket).then(pages.reload);
     return [
       iconButton("user", `Access to ${bucket.name}`, () =>
         location.assign(grantsLink({ bucket: bucket.name })),
       ),
-      iconButton("globe", `${publishAction(bucket)} ${bucket.name}`, () =>
-        publishDialog(bucket).then(pages.reload),
-      ),
+      canChangePublication(bucket)
+        ? iconButton("globe", `${publishAction(bucket)} ${bucket.name}`, publish)
+        : nothing,
       iconButton("edit", `Edit ${bucket.name}`, () => settingsDialog(bucket).then(pages.reload)),
       iconButton("trash", `Delete ${bucket.name}`, () => deleteDialog(bucket).then(pages.reload)),
     ];

@@ -275,7 +275,7 @@ export function folderPage(params, signal) {
           ${options}
         </select>
         ${iconButton(other, `Show as ${other}`, () => prefer({ layout: other }))}
-        ${pages.value?.settings && !pages.value.settings.share ? iconButton("share", "Share this folder", () => shareDialog(bucket, prefix)) : nothing}
+        ${pages.value?.settings && !pages.value.settings.share ? iconButton("share", "Share this folder", () => shareDialog(bucket, prefix, !prefix && pages.value?.settings?.home)) : nothing}
         ${iconButton("refresh", "Refresh", pages.reload)}
       </div>
     </div>`;

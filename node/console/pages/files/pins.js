@@ -5,7 +5,7 @@ import { currentSession, isAdmin } from "../../api/session.js";
 import { bytes, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { PagedResource } from "../../lib/resource.js";
-import { readers } from "../../ui/audience.js";
+import { publishingDialog, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { badge, button, emptyState, iconButton, loaded, pageHeader } from "../../ui/elements.js";
 import { pager, table } from "../../ui/table.js";
@@ -69,7 +69,7 @@ function publishDialog(pin) {
     pin.public
       ? "Its link will stop working, unless a file or another pin publishes the same content. Copies that others have made are not affected."
       : `${readers()} will be able to download it by its CID.`;
-  return formDialog({
+  return (pin.public ? formDialog : publishingDialog)({
     title: `${action} pin`,
     action,
     danger: pin.public,

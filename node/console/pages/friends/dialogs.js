@@ -1,7 +1,6 @@
 // The dialogs in which an administrator changes the friends and the audience.
 
 import { ApiError } from "../../api/client.js";
-import { setOptions } from "../../api/cluster.js";
 import {
   addFriend,
   getExposure,
@@ -12,12 +11,12 @@ import {
 import { asSentence, date } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
-import { refreshAudience } from "../../ui/audience.js";
+import { chooseAudience, currentAudience } from "../../ui/audience.js";
 import { formDialog, infoDialog, secretDialog } from "../../ui/dialog.js";
-import { loaded, notice, userText } from "../../ui/elements.js";
+import { daemonText, loaded, notice, userText } from "../../ui/elements.js";
 import { field } from "../../ui/forms.js";
 
-/** @import { Audience, Friend, Friends } from "../../api/types.js" */
+/** @import { Friend, Friends } from "../../api/types.js" */
 
 const FRIENDSHIP = html`<p>
   Friends can browse and copy the folders that each of them publishes. Your other files stay
@@ -121,13 +120,10 @@ export function renameDialog(friend) {
   });
 }
 
-/**
- * @param {Friend} friend
- * @param {Audience} audience
- */
-export function removeDialog(friend, audience) {
-  const access =
-    audience === "friends"
+/** @param {Friend} friend */
+export function removeDialog(friend) {
+  const access = () =>
+    currentAudience() !== "everyone"
       ? "They will no longer be able to download what you publish."
       : "You publish to everyone, so they may still be able to download what you publish.";
   return formDialog({
@@ -135,20 +131,22 @@ export function removeDialog(friend, audience) {
     action: "Remove",
     danger: true,
     body: () =>
-      html`<p>Remove <b>${userText(friend.name)}</b>? ${access}</p>
+      html`<p>Remove <b>${userText(friend.name)}</b>? ${access()}</p>
         <p>You both keep the files that you have copied. Followed folders may stop updating.</p>`,
     submit: () => removeFriend(friend),
   });
 }
 
+/** @param {string[]} sentences */
+function sentenceList(sentences) {
+  return html`<ul class="exposure">
+    ${sentences.map((text) => html`<li class="sentence">${daemonText(text)}</li>`)}
+  </ul>`;
+}
+
 /** @param {AbortSignal} signal */
 export function friendsOnlyDialog(signal) {
   const exposure = new Resource(signal, getExposure);
-  /** @param {{ open: string[] }} exposure */
-  const list = ({ open }) =>
-    html`<ul class="exposure">
-      ${open.map((text) => html`<li class="sentence">${userText(text)}</li>`)}
-    </ul>`;
   return formDialog({
     title: "Publish to friends only",
     action: "Limit to friends",
@@ -157,21 +155,25 @@ export function friendsOnlyDialog(signal) {
           Only friends will be able to find and download published files, and public links to those
           files will stop working. The following stays open to others:
         </p>
-        ${loaded(exposure, "what stays open", list)}`,
-    submit: () => setOptions({ audience: "friends" }).finally(refreshAudience),
+        ${loaded(exposure, "what stays open", ({ open }) => sentenceList(open))}`,
+    submit: () => chooseAudience("friends"),
   });
 }
 
-export function everyoneDialog() {
+/** @param {AbortSignal} signal */
+export function everyoneDialog(signal) {
+  const exposure = new Resource(signal, getExposure);
   return formDialog({
     title: "Publish to everyone",
     action: "Open to everyone",
     danger: true,
+    isLoading: () => !exposure.value,
     body: () =>
       html`<p>
-        Anyone who can reach this cluster will be able to find and download every published file.
-        <b>That includes the files that you and other users have already published to friends.</b>
-      </p>`,
-    submit: () => setOptions({ audience: "everyone" }).finally(refreshAudience),
+          Anyone who can reach this cluster will be able to find and download every published file,
+          including those that you and other users have already published to friends:
+        </p>
+        ${loaded(exposure, "what is published", ({ published }) => sentenceList(published.length ? published : ["Nothing is published yet."]))}`,
+    submit: () => chooseAudience("everyone"),
   });
 }

@@ -7,6 +7,7 @@ import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { pathLink } from "../../lib/routes.js";
 import { every } from "../../lib/view.js";
+import { currentAudience } from "../../ui/audience.js";
 import { badge, button, card, emptyState, loaded, userText } from "../../ui/elements.js";
 import { icon } from "../../ui/icons.js";
 import { menuButton } from "../../ui/menu.js";
@@ -23,6 +24,12 @@ import {
 } from "./dialogs.js";
 
 /** @import { Connectivity, Follow, Friend, Friends } from "../../api/types.js" */
+
+const AUDIENCES = {
+  pending: "Nothing is published until an administrator chooses who may read it.",
+  friends: html`<b>Only friends</b> can find and download published files.`,
+  everyone: html`<b>Everyone</b> can find and download published files.`,
+};
 
 /** @type {import("../../lib/routes.js").Page} */
 export function friendsPage(_params, signal) {
@@ -58,20 +65,22 @@ export function friendsPage(_params, signal) {
   }
 
   /** @param {Friends} list */
-  function publishing({ audience, own }) {
-    const isLimited = audience === "friends";
-    const change = () => (isLimited ? everyoneDialog() : friendsOnlyDialog(signal)).then(reload);
-    const label = isLimited ? "Open to everyone" : "Limit to friends";
+  function publishing({ own }) {
+    const audience = currentAudience();
+    if (!audience) return nothing;
+    /** @type {(label: string, dialog: typeof everyoneDialog) => unknown} */
+    const change = (label, dialog) => button(label, () => dialog(signal), { style: "small" });
+    const actions = [
+      audience === "friends" ? nothing : change("Limit to friends", friendsOnlyDialog),
+      audience === "everyone" ? nothing : change("Open to everyone", everyoneDialog),
+    ];
     return card(
       "What you publish",
       html`<div class="padded stack">
-        <p>
-          <b>${isLimited ? "Only friends" : "Everyone"}</b> can find and download published files.
-          To publish a folder, choose Share on it.
-        </p>
+        <p>${AUDIENCES[audience]} To publish a folder, choose Share on it.</p>
         <div>How others reach you: ${reachBadge(own)} ${advice(own)}</div>
       </div>`,
-      isAdmin() ? button(label, change, { style: "small" }) : nothing,
+      isAdmin() ? actions : nothing,
     );
   }
 
@@ -106,7 +115,7 @@ function advice({ advice }) {
  * @param {Friends} list
  * @param {() => unknown} reload
  */
-function friendList({ friends, audience }, reload) {
+function friendList({ friends }, reload) {
   if (!friends.length) {
     const next = isAdmin()
       ? "One of you invites, and the other accepts."
@@ -119,7 +128,7 @@ function friendList({ friends, audience }, reload) {
   }
   /** @param {Friend} friend */
   function row(friend) {
-    const remove = () => removeDialog(friend, audience).then(reload);
+    const remove = () => removeDialog(friend).then(reload);
     const menu = menuButton(`Actions for ${friend.name}`, [
       { label: "Rename", icon: "edit", run: () => renameDialog(friend).then(reload) },
       { label: "Remove", icon: "close", danger: true, run: remove },

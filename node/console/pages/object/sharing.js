@@ -8,7 +8,7 @@ import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { bucketLink } from "../../lib/routes.js";
-import { isFriendsOnly, publishedLabel, readers } from "../../ui/audience.js";
+import { isFriendsOnly, publishedLabel, publishingDialog, readers } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, card } from "../../ui/elements.js";
 import { copyField } from "../../ui/forms.js";
@@ -86,7 +86,7 @@ export function sharingCard({ name, current, versions, bucket }, { writable, rel
         ]
       : `${readers(bucket)} will be able to download this file. ${isFriendsOnly() ? "They" : "Other clusters"} will see its name and tags${bucket.index_contents ? ", and can search its text" : ""}.`;
   const toggle = () =>
-    formDialog({
+    (isPublic ? formDialog : publishingDialog)({
       title: `${action} file`,
       action,
       danger: isPublic,

@@ -15,7 +15,8 @@ import { baseName, bytes, count, parseSize, visible } from "../../lib/format.js"
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
 import { pathLink, splitPath } from "../../lib/routes.js";
-import { isFriendsOnly } from "../../ui/audience.js";
+import { redraw } from "../../lib/view.js";
+import { audienceField, currentAudience, settleAudience } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { loaded, userText } from "../../ui/elements.js";
 import { checkbox, field, sizeField } from "../../ui/forms.js";
@@ -64,15 +65,27 @@ export async function followDialog(origin, from) {
   const total = new Resource(closed.signal, (signal) => measure(origin.cluster_id, from, signal));
   const suggestedName = visible(`${baseName(from)} from ${originName(origin)}`);
   let to = "";
+  let publishes = false;
+
+  function togglePublishing() {
+    publishes = !publishes;
+    redraw();
+  }
 
   /** @param {NonNullable<typeof total.value>} total */
   function form({ files, size, isWhole }) {
     const limit = Math.max(1, Math.ceil((2 * size) / GIB)) * GIB;
+    const audience = { pending: "", friends: " to my friends", everyone: " to everyone" }[
+      currentAudience() ?? "everyone"
+    ];
     return html`<div class="stack">
       <p>It has ${isWhole ? nothing : "at least"} ${count(files, "file")} (${bytes(size)}).</p>
       ${field("New folder in My files", "folder", { value: suggestedName })}
       ${sizeField("Size limit", limit)} ${LIMIT_HINT}
-      ${checkbox(`Publish my copy to ${isFriendsOnly() ? "my friends" : "everyone"}`, "publish", false)}
+      <div @change=${togglePublishing}>
+        ${checkbox(`Publish my copy${audience}`, "publish", publishes)}
+      </div>
+      ${publishes ? audienceField() : nothing}
       ${checkbox("Start from files that are already in that folder", "adopt", false)}
     </div>`;
   }
@@ -86,11 +99,12 @@ export async function followDialog(origin, from) {
           this page is closed. You keep files that the owner deletes.
         </p>
         ${loaded(total, "the folder's size", form)}`,
-    async submit(value) {
+    async submit(value, signal) {
       if (!total.value) throw new Error("Wait until the folder's size is shown.");
       const names = value("folder").trim().split("/").filter(Boolean);
       if (!names.length || !names.every(isAddressable)) throw new Error("Enter a folder name.");
       const options = { max_bytes: parseLimit(value), publish: Boolean(value("publish")) };
+      if (options.publish) await settleAudience(value, signal);
       const home = homeBucket() || (await createHome());
       to = `${home}/${names.join("/")}/`;
       const adopt = Boolean(value("adopt"));

@@ -15,12 +15,16 @@ import { publishSection } from "./publish.js";
  * Resolves when the dialog has closed and its changes have ended.
  * @param {string} bucket
  * @param {string} key A file's key, or a folder's prefix, which is empty or ends in a slash.
+ * @param {boolean} isWholeHome
  */
-export async function shareDialog(bucket, key) {
+export async function shareDialog(bucket, key, isWholeHome = false) {
   const target = { bucket, key };
   const kind = isFolder(target) ? "folder" : "file";
   const closed = new AbortController();
-  const sections = [peopleSection(target, closed.signal), linksSection(target, closed.signal)];
+  const sections = [
+    peopleSection(target, closed.signal),
+    linksSection(target, closed.signal, isWholeHome),
+  ];
   const publishing = isFolder(target) ? publishSection(target, closed.signal) : undefined;
   await liveDialog(
     `Share ${kind}`,

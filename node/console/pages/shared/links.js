@@ -55,8 +55,9 @@ async function linksTo(target, signal) {
 /**
  * @param {ShareTarget} target
  * @param {AbortSignal} signal
+ * @param {boolean} isWholeHome Its links are listed, but it gets no new one.
  */
-export function linksSection(target, signal) {
+export function linksSection(target, signal, isWholeHome) {
   const links = new Resource(signal, (signal) => linksTo(target, signal));
   const changes = new ChangeQueue(links.reload);
   let hasOptions = false;
@@ -185,7 +186,8 @@ export function linksSection(target, signal) {
     html`<section class="share-section" aria-label="Links">
       <h3>Links</h3>
       ${loaded(links, "links", list)}
-      <form class="stack link-form" @submit=${create} @input=${onInput}>
+      ${isWholeHome ? html`<p class="muted">To create a link, choose a file or folder inside this one.</p>` : nothing}
+      <form ?hidden=${isWholeHome} class="stack link-form" @submit=${create} @input=${onInput}>
         ${hasOptions ? options() : nothing} ${changes.view()}
         <div class="actions">
           <button aria-disabled=${changes.pending > 0}>${icon("link")}Create link</button>
@@ -217,6 +219,9 @@ function describe(link) {
   const { password, expires, upload, state, fixed, created } = link;
   if (expires && state === "expired") return `It expired on ${date(expires)}.`;
   if (state === "ended") return "It no longer works, because what it led to is gone.";
+  if (upload && state === "blocked") {
+    return "It takes no files while its folder is published, or public access is blocked.";
+  }
   const effect = upload ? `add up to ${bytes(upload.max_bytes)} to` : "view";
   const version = fixed
     ? `It shows the file as it was on ${date(created)}, and ends if that version is removed.`

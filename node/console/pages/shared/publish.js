@@ -6,32 +6,49 @@ import {
   folderEvents,
   getBucket,
   listBuckets,
+  listSinglyPublic,
   publishedFolder,
   publishedFolders,
   setBucketPublic,
+  withdrawObject,
 } from "../../api/objects.js";
-import { homeBucket } from "../../api/places.js";
 import { isAdmin } from "../../api/session.js";
+import { errorText } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { Resource } from "../../lib/resource.js";
+import { currentAudience, publishingDialog } from "../../ui/audience.js";
 import { formDialog } from "../../ui/dialog.js";
 import { button, loaded, notice, userText } from "../../ui/elements.js";
+import { Progress } from "../trash/progress.js";
 import { targetName } from "./common.js";
 
 /** @import { Bucket, Friends } from "../../api/types.js" */
 /** @import { ShareTarget } from "./common.js" */
 
+function notifyFolder() {
+  folderEvents.dispatchEvent(new Event("change"));
+}
+
 /**
+ * Unpublishes a folder or bucket, and the files in it that were published one by one. Closing the
+ * dialog does not stop it, because the folder would look private while some files are not.
  * @param {ShareTarget} target
- * @param {boolean} isPublished
+ * @param {Progress} progress
  */
-function setPublished({ bucket, key }, isPublished) {
-  const notify = () => folderEvents.dispatchEvent(new Event("change"));
-  return setBucketPublic(bucket, isPublished, key).finally(notify);
+export async function withdrawAll({ bucket, key }, progress) {
+  const { signal } = new AbortController();
+  const settings = await setBucketPublic(bucket, false, key);
+  try {
+    await progress.run(await listSinglyPublic(settings, key, signal), signal, withdrawObject);
+  } catch (cause) {
+    throw new Error(`Some of its files may still be public: ${errorText(cause)}`, { cause });
+  }
 }
 
 /** @param {Friends} list */
-function audienceText({ audience, friends }) {
+function audienceText({ friends }) {
+  const audience = currentAudience();
+  if (audience === "pending") return "friends or everyone";
   if (audience !== "friends") return html`<b>everyone</b>, including strangers`;
   const names = friends.map(({ name }) => name).join(", ") || "none yet";
   return html`<b>all friends</b> (${userText(names)}) and those added later`;
@@ -43,14 +60,17 @@ function audienceText({ audience, friends }) {
  * @param {Friends} friends
  */
 function publishDialog(target, bucket, friends) {
-  const isOpen = friends.audience !== "friends";
+  const isOpen = () => !["friends", "pending"].includes(currentAudience() ?? "");
   const alternative = isAdmin()
     ? html`<a href="#/friends">Limit publishing to friends first</a>`
     : html`<small>An administrator can limit publishing to friends.</small>`;
-  return formDialog({
+  return publishingDialog({
     title: "Publish folder",
-    action: isOpen ? "Publish to everyone" : "Publish to friends",
-    danger: isOpen,
+    action: () =>
+      currentAudience() === "pending"
+        ? "Publish"
+        : `Publish to ${isOpen() ? "everyone" : "friends"}`,
+    danger: isOpen(),
     body: () =>
       html`<p>Publish <b>${userText(targetName(target))}</b> to ${audienceText(friends)}?</p>
         <p>
@@ -58,30 +78,25 @@ function publishDialog(target, bucket, friends) {
           also search the files' ${bucket.index_contents ? "names and text" : "names"}.
         </p>
         ${bucket.website ? notice("warn", "This folder is part of a website, which shows published files to anyone.") : nothing}
-        ${isOpen ? alternative : nothing}`,
-    async submit(_value, signal) {
-      if ((await listFriends(signal)).audience !== friends.audience) {
-        throw new Error(
-          "An administrator has changed who sees published files. Cancel and start again.",
-        );
-      }
-      await setPublished(target, true);
-    },
+        ${isOpen() ? alternative : nothing}`,
+    submit: () => setBucketPublic(target.bucket, true, target.key).finally(notifyFolder),
   });
 }
 
 /** @param {ShareTarget} target */
 export function unpublishDialog(target) {
+  const progress = new Progress();
   return formDialog({
     title: "Unpublish folder",
     action: "Unpublish",
     danger: true,
     body: () =>
       html`<p>
-        Stop publishing <b>${userText(targetName(target))}</b>? Others keep the copies that they
-        have made. Files that were published one by one stay published.
-      </p>`,
-    submit: () => setPublished(target, false),
+          Stop publishing <b>${userText(targetName(target))}</b>? Others keep the copies that they
+          have made. Files in it that were published one by one are unpublished too.
+        </p>
+        ${progress.view()}`,
+    submit: () => withdrawAll(target, progress).finally(notifyFolder),
   });
 }
 
@@ -113,7 +128,7 @@ export function publishSection(target, signal) {
       return line(html`Everything in ${parent} is published to ${audience}.`);
     }
     if (bucket.access !== "manage") return line("Only the owner can publish this folder.");
-    if (!target.key && bucket.name === homeBucket()) {
+    if (!target.key && bucket.home) {
       return line("To publish files, choose a folder inside this one.");
     }
     const publish = () => publishDialog(target, bucket, friends).then(state.reload);
