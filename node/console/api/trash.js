@@ -12,8 +12,9 @@ import { PAGE_ROWS, apiUrl, request } from "./client.js";
  * @property {string} deleted
  * @property {string} deleted_by
  * @property {number | null} left_ms Null if there is no limit.
+ * @property {boolean} [gains_readers] Whether its name was shared or published after the deletion.
  */
-/** @typedef {Pick<TrashEntry, "key" | "version">} DeletedVersion */
+/** @typedef {Pick<TrashEntry, "key" | "version" | "gains_readers">} DeletedVersion */
 /** @typedef {{ objects: TrashEntry[], prefixes: string[], next: string | null }} TrashPage */
 /** @typedef {{ key: string, action: "restore" | "delete" | "lost", current: string | null }} Step */
 /** @typedef {{ refusal?: { detail: string } | null, obstacle?: string | null, notices?: string[] }} Forecast */

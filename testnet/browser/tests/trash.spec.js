@@ -113,6 +113,32 @@ test("ticked files are restored together, from a deleted folder or several bucke
   expect(await cluster.keys(other)).toEqual(["ticked.txt"]);
 });
 
+test("files that were deleted before a link was made return only on request", async ({
+  ui,
+  page,
+  cluster,
+}) => {
+  const bucket = "trash-weeded";
+  await putAll(cluster, bucket, ["Album/kept", "Album/mistake", "Album/weeded"]);
+  await deleteAll(cluster, bucket, ["Album/weeded"]);
+  await cluster.api("POST", "shares", { bucket, key: "Album/" });
+  await deleteAll(cluster, bucket, ["Album/mistake"]);
+  await ui.signIn("trash", { bucket, prefix: "Album/" });
+  await ui.select("mistake", "weeded");
+  await ui.click("Restore 2 selected");
+  await expect(ui.dialog.getByRole("listitem")).toHaveText(["Album/weeded"]);
+  await ui.inspect("trash-new-readers");
+  await ui.complete("Continue");
+  await expect(page.getByText("Restored 1 item")).toBeVisible();
+  expect(await cluster.keys(bucket)).not.toContain("Album/weeded");
+
+  await ui.select("weeded");
+  await ui.click("Restore 1 selected");
+  await ui.dialog.getByLabel("Restore them too").check();
+  await ui.complete("Continue");
+  await expect.poll(() => cluster.keys(bucket)).toContain("Album/weeded");
+});
+
 test("each deletion is undone, restored or removed on its own", async ({ ui, page, cluster }) => {
   const bucket = "trash-deletions";
   const kept = ["Recipes/cakes/plum.txt", "Recipes/soup.txt"];

@@ -6,7 +6,8 @@ import { checkDeleted, purgeDeleted, readTrash, restoreDeleted } from "../../api
 import { count, date, errorText } from "../../lib/format.js";
 import { html } from "../../lib/lit.js";
 import { formDialog } from "../../ui/dialog.js";
-import { userText } from "../../ui/elements.js";
+import { titledList, userText } from "../../ui/elements.js";
+import { checkbox } from "../../ui/forms.js";
 import { toast, toastError, toastNotices } from "../../ui/toast.js";
 import { Progress } from "./progress.js";
 
@@ -30,19 +31,48 @@ export async function restoreFile(bucket, entry) {
 }
 
 /**
+ * Leaves out the files that would gain readers, unless the user asks for them. Throws on Cancel.
+ * @param {string} bucket
+ * @param {DeletedVersion[]} files
+ */
+async function withoutNewReaders(bucket, files) {
+  const exposed = files.filter(({ gains_readers }) => gains_readers);
+  if (!exposed.length) return files;
+  let includesAll = false;
+  const isConfirmed = await formDialog({
+    title: "Others would see these files",
+    action: "Continue",
+    body: () => [
+      html`<p>They were deleted before their folder was shared or published.</p>`,
+      titledList(
+        "These stay in the trash",
+        exposed.map(({ key }) => relativePath(bucket, key)),
+      ),
+      checkbox("Restore them too", "all", false),
+    ],
+    submit: (value) => (includesAll = Boolean(value("all"))),
+  });
+  if (!isConfirmed) throw new Error("The restore was cancelled.");
+  return files.filter(({ gains_readers }) => includesAll || !gains_readers);
+}
+
+/**
  * @param {string} bucket
  * @param {DeletedVersion[]} files
  * @param {Progress} progress
  * @param {AbortSignal} signal
  */
 async function restoreFiles(bucket, files, progress, signal) {
-  const entries = files.filter(({ version }) => version);
+  const entries = await withoutNewReaders(
+    bucket,
+    files.filter(({ version }) => version),
+  );
   toastNotices(await checkDeleted(bucket, entries, signal));
   await progress.run(entries, signal, (entry) => restoreDeleted(bucket, entry));
 }
 
 /**
- * Restores files without asking, and reports the result in a toast.
+ * Restores files without a confirmation, and reports the result in a toast.
  * @param {string} failure How the report of an error starts.
  * @param {Iterable<string>} buckets
  * @param {(bucket: string, signal: AbortSignal) => Promise<DeletedVersion[]>} listFiles
