@@ -7,8 +7,9 @@ import { ApiError, apiUrl, request } from "./client.js";
 const RECENT_FILES = 50;
 
 /**
- * @param {{ q: string, cluster: string, homes: string, contents: boolean, after?: string }} query
+ * @param {{ q: string, cluster: string, homes: string, contents: boolean, ask_strangers: boolean, after?: string }} query
  *   `contents` sends the query to other clusters. This cluster's documents are searched either way.
+ *   `ask_strangers` sends it to the strangers whose catalogs are too large to keep here.
  * @param {AbortSignal} signal
  * @returns {Promise<SearchResults>}
  */

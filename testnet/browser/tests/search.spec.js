@@ -89,7 +89,8 @@ test("folders open as folders, and other homes take a choice", async ({
   await shareFromHome(olaf, "Hush/Regatta Photos/", runa, "read");
   await remote.put("club", "Regatta Photos/finish.txt", "Done", { publish: true });
   // Sharing a folder gives it a marker.
-  const keys = async () => (await cluster.api("GET", "search?q=regatta")).hits.map((it) => it.key);
+  const keys = async () =>
+    (await cluster.api("GET", "search?q=regatta&homes=all")).hits.map((it) => it.key);
   await expect
     .poll(async () => (await keys()).sort())
     .toEqual([
@@ -117,4 +118,29 @@ test("folders open as folders, and other homes take a choice", async ({
   await ui.inspect("folders");
   await folder.click();
   await expect(ui.link("start.txt")).toBeVisible();
+});
+
+test("a stranger's large catalog is named, and gets the words only on request", async ({
+  ui,
+  page,
+}) => {
+  const asked = [];
+  await page.route("**/api/v1/search?*", (route, request) => {
+    const query = new URL(request.url()).searchParams;
+    const asks = query.has("ask_strangers") || query.has("contents");
+    if (asks) asked.push(query.get("q"));
+    const clusters = [{ id: "1", name: "archive", age_ms: 1, state: asks ? "asked" : "too_large" }];
+    return route.fulfill({ json: { hits: [], clusters, total: 0, next: null, took_ms: 1 } });
+  });
+  await ui.signIn("search", { q: "first" });
+  await expect(ui.region("Results")).toContainText("searched here: archive");
+  await ui.inspect("skipped-catalog");
+  await ui.click("Ask these clusters");
+  await expect.poll(() => asked).toEqual(["first"]);
+  await Promise.all([
+    page.waitForResponse(/search\?q=second/),
+    page.getByLabel("Search terms").fill("second"),
+  ]);
+  await expect(ui.button("Ask these clusters")).toBeVisible();
+  expect(asked).toEqual(["first"]);
 });

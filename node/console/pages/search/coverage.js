@@ -4,9 +4,9 @@ import { isTechnical } from "../../api/session.js";
 import { count } from "../../lib/format.js";
 import { html, nothing } from "../../lib/lit.js";
 import { bucketLink, withQuery } from "../../lib/routes.js";
-import { button } from "../../ui/elements.js";
+import { button, userText } from "../../ui/elements.js";
 
-/** @import { Bucket, Coverage } from "../../api/types.js" */
+/** @import { Bucket, Coverage, SearchedCluster } from "../../api/types.js" */
 
 const BUCKET_LINKS_MAX = 8;
 
@@ -82,5 +82,25 @@ export function otherClustersNote(coverage, hasAsked, ask) {
       sends your search words to other clusters, whose owners can see them.
     </p>
     ${button(hasAsked ? "Ask again" : "Ask other clusters", ask, { style: "small" })}
+  </div>`;
+}
+
+/**
+ * @param {SearchedCluster[]} clusters
+ * @param {() => unknown} ask
+ */
+export function skippedCatalogsNote(clusters, ask) {
+  const skipped = clusters.filter(({ state }) => state === "too_large");
+  if (!skipped.length) return nothing;
+  const names = skipped.map(({ name }, index) => [
+    index ? ", " : "",
+    userText(name || "(no name)"),
+  ]);
+  return html`<div class="coverage offer">
+    <p class="grow muted">
+      These clusters publish too much to be searched here: ${names}. Asking sends your search words
+      to them, and their owners can see the words.
+    </p>
+    ${button("Ask these clusters", ask, { style: "small" })}
   </div>`;
 }

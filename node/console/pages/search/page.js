@@ -18,6 +18,7 @@ import {
   isReading,
   otherClustersNote,
   pendingNote,
+  skippedCatalogsNote,
   skippedNote,
   unindexedNote,
   unreadableLink,
@@ -52,23 +53,26 @@ export function searchPage(params, signal) {
   // Hits in a newly received share are shown under its name.
   new Resource(signal, loadShares);
   // Consent covers one query and is not in the address, so neither typing nor a link sends words away.
-  let asksOthers = false;
+  /** @type {"contents" | "catalogs" | undefined} */
+  let consent;
   // Once offered, the choice stays, so that it keeps the focus while results load.
   let offersHomes = isAdmin() && Boolean(query.homes);
   const pages = new PagedResource(signal, async (after, signal) => {
-    const contents = asksOthers;
+    const contents = consent === "contents";
+    const ask_strangers = consent === "catalogs";
     if (!query.q.trim() && !query.cluster) return NOT_SEARCHED;
-    const results = await search({ ...query, contents, after }, signal);
+    const results = await search({ ...query, contents, ask_strangers, after }, signal);
     if (results.other_homes) offersHomes = true;
     return { ...results, hasAsked: contents };
   });
   // Only an empty result is refreshed, so that no hit moves under the pointer.
   every(BACKLOG_POLL_MS, signal, () => {
-    if (!asksOthers && !pages.value?.total && isReading(pages.value?.contents)) pages.poll();
+    if (!consent && !pages.value?.total && isReading(pages.value?.contents)) pages.poll();
   });
 
-  function askOthers() {
-    asksOthers = true;
+  /** @param {typeof consent} subject */
+  function askOthers(subject) {
+    consent = subject;
     return pages.first();
   }
 
@@ -78,7 +82,8 @@ export function searchPage(params, signal) {
     pendingNote(results.contents),
     skippedNote(results.contents, query.homes),
     lacksMatch(results) ? unindexedNote(results.contents, buckets.value?.buckets ?? []) : nothing,
-    otherClustersNote(results.contents, Boolean(results.hasAsked), askOthers),
+    otherClustersNote(results.contents, Boolean(results.hasAsked), () => askOthers("contents")),
+    consent ? nothing : skippedCatalogsNote(results.clusters, () => askOthers("catalogs")),
   ];
 
   const run = debounce(150, signal, () => {
@@ -89,7 +94,7 @@ export function searchPage(params, signal) {
   /** @param {Partial<typeof query>} change */
   function update(change) {
     Object.assign(query, change);
-    asksOthers = false;
+    consent = undefined;
     run();
   }
 
