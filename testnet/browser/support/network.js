@@ -125,6 +125,7 @@ export async function withClusters(sizes, portOffset, use, flags = []) {
       `--clusters=${sizes.length}`,
       `--nodes=${sizes}`,
       "--zones=3",
+      "--no-audience",
       ...ports,
       "--",
       ...flags,

@@ -69,8 +69,8 @@ test("Done shares with a full match, and otherwise stays open and says why", asy
   cluster,
 }) => {
   await cluster.put("letters", "Post/a.txt", "a");
-  for (const name of ["benedikt", "Oda", "ODA", "quentin"]) await createUser(cluster, name);
-  await cluster.api("POST", "groups", { name: "penpals" });
+  for (const name of ["benedikt", "Oda", "quentin"]) await createUser(cluster, name);
+  for (const name of ["penpals", "ODA"]) await cluster.api("POST", "groups", { name });
   const given = async () =>
     (await cluster.api("GET", "file-grants?bucket=letters")).grants
       .map(({ user, group, access }) => `${user ?? group} ${access}`)
