@@ -2,10 +2,13 @@
 
 use node_services::meta::Freshness;
 use protocol_base::Fault;
+use protocol_metadata::metadata::accounts::credential::{NewCredential, Scope, Secret};
 use protocol_metadata::metadata::accounts::{
     AccountOp, AccountRefusal, GroupGrant, GroupName, GroupOp, LoginOp, PasswordHash,
 };
-use protocol_metadata::metadata::{Access, AccessOp, Actor, Label, Op, Outcome, UserName};
+use protocol_metadata::metadata::{
+    Access, AccessOp, Actor, Label, Op, Outcome, Refusal, SettingOp, UserName,
+};
 
 use crate::properties::Property;
 use crate::scenario::storage::checks::token_file;
@@ -80,6 +83,74 @@ pub(super) async fn end_session(mut client: Client) -> Result<(), Fault> {
         client.ledger.record_violation(Property::Permitted, detail);
     }
     Ok(())
+}
+
+/// Logs in, makes a key with that login, and ends the login in one of four ways. Only a revocation and
+/// a reset may end the key too. No other request has this user.
+pub(super) async fn end_login(mut client: Client) -> Result<(), Fault> {
+    let number = client.prng.next_u64();
+    let user = UserName::new(&format!("login-{number}")).expect("the name is valid");
+    let admin = || Actor::User(UserName::admin());
+    let bearer = |token: u64| Actor::Bearer { user: user.clone(), token };
+    let set = |verified| {
+        Op::Login(LoginOp::SetPassword {
+            user: user.clone(),
+            hash: PasswordHash::default(),
+            verified,
+        })
+    };
+    let create = Op::Access(AccessOp::CreateRestrictedUser { name: user.clone() });
+    client.commit(admin(), create, None).await?;
+    let password = created(client.commit(admin(), set(None), None).await?);
+    let login = issue(&user, Secret::Login(secret(3, number)), None);
+    let login = created(client.commit(bearer(password), login, None).await?);
+    let key = issue(&user, Secret::Token(secret(4, number)), None);
+    let key = created(client.commit(bearer(login), key, None).await?);
+    let (actor, ending, keeps_key) = client.pick([
+        (bearer(login), AccountOp::LogOut.into(), true),
+        (bearer(password), set(Some(password)), true),
+        (admin(), Op::RevokeToken { id: login }, false),
+        (admin(), set(None), false),
+    ])?;
+    client.commit(actor, ending, None).await?;
+    for (id, must_work) in [(login, false), (key, keeps_key)] {
+        let usage = Op::Login(LoginOp::CloseSessions { user: user.clone() });
+        let result = client.commit(bearer(id), usage, None).await;
+        let has_ended = result == Err(Refusal::TokenRevoked { id }.into());
+        if if must_work { has_ended } else { result.is_ok() } {
+            let detail = format!("token {id} of {user} gave {result:?} after its login had ended");
+            client.ledger.record_violation(Property::Permitted, detail);
+        }
+    }
+    client.commit(admin(), Op::RemoveUser { name: user.clone() }, None).await.map(drop)
+}
+
+/// Tries to administer with an administrator's device password or metrics token.
+pub(super) async fn use_narrow_key(mut client: Client) -> Result<(), Fault> {
+    let (user, hash) = (UserName::admin(), secret(5, client.prng.next_u64()));
+    let (kind, scope) = client
+        .pick([(Secret::Device(hash), Scope::OwnFiles), (Secret::Token(hash), Scope::Metrics)])?;
+    let admin = Actor::User(user.clone());
+    let id = created(client.commit(admin.clone(), issue(&user, kind, Some(scope)), None).await?);
+    let op = client.pick([
+        Op::Setting(SettingOp::HoldDeliveries(false)),
+        issue(&user, Secret::Token(secret(6, id)), None),
+    ])?;
+    if client.commit(Actor::Bearer { user, token: id }, op, None).await.is_ok() {
+        client.ledger.record_violation(Property::Permitted, format!("token {id} left its scope"));
+    }
+    client.commit(admin, Op::RevokeToken { id }, None).await.map(drop)
+}
+
+fn secret(kind: u8, number: u64) -> [u8; 32] {
+    let mut hash = [kind; 32];
+    hash[..8].copy_from_slice(&number.to_be_bytes());
+    hash
+}
+
+fn issue(user: &UserName, secret: Secret, scope: Option<Scope>) -> Op {
+    let (user, label) = (user.clone(), Label::default());
+    AccountOp::Issue(Box::new(NewCredential { user, secret, label, ttl_ms: None, scope })).into()
 }
 
 /// Issues a credential, changes its user's state and uses it. `checks::states` judges what is
