@@ -14,6 +14,7 @@ mod friends;
 mod notification;
 mod options;
 mod policy;
+mod privacy;
 mod quota;
 mod s3;
 mod share;

@@ -84,6 +84,16 @@ def test_origin_off(scope, _suite):
     print(f"a download that nobody can serve failed after {time.monotonic() - start:.0f} s")
 
 
+def test_no_audience(scope, _suite):
+    """A cluster that has chosen no audience still passes on the catalog of a publisher that is off."""
+    ann = Cluster(scope, prefix="ann")
+    bob = Cluster(scope, bootstrap_at(ann), prefix="bob", audience=None)
+    publish(ann, "almanac", [bob])
+    ann.stop()
+    cat = Cluster(scope, bootstrap_at(bob), prefix="cat", audience=None)
+    wait_until("cat to find the name", partial(finds, cat, "almanac"), 0.5)
+
+
 def test_once_per_cluster(scope, _suite):
     origin = Cluster(scope, prefix="origin")
     publish_many(origin, 300)

@@ -6,6 +6,7 @@
 mod accounts;
 mod conditions;
 mod dav;
+mod plain;
 mod recipients;
 mod requests;
 mod routes;

@@ -59,7 +59,7 @@ pub(in crate::chaos) async fn upgrade(ctx: &Ctx) -> anyhow::Result<()> {
 }
 
 /// Restarts three peers one at a time, from the build `released` if there is one, and then converts
-/// the bucket that they have been serving. One peer finally returns to `released`.
+/// the bucket that they have been serving. `released` must refuse the raised level.
 async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result<()> {
     let first = released.clone().unwrap_or(program("shoald")?);
     let mut site = Site::start_with(ctx, first, ALL.len(), &[]).await?;
@@ -68,6 +68,10 @@ async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result
     let written = under_load(client, &[500, 100_000, 1_200_000], async {
         for peer in ALL {
             pause(STEP).await;
+            if released.is_some() && peer > 0 {
+                let upgrade = site.client.run(&[0], &["cluster", "upgrade"]).await?;
+                upgrade.expect(4)?.expect_one_line(&["feature level 8", "p2 runs version 0."])?;
+            }
             site.stop(peer, Signal::TERM).await?;
             site.boot(peer, &[]).await?;
         }
@@ -97,9 +101,14 @@ async fn restart_in_turn(ctx: &Ctx, released: Option<PathBuf>) -> anyhow::Result
     let Some(released) = released else { return Ok(()) };
     site.stop(2, Signal::TERM).await?;
     site.program = released;
-    site.boot(2, &[]).await?;
-    site.wait_for_voters(2, ALL.len()).await?;
-    site.client.verify(&[2], &written).await
+    site.launch(2, &[])?;
+    ensure!(site.exit_status(2).await? == Some(1), "the released build opened a newer directory");
+    std::fs::remove_dir_all(site.data_dir(2))?;
+    let ticket = site.client.run(&[0], &["cluster", "invite"]).await?.expect(0)?.out;
+    site.launch(2, &["--join", ticket.trim()])?;
+    site.exit_status(2).await?;
+    ensure!(site.log(2).contains("feature level"), "{}", site.log(2));
+    Ok(())
 }
 
 async fn ensure_converted(ctx: &Ctx, site: &Site) -> anyhow::Result<()> {
