@@ -11,7 +11,8 @@ create_inline_context() {
         on 3 shoald setup --join "$(on 1 shoal cluster invite)" &&
         log_in 1 default && shoal user create ann --restricted && shoal user create laptop --restricted &&
         shoal upload report.pdf --to docs/ && shoal grant docs --user laptop --write &&
-        publish_notes && on 4 shoal publish --folder photos/2024 &&
+        publish_notes && on 4 shoal publish --folder photos/2024 --audience friends &&
+        shoal cluster config --audience friends &&
         shoal friend add "$(on 4 shoal friend invite --as ben)" --as ann &&
         eventually shoal ls ann:photos/2024/ && start_receiver
 }
