@@ -25,7 +25,7 @@ use reqwest::{Method, Url};
 use serde::Serialize;
 
 use super::path_advice::{self, Argument, IfFolder};
-use super::{audience, friend, suggest};
+use super::{audience, friend, share, suggest};
 use crate::args::parse::usage_fault;
 use crate::args::{Publish, PublishTargets};
 use crate::render::totals::Totals;
@@ -169,6 +169,7 @@ impl PublishCommand<'_> {
             let url = self.link(&format!("public/{}/", segment(&bucket)));
             let line = self.line(&format!("bucket {bucket}"), url.as_deref());
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url }, &line);
+            self.name_stopped_drop_boxes(&bucket, "").await;
             if is_scanning {
                 self.note(
                     "the objects are joining the catalog in the background; see `shoal bucket ls`",
@@ -220,6 +221,7 @@ impl PublishCommand<'_> {
             }
             let line = self.line(&format!("folder {folder} and its later files"), None);
             self.add(Row { subject: Subject::Bucket(Box::new(info)), url: None }, &line);
+            self.name_stopped_drop_boxes(bucket, prefix).await;
             let first = list_request(&folder, false).parameter("limit", 1);
             if first.send::<Listing>(self.endpoints).await.is_ok_and(|page| page.objects.is_empty())
             {
@@ -227,6 +229,19 @@ impl PublishCommand<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The cluster stops them in any case, so a failure to list them is no error.
+    async fn name_stopped_drop_boxes(&self, bucket: &str, prefix: &str) {
+        let whole = BucketPrefix { bucket: bucket.to_owned(), prefix: String::new() };
+        for link in share::links(self.endpoints, Some(&whole)).await.unwrap_or_default() {
+            if link.upload.is_some() && link.state == "blocked" && link.key.starts_with(prefix) {
+                self.report.warn(&format!(
+                    "the drop box {bucket}/{} accepts nothing while it is in a published folder",
+                    link.key
+                ));
+            }
+        }
     }
 
     /// Withdraws all that is public below each path, however it was published.

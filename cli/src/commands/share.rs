@@ -109,11 +109,11 @@ async fn create(endpoints: &Endpoints, args: &NewShare, json: bool) -> Result<()
     output::whole_line(&output::plain(&link.url.unwrap_or_default()))
 }
 
-async fn list(
+/// Returns the links that reach `target`, or all of the caller's.
+pub(super) async fn links(
     endpoints: &Endpoints,
     target: Option<&BucketPrefix>,
-    json: bool,
-) -> Result<(), Failure> {
+) -> Result<Vec<ShareInfo>, Fault> {
     let request = ApiRequest::get("shares", "list links")
         .parameter_if("bucket", target.map(|it| &it.bucket))
         .parameter_if("key", target.map(|it| &it.prefix).filter(|key| !key.is_empty()));
@@ -121,6 +121,15 @@ async fn list(
     while let Some(page) = pages.next::<ShareList>().await? {
         shares.extend(page.shares);
     }
+    Ok(shares)
+}
+
+async fn list(
+    endpoints: &Endpoints,
+    target: Option<&BucketPrefix>,
+    json: bool,
+) -> Result<(), Failure> {
+    let shares = links(endpoints, target).await?;
     let base = link_base(endpoints).await;
     let links: Vec<_> = shares.into_iter().map(|info| Link::new(&base, info)).collect();
     if json {

@@ -70,6 +70,11 @@ fn a_whole_home_and_a_public_drop_box_are_refused() {
         home.ok(&format!("{line} --whole-home"));
     }
     assert_eq!(home.status(&drop_box, ""), 404);
+    home.says(
+        "publish --folder home-admin/inbox",
+        true,
+        "drop box home-admin/inbox/ accepts nothing",
+    );
 }
 
 #[test]
