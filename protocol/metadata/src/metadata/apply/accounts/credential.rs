@@ -9,7 +9,6 @@ use crate::metadata::command::Op;
 use crate::metadata::name::UserName;
 use crate::metadata::outcome::Outcome;
 use crate::metadata::principal::Principal;
-use crate::metadata::refusal::Refusal;
 use crate::metadata::s3_key::{CreateS3Key, S3SecretKey};
 use crate::metadata::value::Role;
 use crate::metadata::{feature, keys};
@@ -63,7 +62,9 @@ impl Step<'_> {
         match (scope, secret) {
             (Scope::Bucket(name), Secret::S3(_)) => match holder.bucket(&self.draft, name)? {
                 Some(_) => Ok(()),
-                None => Err(Refusal::NoBucket { bucket: name.clone() }.into()),
+                None => Err(invalid(format!(
+                    "bucket {name} does not exist, or {user} has no grant on it"
+                ))),
             },
             (Scope::Bucket(_), _) => Err(invalid("only an S3 key can be limited to one bucket")),
             _ if holder.user().role != Role::Admin => {
