@@ -233,6 +233,7 @@ def metadata_rots(home):
         home.token = (peer.data / "admin-token").read_text().strip()
         home.shoal("fsck")
         home.shoal("gc", "--resume")
+        home.follow_advice(eventually(lambda: home.finding("deliveries", "are held")), "cluster config")
 
 
 def check_disk_in_memory(home):

@@ -24,9 +24,9 @@ use super::outcome::{Response, send};
 use super::requests::object_url;
 use super::views::leader;
 use super::wait::{eventually, pause};
-use crate::harness::{UpOptions, free_ports};
+use crate::harness::{UpOptions, free_ports, tokens};
 
-/// Monitoring routes, which need no token by default.
+/// Monitoring routes, which [`private_metrics`] checks.
 const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
 
 /// Sign-in, public links and the gateway, which need no bearer token. The daemon's `api` tests cover them.
@@ -139,17 +139,14 @@ async fn without_a_token(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()>
             "{path} is served without a token"
         );
     }
-    for path in MONITORING {
-        send(anonymous.request(Method::GET, &format!("{url}{path}"))).await?.expect(200)?;
-    }
     ctx.note(format!("{tried} requests without a valid token refused"));
     Ok(())
 }
 
-/// Creates a user and a token.
+/// Creates an unrestricted user and a token.
 async fn user<'a>(ctx: &'a Ctx, url: &str, name: &str) -> anyhow::Result<(Caller<'a>, Secret)> {
     let users = ctx.http.request(Method::POST, &format!("{url}/api/v1/users"));
-    send(users.json(&json!({ "name": name }))).await?.expect(201)?;
+    send(users.json(&json!({ "name": name, "restricted": false }))).await?.expect(201)?;
     let tokens = ctx.http.request(Method::POST, &format!("{url}/api/v1/tokens"));
     let made = send(tokens.json(&json!({ "user": name, "label": "test" }))).await?.expect(201)?;
     let secret: Secret = made.document()?;
@@ -170,12 +167,16 @@ async fn two_users(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     }
     ann.put(&urls[1], "anns/one", b"first".to_vec()).await?.expect(201)?;
     bob.put(&urls[2], "bobs/one", b"mine".to_vec()).await?.expect(201)?;
+    let open = ann.request(Method::PATCH, &format!("{}/api/v1/buckets/anns", urls[1]));
+    send(open.json(&json!({ "private": false }))).await?.expect(200)?;
     others_write_nothing(ctx, cluster, &bob).await?;
     uploads_have_owners(&urls, &ann, &bob).await.context("an upload in parts")?;
     reused_user_name(ctx, &urls).await.context("a reused user name")?;
     dag_sizes::run(&urls, &ann).await.context("content that does not match its description")?;
     parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
-    committed_content_survives(&urls, &ann).await.context("committed content")?;
+    // Only an administrator can name content without sending it.
+    let admin = Caller { ctx, token: tokens::of(&urls[0]) };
+    committed_content_survives(&urls, &admin).await.context("committed content")?;
 
     // List by owner across all buckets, over HTTP and through the CLI.
     for (name, wanted) in [("ann", "anns"), ("bob", "bobs")] {
@@ -375,7 +376,7 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Caller<'_>) -> anyhow::Res
     .await?;
     for _ in 0..20 {
         let block = format!("{}/api/v1/blocks/{}", urls[1], first.cid);
-        send(ann.request(Method::GET, &block)).await?.expect(200).context("the first part")?;
+        send(ctx.http.request(Method::GET, &block)).await?.expect(200).context("the first part")?;
         pause(CLEANUP_TIME / 20).await;
     }
     let request = ann.request(Method::POST, &object_url(&urls[1], "anns/parts"));
@@ -387,16 +388,16 @@ async fn parts_stay(ctx: &Ctx, urls: &[String], ann: &Caller<'_>) -> anyhow::Res
 
 /// Committing existing content as an object keeps it alive after its other references are deleted,
 /// even though the client sent no bytes. Missing content and wrong sizes are rejected.
-async fn committed_content_survives(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()> {
+async fn committed_content_survives(urls: &[String], admin: &Caller<'_>) -> anyhow::Result<()> {
     // Two chunks and their root.
     let body: Vec<u8> = (0..(3_u32 << 19)).map(|byte| (byte % 251) as u8).collect();
-    let stored = ann.put(&urls[0], "anns/first", body.clone()).await?.expect(201)?;
+    let stored = admin.put(&urls[0], "anns/first", body.clone()).await?.expect(201)?;
     let root = stored.document::<Object>()?.cid.context("the object has no root CID")?;
-    let other = ann.put(&urls[0], "anns/other", body[1..].to_vec()).await?.expect(201)?;
+    let other = admin.put(&urls[0], "anns/other", body[1..].to_vec()).await?.expect(201)?;
     let other = other.document::<Object>()?.cid.context("the object has no root CID")?;
-    let upload = begin(ann, &urls[1]).await?;
+    let upload = begin(admin, &urls[1]).await?;
     let url = object_url(&urls[1], "anns/named");
-    let name = |body| ann.request(Method::POST, &url).json(&body);
+    let name = |body| admin.request(Method::POST, &url).json(&body);
     for size in [0, body.len() - 1, body.len() + 1] {
         let response = send(name(naming(&root, &upload, size))).await?;
         response.expect_problem(400, "invalid").context("a wrong size")?;
@@ -404,31 +405,31 @@ async fn committed_content_survives(urls: &[String], ann: &Caller<'_>) -> anyhow
     let nowhere = Cid::of(Codec::Raw, b"nobody ever stored this").to_string();
     let response = send(name(naming(&nowhere, &upload, 23))).await?;
     response.expect_problem(409, "conflict").context("missing content")?;
-    send(ann.request(Method::GET, &url)).await?.expect_problem(404, "not_found")?;
+    send(admin.request(Method::GET, &url)).await?.expect_problem(404, "not_found")?;
     send(name(naming(&root, &upload, body.len()))).await?.expect(200)?;
-    let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{upload}", urls[2]));
+    let ended = admin.request(Method::DELETE, &format!("{}/api/v1/uploads/{upload}", urls[2]));
     send(ended).await?.expect(204)?;
 
     for name in ["anns/first", "anns/other"] {
         let versions = format!("{}/api/v1/versions/{name}", urls[0]);
-        send(ann.request(Method::DELETE, &object_url(&urls[0], name))).await?.expect(200)?;
-        let found = send(ann.request(Method::GET, &versions)).await?.expect(200)?;
+        send(admin.request(Method::DELETE, &object_url(&urls[0], name))).await?.expect(200)?;
+        let found = send(admin.request(Method::GET, &versions)).await?.expect(200)?;
         for version in found.document::<Versions>()?.versions {
             let version = version.version.context("the version has no number")?;
             let url = format!("{}?version={version}", object_url(&urls[0], name));
-            send(ann.request(Method::DELETE, &url)).await?.expect(200)?;
+            send(admin.request(Method::DELETE, &url)).await?.expect(200)?;
         }
     }
     for url in urls {
         // Once the unreferenced object is gone everywhere, GC has had its chance at the first one
         // too.
         let gone = format!("{url}/api/v1/blocks/{other}");
-        eventually(async || send(ann.request(Method::GET, &gone)).await?.expect(404).map(|_| ()))
+        eventually(async || send(admin.request(Method::GET, &gone)).await?.expect(404).map(|_| ()))
             .await
             .context("unreferenced content is freed")?;
     }
     for url in urls {
-        let found = send(ann.request(Method::GET, &object_url(url, "anns/named"))).await?;
+        let found = send(admin.request(Method::GET, &object_url(url, "anns/named"))).await?;
         ensure!(found.expect(200)?.body == body, "the named object has wrong bytes through {url}");
     }
     Ok(())
@@ -509,8 +510,8 @@ async fn pages(ctx: &Ctx, cluster: &TestCluster) -> anyhow::Result<()> {
         let Some(next) = page.next else { break };
         after = format!("&after={next}");
     }
-    // Only the tokens of the administrator and of bob have not been revoked.
-    ensure!(tokens == 2, "{tokens} tokens are listed");
+    // Only the administrator's two tokens and bob's have not been revoked.
+    ensure!(tokens == 3, "{tokens} tokens are listed");
     let asked = ctx.http.request(Method::GET, &format!("{url}/api/v1/users?page=2"));
     send(asked).await?.expect_problem(400, "invalid")
 }
