@@ -44,6 +44,8 @@ impl Http {
         let client = reqwest::Client::builder()
             .connect_timeout(Duration::from_secs(2))
             .read_timeout(Duration::from_secs(60))
+            // A peer closes an idle connection after 30 s, which could reset a request that reuses it.
+            .pool_idle_timeout(Duration::from_secs(10))
             .no_proxy()
             .build()?;
         Ok(Self { client })
