@@ -16,11 +16,11 @@ use super::users::{Caller, begin, naming};
 const NODE_FILE: u8 = 2;
 const NODE_DIRECTORY: u8 = 1;
 
-pub(super) async fn run(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()> {
-    let upload = begin(ann, &urls[0]).await?;
+pub(super) async fn run(urls: &[String], admin: &Caller<'_>) -> anyhow::Result<()> {
+    let upload = begin(admin, &urls[0]).await?;
     let store = async |url: &str, cid: Cid, bytes: Vec<u8>| {
         let block = format!("{url}/api/v1/blocks/{cid}?upload={upload}");
-        send(ann.request(Method::PUT, &block).body(bytes)).await?.expect(201)?;
+        send(admin.request(Method::PUT, &block).body(bytes)).await?.expect(201)?;
         anyhow::Ok(cid)
     };
     let leaves = [vec![1; 40_000], vec![2; 300_000]];
@@ -38,7 +38,7 @@ pub(super) async fn run(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()>
     for sizes in [[39_999, 300_000], [40_000, 10], [40_000, 300_001], [40_001, 299_999], [0, 0]] {
         let (cid, whole, _) = make(sizes).await?;
         let named = naming(&cid.to_string(), &upload, usize::try_from(whole)?);
-        let response = send(ann.request(Method::POST, &url).json(&named)).await?;
+        let response = send(admin.request(Method::POST, &url).json(&named)).await?;
         response.expect_problem(400, "invalid").with_context(|| format!("{sizes:?}"))?;
         let problem: Problem = response.document()?;
         ensure!(
@@ -55,25 +55,25 @@ pub(super) async fn run(urls: &[String], ann: &Caller<'_>) -> anyhow::Result<()>
     let below = 2 * (whole + file_node) + 40_000 + folder_node;
     for (size, status) in [(0, 400), (3, 400), (below - 1, 400), (below + 1, 400), (below, 204)] {
         let pin = format!("{}/api/v1/content/{folder}?upload={upload}&size={size}", urls[2]);
-        let response = send(ann.request(Method::PUT, &pin)).await?;
+        let response = send(admin.request(Method::PUT, &pin)).await?;
         ensure!(response.status / 100 == status / 100, "size={size}: {}", response.status);
         if status == 400 {
             response.expect_problem(400, "invalid")?;
         }
     }
-    let named = naming(&file.to_string(), &begin_again(ann, urls, &upload).await?, 340_000);
-    send(ann.request(Method::POST, &url).json(&named)).await?.expect(200)?;
-    let found = send(ann.request(Method::GET, &object_url(&urls[2], "anns/cut"))).await?;
+    let named = naming(&file.to_string(), &begin_again(admin, urls, &upload).await?, 340_000);
+    send(admin.request(Method::POST, &url).json(&named)).await?.expect(200)?;
+    let found = send(admin.request(Method::GET, &object_url(&urls[2], "anns/cut"))).await?;
     ensure!(found.expect(200)?.body == leaves.concat(), "the client-built file has wrong bytes");
-    send(ann.request(Method::DELETE, &format!("{}/api/v1/content/{folder}", urls[0]))).await?;
-    send(ann.request(Method::DELETE, &object_url(&urls[0], "anns/cut"))).await?.expect(200)?;
+    send(admin.request(Method::DELETE, &format!("{}/api/v1/content/{folder}", urls[0]))).await?;
+    send(admin.request(Method::DELETE, &object_url(&urls[0], "anns/cut"))).await?.expect(200)?;
     Ok(())
 }
 
 /// Replaces the upload `first` with a new one, because an upload can commit only one root.
-async fn begin_again(ann: &Caller<'_>, urls: &[String], first: &str) -> anyhow::Result<String> {
-    let next = begin(ann, &urls[1]).await?;
-    let ended = ann.request(Method::DELETE, &format!("{}/api/v1/uploads/{first}", urls[2]));
+async fn begin_again(admin: &Caller<'_>, urls: &[String], first: &str) -> anyhow::Result<String> {
+    let next = begin(admin, &urls[1]).await?;
+    let ended = admin.request(Method::DELETE, &format!("{}/api/v1/uploads/{first}", urls[2]));
     send(ended).await?.expect(204)?;
     Ok(next)
 }

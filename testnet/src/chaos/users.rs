@@ -172,10 +172,10 @@ async fn two_users(ctx: &Ctx, cluster: &mut TestCluster) -> anyhow::Result<()> {
     others_write_nothing(ctx, cluster, &bob).await?;
     uploads_have_owners(&urls, &ann, &bob).await.context("an upload in parts")?;
     reused_user_name(ctx, &urls).await.context("a reused user name")?;
-    dag_sizes::run(&urls, &ann).await.context("content that does not match its description")?;
-    parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
     // Only an administrator can name content without sending it.
     let admin = Caller { ctx, token: tokens::of(&urls[0]) };
+    dag_sizes::run(&urls, &admin).await.context("content that does not match its description")?;
+    parts_stay(ctx, &urls, &ann).await.context("an interrupted part")?;
     committed_content_survives(&urls, &admin).await.context("committed content")?;
 
     // List by owner across all buckets, over HTTP and through the CLI.
