@@ -161,6 +161,13 @@ fn check_homes(world: &World) {
         expected.insert(home::private_key(&bucket.name), Vec::new());
         expected.insert(home::PRIVATE_COUNT_KEY.to_vec(), encoded(&private.len()));
     }
+    // The record that an owner opened a bucket ends with the bucket.
+    for bucket in query::buckets(&world.map, None, usize::MAX).unwrap() {
+        let key = home::opened_key(&bucket.name);
+        if world.map.contains_key(key.as_slice()) {
+            expected.insert(key, Vec::new());
+        }
+    }
     assert_eq!(stored(world, keys::table::HOME), expected);
 }
 
