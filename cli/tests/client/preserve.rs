@@ -58,12 +58,15 @@ fn a_changed_time_updates_the_object_and_keeps_its_other_metadata() {
 }
 
 #[test]
-fn malformed_attributes_fail_without_writing() {
-    for metadata in [json!({ "mode": "33261" }), json!({ "mtime": "1e9" }), json!({ "mtime": "" })]
-    {
+fn attributes_of_other_programs_do_not_stop_a_copy() {
+    for metadata in [
+        json!({ "mode": "33152", "mtime": "2024-01-01T00:00:00Z" }),
+        json!({ "mode": "600", "mtime": "" }),
+    ] {
         let f = fixture(&metadata);
-        assert_exit(&f.run("download --preserve b/p/f"), 2, "metadata");
-        assert!(!f.path("f").exists());
+        assert_exit(&f.run("download --preserve b/p/f"), 0, "");
+        assert_exit(&f.run("sync --preserve shoal://b/p out"), 0, "");
+        assert_eq!(["f", "out/f"].map(|path| attributes(&f, path).0), [0o600; 2]);
     }
 }
 

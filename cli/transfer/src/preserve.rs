@@ -10,7 +10,7 @@ use cli_client::endpoint::Endpoints;
 use cli_client::metadata::cid_of;
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
-use protocol_api::{FileAttributes, InvalidAttribute, Object, ObjectOp, ObjectRequest};
+use protocol_api::{FileAttributes, Object, ObjectOp, ObjectRequest};
 use protocol_base::{Cid, Fault, Kind};
 use reqwest::Method;
 
@@ -18,14 +18,8 @@ use crate::upload::lease::{Lease, commit_timeout};
 
 pub fn of_file(metadata: &Metadata) -> FileAttributes {
     let FileFacts { mode, modified: (seconds, nanos), .. } = FileFacts::of(metadata);
-    let attributes = FileAttributes::of_stat(mode.unwrap_or(0), seconds, nanos);
-    if mode.is_some() {
-        return attributes;
-    }
     // Windows has no modes, and an invented one would replace the mode that another system stored.
-    let mut entries = attributes.to_metadata();
-    entries.remove("mode");
-    FileAttributes::parse(&entries).unwrap_or_default()
+    FileAttributes::of_stat(0, seconds, nanos).with_mode(mode)
 }
 
 /// Returns the mode and modification time stored in the user metadata of an object version.
@@ -46,11 +40,7 @@ pub async fn of_object(
         }
         found => found?,
     };
-    FileAttributes::parse(&object.metadata).map_err(|error| invalid(name, &error))
-}
-
-pub fn invalid(name: &Name, error: &InvalidAttribute) -> Fault {
-    Fault::new(Kind::Invalid, format!("cannot download {name} with --preserve: {error}"))
+    Ok(FileAttributes::parse(&object.metadata))
 }
 
 /// Sets the file's modification time and mode from `attributes`. An attribute that is absent from

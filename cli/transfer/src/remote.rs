@@ -13,7 +13,7 @@ use cli_client::metadata::{cid_of, read_bucket};
 use cli_client::origin::Origin;
 use cli_client::request::ApiRequest;
 use cli_client::shared::SharedPath;
-use protocol_api::{FileAttributes, InvalidAttribute, Listing, Object, SharedItem, Versions};
+use protocol_api::{FileAttributes, Listing, Object, SharedItem, Versions};
 use protocol_base::{Cid, Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
 
@@ -42,14 +42,14 @@ pub struct RemoteFile {
     pub cid: Cid,
     pub size: u64,
     pub version: String,
-    /// Whether its blocks hold ciphertext (SSE-C). Only a listing sets it.
+    /// Whether its blocks hold ciphertext (SSE-C).
     pub customer_key: bool,
     /// Whether it is a directory tree instead of a byte stream.
     pub is_tree: bool,
     /// Whether a mount stored it as a symlink. False unless the listing included user metadata.
     pub is_symlink: bool,
     /// Empty unless the listing included user metadata.
-    pub attributes: Result<FileAttributes, Box<InvalidAttribute>>,
+    pub attributes: FileAttributes,
 }
 
 /// The objects of a folder, indexed by their keys relative to that folder.
@@ -62,10 +62,10 @@ impl RemoteFile {
             cid: cid_of(name, object)?,
             size: object.size,
             version,
-            customer_key: false,
+            customer_key: object.status.customer_key,
             is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
             is_symlink: object.metadata.contains_key(SYMLINK_ENTRY),
-            attributes: Ok(FileAttributes::default()),
+            attributes: FileAttributes::parse(&object.metadata),
         })
     }
 
@@ -173,11 +173,7 @@ impl Folder {
         filter: &Filter,
         with_attributes: bool,
     ) -> Result<Option<RemoteFiles>, Fault> {
-        let file = |name: Name, object: Object| {
-            let attributes = FileAttributes::parse(&object.metadata).map_err(Box::new);
-            let file = RemoteFile::of(&name, &object)?;
-            Ok(RemoteFile { attributes, customer_key: object.status.customer_key, ..file })
-        };
+        let file = |name: Name, object: Object| RemoteFile::of(&name, &object);
         self.list_as(endpoints, filter, with_attributes, file).await
     }
 

@@ -17,15 +17,6 @@ pub struct FileAttributes {
     mtime_ns: Option<i128>,
 }
 
-/// User metadata holds a value that is not a mode or a time.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("its {name} metadata, {value:?}, is not {expected}")]
-pub struct InvalidAttribute {
-    name: &'static str,
-    value: String,
-    expected: &'static str,
-}
-
 impl FileAttributes {
     /// Takes the fields of `stat`. Set-ID and sticky bits are dropped.
     #[must_use]
@@ -36,21 +27,31 @@ impl FileAttributes {
 
     /// Reads the `mode` and `mtime` entries. Set-ID and sticky bits are dropped.
     ///
-    /// # Errors
-    /// An entry is present but malformed.
-    pub fn parse(metadata: &BTreeMap<String, String>) -> Result<Self, InvalidAttribute> {
-        let invalid = |name, value: &str, expected| InvalidAttribute {
-            name,
-            value: value.to_owned(),
-            expected,
-        };
-        let mode = metadata.get(MODE).map(|text| {
-            parse_mode(text).ok_or_else(|| invalid(MODE, text, "the octal mode of a regular file"))
-        });
-        let mtime_ns = metadata.get(MTIME).map(|text| {
-            parse_time(text).ok_or_else(|| invalid(MTIME, text, "a time in Unix seconds"))
-        });
-        Ok(Self { mode: mode.transpose()?, mtime_ns: mtime_ns.transpose()? })
+    /// Other programs give these names other formats. Such an entry counts as absent.
+    #[must_use]
+    pub fn parse(metadata: &BTreeMap<String, String>) -> Self {
+        Self {
+            mode: metadata.get(MODE).and_then(|text| parse_mode(text)),
+            mtime_ns: metadata.get(MTIME).and_then(|text| parse_time(text)),
+        }
+    }
+
+    /// Reads a modification time in Unix seconds.
+    #[must_use]
+    pub fn of_time(seconds: &str) -> Option<Self> {
+        Some(Self { mode: None, mtime_ns: Some(parse_time(seconds)?) })
+    }
+
+    /// Replaces the permission bits.
+    #[must_use]
+    pub fn with_mode(self, mode: Option<u32>) -> Self {
+        Self { mode: mode.map(|mode| mode & PERMISSIONS), ..self }
+    }
+
+    /// Keeps only the permission bits.
+    #[must_use]
+    pub const fn without_time(self) -> Self {
+        Self { mtime_ns: None, ..self }
     }
 
     /// Returns the entries to store.
@@ -83,10 +84,11 @@ impl FileAttributes {
     }
 }
 
+/// rclone writes a mode in octal, and s3fs in decimal. The file type bits tell them apart.
 fn parse_mode(text: &str) -> Option<u32> {
-    let mode = u32::from_str_radix(text, 8).ok()?;
-    // Some tools write the mode in decimal, which reads as another file type here.
-    matches!(mode & !0o7777, 0 | REGULAR_FILE).then_some(mode & PERMISSIONS)
+    let octal = u32::from_str_radix(text, 8).ok().filter(|it| matches!(it & !0o7777, 0 | REGULAR_FILE));
+    let decimal = text.parse::<u32>().ok().filter(|it| it & !0o7777 == REGULAR_FILE);
+    Some(octal.or(decimal)? & PERMISSIONS)
 }
 
 /// Parses decimal seconds. Digits beyond nanoseconds are dropped.

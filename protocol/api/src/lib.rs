@@ -99,7 +99,7 @@ pub use endpoints::{
     CertificateStatus, Endpoints, LocalNames, PeerEndpoint, RootCertificate,
     certificate_fingerprint,
 };
-pub use file_attributes::{FileAttributes, InvalidAttribute};
+pub use file_attributes::FileAttributes;
 pub use file_grant::{
     CreateFileGrant, FileGrantInfo, FileGrantList, HOME_FOLDER, Home, People, SHARED_FOLDER,
     SharedBucket, SharedItem, SharedList,

@@ -6,11 +6,9 @@ use protocol_api::FileAttributes;
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let Ok(text) = core::str::from_utf8(input) else { return };
     for name in ["mode", "mtime"] {
-        if let Ok(attributes) = FileAttributes::parse(&[(name.to_owned(), text.to_owned())].into())
-        {
-            assert!(attributes.mode().is_none_or(|mode| mode <= 0o777));
-            assert_eq!(attributes.mtime().is_some(), name == "mtime");
-            assert_eq!(FileAttributes::parse(&attributes.to_metadata()), Ok(attributes));
-        }
+        let attributes = FileAttributes::parse(&[(name.to_owned(), text.to_owned())].into());
+        assert!(attributes.mode().is_none_or(|mode| mode <= 0o777));
+        assert!(attributes.mtime().is_none() || name == "mtime");
+        assert_eq!(FileAttributes::parse(&attributes.to_metadata()), attributes);
     }
 });

@@ -135,17 +135,12 @@ impl Remote {
     }
 
     fn entry_of(&self, name: &Name, object: &Object) -> std::result::Result<Entry, Fault> {
-        // Other programs give these names other formats, which is no reason to leave out the file.
-        let attribute = |entry: &str| {
-            let value = object.metadata.get(entry)?;
-            FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
-        };
+        let stored = FileAttributes::parse(&object.metadata);
         let written = nanos_of(&object.modified);
         let default = Attributes::default_for(&name.key, written);
-        let modified = attribute("mtime").and_then(FileAttributes::mtime);
-        let modified = modified
+        let modified = stored
+            .mtime()
             .and_then(|(seconds, nanos)| seconds.checked_mul(NANOS_PER_SECOND)?.checked_add(nanos));
-        let mode = attribute("mode").and_then(FileAttributes::mode);
         let folder_mode = object.metadata.get("mode").filter(|_| is_folder(&name.key));
         let special = folder_mode.and_then(|text| u32::from_str_radix(text, 8).ok()).unwrap_or(0)
             & SPECIAL_BITS;
@@ -161,7 +156,7 @@ impl Remote {
             version: version.ok_or_else(no_version)?,
             written,
             attributes: Attributes {
-                mode: mode.map_or(default.mode, |mode| mode | special),
+                mode: stored.mode().map_or(default.mode, |mode| mode | special),
                 modified: modified.unwrap_or(written),
             },
             is_readable: !is_tree && !object.status.customer_key,

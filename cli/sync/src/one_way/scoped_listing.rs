@@ -9,7 +9,7 @@ use cli_transfer::remote::{Folder, RemoteFile, RemoteFiles};
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
 use cli_transfer::scope::Scope;
 use futures::stream::{self, StreamExt, TryStreamExt};
-use protocol_api::{FileAttributes, Listing};
+use protocol_api::Listing;
 use protocol_base::Fault;
 
 use super::SyncContext;
@@ -54,12 +54,7 @@ async fn list_path(sync: SyncContext<'_>, path: &str) -> Result<RemoteFiles, Fau
     let mut files = RemoteFiles::new();
     let Some(object) = first else { return Ok(files) };
     if object.key.as_ref() == Some(&name.key) {
-        let file = RemoteFile {
-            attributes: FileAttributes::parse(&object.metadata).map_err(Box::new),
-            customer_key: object.status.customer_key,
-            ..RemoteFile::of(&name, &object)?
-        };
-        files.insert(path.to_owned(), file);
+        files.insert(path.to_owned(), RemoteFile::of(&name, &object)?);
     }
     if !path.is_empty() && !path.ends_with('/') {
         let (folder, everything) = (Folder::new(location), Filter::default());

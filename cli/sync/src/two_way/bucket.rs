@@ -119,9 +119,9 @@ impl<'a> Bucket<'a> {
             return self.marker(key)?.parameter("metadata", "mode=700").execute(endpoints).await;
         };
         let mode = object.mode.unwrap_or(local_mode) & 0o700;
-        let attributes = FileAttributes::parse(&[("mode".to_owned(), format!("{mode:o}"))].into());
+        let attributes = FileAttributes::default().with_mode(Some(mode));
         let name = folder.name(key)?;
-        preserve::update_object(endpoints, &name, object.cid, attributes.unwrap_or_default()).await
+        preserve::update_object(endpoints, &name, object.cid, attributes).await
     }
 
     /// Whether a new local file must be private. A web page or a drive saves without a mode, so the
@@ -130,7 +130,7 @@ impl<'a> Bucket<'a> {
         if mode.is_none() {
             let versions = self.side.folder.versions(self.side.endpoints, path).await?;
             let mut versions = versions.iter().take_while(|version| !version.deleted);
-            mode = versions.find_map(|it| FileAttributes::parse(&it.metadata).ok()?.mode());
+            mode = versions.find_map(|it| FileAttributes::parse(&it.metadata).mode());
         }
         Ok(is_private(mode) || self.privacy.borrow().recorded.contains(path))
     }
@@ -310,7 +310,7 @@ impl RemoteSide for Bucket<'_> {
             customer_key: false,
             is_tree: false,
             is_symlink: false,
-            attributes: Ok(FileAttributes::default()),
+            attributes: FileAttributes::default(),
         };
         let name = self.side.folder.listed_name(path);
         Box::pin(compare::is_identical(self.side.endpoints, &self.root.join(path), &name, &remote))

@@ -237,11 +237,7 @@ pub(super) fn parse_time(text: &str) -> Option<i64> {
 }
 
 pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject>, Fault> {
-    // Other programs give these names other formats, which is no reason to leave out the file.
-    let attribute = |entry: &str| {
-        let value = object.metadata.get(entry)?;
-        FileAttributes::parse(&BTreeMap::from([(entry.to_owned(), value.clone())])).ok()
-    };
+    let stored = FileAttributes::parse(&object.metadata);
     let version = object.version.as_deref().and_then(|text| text.parse().ok());
     let is_tree = object.content_type == DIRECTORY_TYPE && object.size > 0;
     let obstacle = object
@@ -255,9 +251,9 @@ pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject
         version: version.ok_or_else(|| {
             Fault::new(Kind::Internal, format!("invalid response for {name}: it has no version"))
         })?,
-        modified: attribute("mtime").and_then(FileAttributes::mtime).map(to_nanos),
+        modified: stored.mtime().map(to_nanos),
         written: parse_time(&object.modified).unwrap_or_default(),
-        mode: attribute("mode").and_then(FileAttributes::mode),
+        mode: stored.mode(),
         is_lost: false,
         seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),
         obstacle: obstacle

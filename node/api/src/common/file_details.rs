@@ -21,8 +21,7 @@ pub(crate) fn marker_type() -> ContentType {
 /// Returns the user metadata that records the date in `X-OC-Mtime`, the header that WebDAV clients use.
 pub(crate) fn date_entry(headers: &HeaderMap) -> Result<BTreeMap<String, String>, Fault> {
     let Some(value) = headers.get("x-oc-mtime") else { return Ok(BTreeMap::new()) };
-    let entry = [("mtime".to_owned(), value.to_str().unwrap_or_default().to_owned())];
-    let date = FileAttributes::parse(&entry.into())
-        .map_err(|_| Fault::new(Kind::Invalid, "X-OC-Mtime must be a time in Unix seconds"))?;
+    let date = FileAttributes::of_time(value.to_str().unwrap_or_default())
+        .ok_or_else(|| Fault::new(Kind::Invalid, "X-OC-Mtime must be a time in Unix seconds"))?;
     Ok(date.to_metadata())
 }

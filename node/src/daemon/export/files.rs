@@ -174,7 +174,7 @@ impl<'a> Exporter<'a> {
 /// Sets the date and mode that the client stored. The default date is that of the upload.
 fn set_attributes(file: &File, entry: &Entry) -> anyhow::Result<()> {
     file.set_modified(UNIX_EPOCH + Duration::from_millis(entry.modified.as_unix_millis()))?;
-    let stored = FileAttributes::parse(entry.attributes.metadata.as_map())?;
+    let stored = FileAttributes::parse(entry.attributes.metadata.as_map());
     if let Some((tv_sec, tv_nsec)) = stored.mtime() {
         let time = Timespec { tv_sec, tv_nsec };
         rustix::fs::futimens(file, &Timestamps { last_access: time, last_modification: time })?;

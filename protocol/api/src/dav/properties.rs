@@ -119,8 +119,7 @@ impl Properties {
 }
 
 fn unix_seconds(text: &str) -> Option<i64> {
-    let entry = BTreeMap::from([(MTIME.to_owned(), text.to_owned())]);
-    Some(FileAttributes::parse(&entry).ok()?.mtime()?.0)
+    Some(FileAttributes::of_time(text)?.mtime()?.0)
 }
 
 fn entry_of(name: &PropertyName) -> String {

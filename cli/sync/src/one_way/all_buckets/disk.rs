@@ -49,7 +49,7 @@ impl DiskLimits {
             // FAT stores even seconds.
             entries.insert("mtime".to_owned(), (seconds - seconds % 2).to_string());
         }
-        FileAttributes::parse(&entries).unwrap_or(attributes)
+        FileAttributes::parse(&entries)
     }
 
     /// Returns a string that is equal for paths of the same file.

@@ -190,7 +190,7 @@ impl AllBuckets<'_> {
             if path != key {
                 keys.insert(path.clone(), key);
             }
-            file.attributes = file.attributes.map(|stored| manifest.limits.attributes(stored));
+            file.attributes = manifest.limits.attributes(file.attributes);
             files.insert(path, file);
         }
         if source.file.is_none() && !keys.is_empty() {
@@ -208,17 +208,12 @@ impl AllBuckets<'_> {
     async fn list(self, source: &Source) -> Result<RemoteFiles, Fault> {
         let Self { endpoints, preserve, .. } = self;
         let describe = |name: Name, mut object: Object| {
-            let mut file = RemoteFile::of(&name, &object)?;
-            file.customer_key = object.status.customer_key;
-            if preserve {
-                // The time of the upload is the best date for a file that recorded none.
-                if let Ok(uploaded) = DateTime::parse_from_rfc3339(&object.modified) {
-                    let mtime = object.metadata.entry("mtime".to_owned());
-                    mtime.or_insert_with(|| uploaded.timestamp().to_string());
-                }
-                file.attributes = FileAttributes::parse(&object.metadata).map_err(Box::new);
+            // The time of the upload is the best date for a file that recorded none.
+            if let Ok(uploaded) = DateTime::parse_from_rfc3339(&object.modified) {
+                let mtime = object.metadata.entry("mtime".to_owned());
+                mtime.or_insert_with(|| uploaded.timestamp().to_string());
             }
-            Ok::<_, Fault>(file)
+            RemoteFile::of(&name, &object)
         };
         if source.file.is_none() {
             let everything = &Filter::default();

@@ -131,7 +131,7 @@ async fn pull(
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
         let count =
-            files.filter(|(_, file)| file.attributes == Ok(FileAttributes::default())).count();
+            files.filter(|(_, file)| file.attributes == FileAttributes::default()).count();
         if count > 0 {
             report.warn(&format!("objects in {folder} without a recorded mode or time: {count}"));
         }
@@ -262,7 +262,7 @@ impl Transport for Puller<'_> {
             if !self.sync.preserve {
                 return Ok(false);
             }
-            let wanted = self.attributes(path)?;
+            let wanted = self.remote[path].attributes;
             Ok(self.existing(path)?.is_some_and(|file| !wanted.matches(preserve::of_file(&file))))
         };
         compare::files(self.sync, self.remote, self.ledger, paths, self.progress, has_other_labels)
@@ -275,7 +275,7 @@ impl Transport for Puller<'_> {
         if self.is_state(relative) {
             return Ok(PathOutcome::Done);
         }
-        let attributes = self.attributes(relative)?;
+        let attributes = self.remote[relative].attributes;
         // The obstacle may be outside the scope of a partial pass.
         self.make_way(relative).inspect_err(|_| options.request_rescan())?;
         // A file that has appeared since the listing was not checked by the planner.
@@ -293,7 +293,7 @@ impl Transport for Puller<'_> {
     }
 
     async fn relabel(&self, path: &PathState<'_>) -> Result<(), Fault> {
-        let attributes = self.attributes(path.path)?;
+        let attributes = self.remote[path.path].attributes;
         let target = self.sync.directory.join(path.path);
         if !self.sync.options.dry_run {
             platform::open_for_attributes(&target)
@@ -359,12 +359,6 @@ impl Puller<'_> {
             self.sync.options.report.warn(&warning);
         }
         Ok(())
-    }
-
-    fn attributes(&self, relative: &str) -> Result<FileAttributes, Fault> {
-        let attributes = self.remote[relative].attributes.as_ref().copied();
-        attributes
-            .map_err(|error| preserve::invalid(&self.sync.folder.listed_name(relative), error))
     }
 
     /// Creates a file's directory, and removes an emptied directory that has the file's name.

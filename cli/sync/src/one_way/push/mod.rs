@@ -149,7 +149,7 @@ impl<'a> Pusher<'a> {
     fn changed_attributes(&self, path: &str) -> Option<FileAttributes> {
         let metadata = self.sync.preserve.then(|| self.sync.directory.join(path).metadata())?;
         let local = preserve::of_file(&metadata.ok()?);
-        (self.remote[path].attributes != Ok(local)).then_some(local)
+        (self.remote[path].attributes != local).then_some(local)
     }
 }
 

@@ -256,7 +256,7 @@ fn refusal(name: &str, (kind, reason): Obstacle) -> Fault {
 /// Uses the mode and time that `shoal sync --preserve` or rclone stored, if they are valid.
 fn entry_of(path: &str, Version { object, attributes }: &Version) -> Option<ArchiveEntry> {
     let content = object.content.as_ref()?;
-    let preserved = FileAttributes::parse(attributes.metadata.as_map()).unwrap_or_default();
+    let preserved = FileAttributes::parse(attributes.metadata.as_map());
     let modified = match preserved.mtime() {
         Some((seconds, _)) => u32::try_from(seconds.max(0)),
         None => u32::try_from(object.modified.as_unix_millis() / 1000),

@@ -142,8 +142,7 @@ pub(crate) async fn date_of(
         let text = ask_origin(env, catalogs, origin, &request).await?;
         recorded = text.and_then(|text| String::from_utf8(text.into()).ok());
     }
-    let parse = |text| FileAttributes::parse(&[(MTIME.to_owned(), text)].into()).ok();
-    let date = recorded.into_iter().chain([listed]).find_map(parse);
+    let date = recorded.iter().chain([&listed]).find_map(|text| FileAttributes::of_time(text));
     UserMetadata::new(date.unwrap_or_default().to_metadata())
 }
 
