@@ -14,6 +14,9 @@ use serde::Serialize;
 
 use crate::jobs::Jobs;
 
+/// The most excluded paths that a summary names. A dry run and `--json` name all.
+const EXCLUDED_SHOWN_MAX: usize = 5;
+
 #[derive(Debug, Default, Serialize)]
 struct Summary {
     /// The directory of a two-way watch. One process may run several.
@@ -38,6 +41,9 @@ struct Summary {
     failures: Vec<String>,
     /// The objects that a download skipped, which leave the local copy incomplete.
     omitted: Vec<String>,
+    /// The local paths that a pattern left out. A folder's ends in a slash.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    excluded: Vec<String>,
     /// What a dry run would do.
     planned: Vec<PlannedAction>,
     /// The subdirectory that is being synced, with a trailing slash, or empty.
@@ -148,6 +154,16 @@ impl Report {
     pub fn omit(&self, name: String, reason: &str) {
         self.skip(&name, reason);
         self.summary.borrow_mut().omitted.push(name);
+    }
+
+    /// Records a path that a pattern left out.
+    pub fn exclude(&self, path: String) {
+        self.summary.borrow_mut().excluded.push(path);
+    }
+
+    /// Names the excluded paths on standard error, for a command that prints no summary.
+    pub fn warn_of_exclusions(&self) {
+        self.summary.borrow().exclusions().iter().for_each(|text| output::warning(text));
     }
 
     pub fn fail(&self, fault: Fault) {
@@ -319,7 +335,19 @@ impl Summary {
         }
     }
 
+    fn exclusions(&self) -> Option<String> {
+        let limit = if self.dry_run { usize::MAX } else { EXCLUDED_SHOWN_MAX };
+        let (shown, others) = self.excluded.split_at(self.excluded.len().min(limit));
+        let others = match others.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        (!shown.is_empty())
+            .then(|| output::plain(&format!("left out {}{others}", shown.join(", "))))
+    }
+
     fn print(&self) -> Result<(), Failure> {
+        self.exclusions().iter().try_for_each(|text| output::line(&self.labelled(text)))?;
         for PlannedAction { action, path, from } in &self.planned {
             let from = from.as_ref().map(|from| format!("{from} to ")).unwrap_or_default();
             output::line(&output::plain(&format!("would {action} {from}{path}")))?;

@@ -183,26 +183,30 @@ impl IgnoreRules {
     /// Returns the rules of other files, with the same exclusions.
     pub fn with_sources(&self, sources: &IgnoreSources) -> Result<Self, String> {
         let mut rules = Self {
-            sources: sources.clone(),
             excluded: self.excluded.clone(),
             private: self.private.clone(),
             ..Self::default()
         };
-        for (path, text) in sources {
-            let file = IgnoreFile::parse(text)?;
-            if path == IGNORE_FILE {
-                rules.main = Some(file);
-            } else if let Some(prefix) = path.strip_prefix('/') {
-                // A folder is often ignored above because it is synced on its own.
-                if !parents(prefix).any(|folder| file.ignores(folder, true) == Some(true)) {
-                    rules.above.push((prefix.to_owned(), file));
-                }
-            } else {
-                let folder = parents(path).last().unwrap_or_default();
-                rules.nested.entry(folder.to_owned()).or_default().push(file);
-            }
-        }
+        sources.iter().try_for_each(|(path, text)| rules.add_source(path, text))?;
         Ok(rules)
+    }
+
+    /// Adds one entry of [`IgnoreSources`].
+    pub fn add_source(&mut self, path: &str, text: &str) -> Result<(), String> {
+        let file = IgnoreFile::parse(text)?;
+        self.sources.insert(path.to_owned(), text.to_owned());
+        if path == IGNORE_FILE {
+            self.main = Some(file);
+        } else if let Some(prefix) = path.strip_prefix('/') {
+            // A folder is often ignored above because it is synced on its own.
+            if !parents(prefix).any(|folder| file.ignores(folder, true) == Some(true)) {
+                self.above.push((prefix.to_owned(), file));
+            }
+        } else {
+            let folder = parents(path).last().unwrap_or_default();
+            self.nested.entry(folder.to_owned()).or_default().push(file);
+        }
+        Ok(())
     }
 
     /// Adds patterns that override the files'.
@@ -210,22 +214,28 @@ impl IgnoreRules {
         self.excluded.extend(patterns);
     }
 
-    /// Whether this path is ignored. Does not look at its parents.
+    /// Whether a two-way sync ignores this path. Does not look at its parents.
     pub fn ignores(&self, path: &str, is_folder: bool) -> bool {
-        let excludes =
+        let is_temporary =
+            is_ignored_by_default(path, is_folder) || (!is_folder && is_unfinished_download(path));
+        (is_temporary && self.main.as_ref().is_none_or(|it| it.ignores(path, is_folder).is_none()))
+            || is_state_directory(name_of(path))
+            || self.private.iter().any(|private| private == path)
+            || self.excludes(path, is_folder)
+    }
+
+    /// Whether one of the user's own patterns matches this path. Does not look at its parents.
+    pub fn excludes(&self, path: &str, is_folder: bool) -> bool {
+        let is_excluded =
             |path: &str| self.excluded.iter().any(|it| it.matches(Path::new(path), is_folder));
         let ignores = |file: &IgnoreFile, path: &str| file.ignores(path, is_folder) == Some(true);
         let is_ignored_in = |folder: &str| {
             let mut files = self.nested.get(folder).into_iter().flatten();
             files.any(|file| ignores(file, path[folder.len()..].trim_start_matches('/')))
         };
-        let main = self.main.as_ref().and_then(|file| file.ignores(path, is_folder));
-        main.unwrap_or_else(|| {
-            is_ignored_by_default(path, is_folder) || (!is_folder && is_unfinished_download(path))
-        }) || is_state_directory(name_of(path))
-            || self.private.iter().any(|private| private == path)
-            || excludes(path)
-            || unicode_forms(path).any(|form| excludes(&form))
+        self.main.as_ref().is_some_and(|file| ignores(file, path))
+            || is_excluded(path)
+            || unicode_forms(path).any(|form| is_excluded(&form))
             || parents(path).chain([""]).any(is_ignored_in)
             || self.above.iter().any(|(prefix, file)| ignores(file, &format!("{prefix}{path}")))
     }
