@@ -17,6 +17,7 @@ pub mod room;
 pub mod scan;
 pub mod scope;
 pub mod share_binding;
+pub mod symlink;
 pub mod trash;
 pub mod upload;
 pub mod walk;

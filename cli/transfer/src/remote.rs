@@ -21,10 +21,7 @@ use super::filter::Filter;
 use super::report::Report;
 use super::scan::{LISTING_ENTRIES_MAX, too_large};
 use super::share_binding::{BindOptions, ShareBinding};
-use super::{FILE_ATTEMPTS_MAX, is_transient};
-
-/// The user metadata that marks a symlink, which a mount stores as an object that contains its target.
-pub const SYMLINK_ENTRY: &str = "shoal-symlink";
+use super::{FILE_ATTEMPTS_MAX, is_transient, symlink};
 
 /// A bucket, or a prefix that ends in a slash, so that the folder `a` never includes `ab`.
 #[derive(Clone, Debug)]
@@ -46,7 +43,7 @@ pub struct RemoteFile {
     pub customer_key: bool,
     /// Whether it is a directory tree instead of a byte stream.
     pub is_tree: bool,
-    /// Whether a mount stored it as a symlink. False unless the listing included user metadata.
+    /// Whether it stores a symlink. False unless the listing included user metadata.
     pub is_symlink: bool,
     /// Empty unless the listing included user metadata.
     pub attributes: FileAttributes,
@@ -64,7 +61,7 @@ impl RemoteFile {
             version,
             customer_key: object.status.customer_key,
             is_tree: object.content_type == DIRECTORY_TYPE && object.size > 0,
-            is_symlink: object.metadata.contains_key(SYMLINK_ENTRY),
+            is_symlink: symlink::is_symlink(object),
             attributes: FileAttributes::parse(&object.metadata),
         })
     }

@@ -86,7 +86,8 @@ impl FileAttributes {
 
 /// rclone writes a mode in octal, and s3fs in decimal. The file type bits tell them apart.
 fn parse_mode(text: &str) -> Option<u32> {
-    let octal = u32::from_str_radix(text, 8).ok().filter(|it| matches!(it & !0o7777, 0 | REGULAR_FILE));
+    let octal =
+        u32::from_str_radix(text, 8).ok().filter(|it| matches!(it & !0o7777, 0 | REGULAR_FILE));
     let decimal = text.parse::<u32>().ok().filter(|it| it & !0o7777 == REGULAR_FILE);
     Some(octal.or(decimal)? & PERMISSIONS)
 }

@@ -3,9 +3,7 @@
 mod blocks;
 mod feed;
 mod link;
-mod reach;
 mod store;
-mod symlinks;
 mod uploads;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -23,7 +21,8 @@ use cli_client::moves::{follow_folder, move_objects};
 use cli_client::request::ApiRequest;
 use cli_sync::replacing;
 use cli_transfer::is_transient;
-use cli_transfer::remote::{Folder, SYMLINK_ENTRY};
+use cli_transfer::remote::Folder;
+use cli_transfer::symlink::{self, MARK_ENTRY, Signer};
 use cli_transfer::upload::checked::with_digest;
 pub(crate) use link::Link;
 use lru::LruCache;
@@ -55,7 +54,7 @@ pub(crate) struct Remote {
     cursor: RefCell<Option<String>>,
     /// Whether the mount removes interim versions, once that is known. It leaves a thinned history to the cluster.
     drops_versions: Cell<Option<bool>>,
-    identity: OnceCell<symlinks::Identity>,
+    signer: OnceCell<Signer>,
     /// Signs symlinks if the cluster has no key for the user.
     local_key: String,
     /// The latest leaves with their leases, so that a file that repeats itself is sent once.
@@ -109,7 +108,7 @@ impl Remote {
             folder: RefCell::new(Rc::new(folder)),
             cursor: RefCell::default(),
             drops_versions: Cell::default(),
-            identity: OnceCell::new(),
+            signer: OnceCell::new(),
             local_key,
             sent_leaves: RefCell::new(LruCache::new(SENT_LEAVES_MAX)),
             read_back: RefCell::default(),
@@ -132,6 +131,15 @@ impl Remote {
     pub(crate) async fn cluster_id(&self) -> Result<String> {
         let request = ApiRequest::get("cluster", "identify the cluster");
         Ok(self.link.send::<protocol_api::Cluster>(&request).await?.id)
+    }
+
+    /// Must succeed before any object is read.
+    async fn identify(&self) -> std::result::Result<&Signer, Fault> {
+        if let Some(signer) = self.signer.get() {
+            return Ok(signer);
+        }
+        let signer = Signer::fetch(&self.link.endpoints, Some(&self.local_key)).await?;
+        Ok(self.signer.get_or_init(|| signer))
     }
 
     fn entry_of(&self, name: &Name, object: &Object) -> std::result::Result<Entry, Fault> {
@@ -160,7 +168,7 @@ impl Remote {
                 modified: modified.unwrap_or(written),
             },
             is_readable: !is_tree && !object.status.customer_key,
-            symlink: self.symlink_of(object, cid),
+            symlink: self.signer.get().and_then(|signer| signer.symlink_of(object, cid)),
         })
     }
 
@@ -246,9 +254,9 @@ impl Cluster for Remote {
         target: &[u8],
         attributes: Attributes,
     ) -> Result<Entry> {
-        Box::pin(self.link.with_retries(async || self.identify().await)).await?;
+        let signer = Box::pin(self.link.with_retries(async || self.identify().await)).await?;
         let (name, cid) = (self.name(path), Cid::of(Codec::Raw, target));
-        let mark = format!("{SYMLINK_ENTRY}={}", self.symlink_mark(target));
+        let mark = format!("{MARK_ENTRY}={}", signer.mark(target));
         let request = store::upload(Method::PUT, &name, attributes, target.to_vec().into());
         let request = with_digest(request.parameter("metadata", mark), *cid.digest());
         self.blocks.cache.put(cid, target);
@@ -256,7 +264,11 @@ impl Cluster for Remote {
     }
 
     async fn symlink_reach(&self, path: &str, link: Cid) -> Result<Option<String>> {
-        Box::pin(self.link.with_retries(async || Box::pin(self.find_reach(path, link)).await)).await
+        let find = async || {
+            let user = &self.identify().await?.user;
+            Box::pin(symlink::reach(&self.link.endpoints, &self.folder(), user, path, link)).await
+        };
+        Box::pin(self.link.with_retries(find)).await
     }
 
     async fn check_room(&self, path: &str, size: u64) -> Result<()> {

@@ -18,7 +18,6 @@ use protocol_base::Cid;
 pub(crate) use seen::{Program, Seen};
 use serde::{Deserialize, Serialize};
 pub(crate) use stream::{LEAF_BYTES, Stream, Upload, leaf_of};
-pub(crate) use symlink::Symlink;
 
 pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
@@ -36,7 +35,7 @@ pub(crate) struct Entry {
     /// False for a directory tree, and for an object that is encrypted with a customer's key.
     pub(crate) is_readable: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) symlink: Option<Symlink>,
+    pub(crate) symlink: Option<cli_transfer::symlink::Symlink>,
 }
 
 /// What a program can set, besides the content.

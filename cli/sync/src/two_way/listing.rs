@@ -1,7 +1,7 @@
 //! Keeps a listing of the remote folder current, by following the change feed.
 
 use std::cell::{Cell, Ref, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cli_base::output;
@@ -12,8 +12,8 @@ use cli_client::request::millis;
 use cli_plan::one_way::Uncopyable;
 use cli_plan::two_way::base::RemoteObject;
 use cli_transfer::filter::Filter;
-use cli_transfer::remote::SYMLINK_ENTRY;
 use cli_transfer::scan::{LISTING_ENTRIES_MAX, too_large};
+use cli_transfer::symlink;
 use protocol_api::{FileAttributes, Object, ObjectChange};
 use protocol_base::{Fault, Kind};
 use protocol_metadata::metadata::DIRECTORY_TYPE;
@@ -258,6 +258,6 @@ pub(super) fn object_of(name: &Name, object: &Object) -> Result<Box<RemoteObject
         seal: object.metadata.get(SEAL_ENTRY).and_then(|it| u64::from_str_radix(it, 16).ok()),
         obstacle: obstacle
             .map(Uncopyable::describe)
-            .or(object.metadata.contains_key(SYMLINK_ENTRY).then_some(SYMLINK)),
+            .or(symlink::is_symlink(object).then_some(SYMLINK)),
     }))
 }

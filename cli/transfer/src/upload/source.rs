@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::resumable::RESUMABLE_BYTES_MIN;
+use crate::symlink::{self, Signer};
 use crate::{blocking, preserve};
 
 /// Bytes per read. This equals the fixed chunk size, so the fixed chunker does not have to copy.
@@ -125,6 +126,33 @@ impl Source {
             entry: None,
             known_cid: None,
             input,
+        }
+    }
+
+    /// Reads a symlink, whose object contains its target.
+    pub fn symlink(path: &Path, signer: &Signer) -> Result<Self, Fault> {
+        let failed = |error| io_fault("cannot read", path, &error);
+        let attributes = preserve::of_file(&path.symlink_metadata().map_err(failed)?);
+        let target = symlink::local_target(path).map_err(failed)?;
+        let mark = signer.mark(&target);
+        let source = Self::of_bytes(path, target.into(), attributes.with_mode(None));
+        Ok(source.with_entry(symlink::MARK_ENTRY, Some(mark)))
+    }
+
+    /// Describes a directory, whose object is an empty marker.
+    pub fn folder(path: &Path) -> Result<Self, Fault> {
+        let metadata = path.metadata().map_err(|error| io_fault("cannot read", path, &error))?;
+        Ok(Self::of_bytes(path, Bytes::new(), preserve::of_file(&metadata)))
+    }
+
+    fn of_bytes(path: &Path, head: Bytes, attributes: FileAttributes) -> Self {
+        Self {
+            path: path.to_owned(),
+            opened: None,
+            attributes: Some(attributes),
+            entry: None,
+            known_cid: None,
+            input: Input::Stream { head, rest: None },
         }
     }
 

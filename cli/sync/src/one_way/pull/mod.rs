@@ -130,8 +130,7 @@ async fn pull(
     let unwritable = listing::remove_unwritable(&mut remote);
     if sync.preserve {
         let files = remote.iter().filter(|(key, _)| !key.ends_with('/'));
-        let count =
-            files.filter(|(_, file)| file.attributes == FileAttributes::default()).count();
+        let count = files.filter(|(_, file)| file.attributes == FileAttributes::default()).count();
         if count > 0 {
             report.warn(&format!("objects in {folder} without a recorded mode or time: {count}"));
         }
